@@ -14,7 +14,10 @@ use kernel_base::context::{Context, SettingChange};
 use kernel_base::error::Result;
 use kernel_base::sequence::Drawn;
 use kernel_sql_syntax::ddl::namespace::{COMMIT_ACTIONS, DISCARD_TEMP};
-use kernel_sql_types::settings::{AS_OF, TEMPORARY, WITH_COMMIT_ACTIONS};
+use kernel_sql_types::scope::Actor;
+use kernel_sql_types::settings::{
+    AS_OF, IS_SUPERUSER, ROLE, SESSION_AUTHORIZATION, TEMPORARY, WITH_COMMIT_ACTIONS, check,
+};
 
 impl Reader {
     pub(super) fn setting_is(&self, name: &str, value: &str) -> bool {
@@ -173,6 +176,37 @@ impl Reader {
         for mut done in outcome::read(running.await).map_err(|failed| failed.error)? {
             self.apply_setting_changes(&mut done)?;
         }
+        Ok(())
+    }
+
+    /// SET ROLE and SET SESSION AUTHORIZATION. `None` returns to the connection's initial value.
+    ///
+    /// The check here gives the client its error at once. It protects nothing: the engine verifies
+    /// both settings whenever it uses them.
+    pub(super) async fn set_identity(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        local: bool,
+    ) -> Result<()> {
+        let mut settings = self.settings.clone();
+        let mut changed = Vec::from_iter(settings.assign(name, check(name, value)?, local)?);
+        if name == SESSION_AUTHORIZATION {
+            let role = value.map(|_| "none".to_owned());
+            changed.extend(settings.assign(ROLE, role, local)?);
+        }
+        let actor = Actor::of(&Context {
+            settings: settings.values().clone(),
+            ..Context::clone(&self.info.context())
+        });
+        let is_superuser = self.backend.is_superuser(&self.info, actor).await?;
+        let shown = if is_superuser { "on" } else { "off" };
+        if settings.get(IS_SUPERUSER)? != shown {
+            changed.extend(settings.assign(IS_SUPERUSER, Some(shown.to_owned()), local)?);
+        }
+        self.save_settings();
+        self.settings = settings;
+        self.took_effect_all(&changed);
         Ok(())
     }
 }

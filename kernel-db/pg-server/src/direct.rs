@@ -19,7 +19,7 @@ use pgwire::messages::response::TransactionStatus;
 use super::backend::{Access, Column, Effect, Failed, Lane, Outcome, Statement};
 use super::format::{self, Formats};
 use super::queue::{Columns, Cursor, Part, Reply};
-use super::reader::{Plan, Prepared, Reader};
+use super::reader::{PreparedStatement, Reader, StatementKind};
 use super::reply;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
@@ -114,7 +114,7 @@ impl Reader {
         }
         let (queue, info) = (&self.queue, &self.info);
         let prepared = self.prepared.get(messages.bind.statement)?;
-        let Plan::Query(statement) = &prepared.plan else {
+        let StatementKind::Query(statement) = &prepared.kind else {
             return None;
         };
         let has_room = queue.has_room()
@@ -184,7 +184,7 @@ impl Reader {
 
 fn read_params(
     bind: &mut Bind<'_>,
-    prepared: &Prepared,
+    prepared: &PreparedStatement,
     context: &Context,
     params: &mut Vec<Value>,
 ) -> Option<()> {

@@ -27,7 +27,6 @@ mod explicit_commands;
 mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
-mod identity;
 mod implicit;
 mod keepalive;
 mod listen;

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use foldhash::HashMap;
 
-use super::reader::{Prepared, Reader, no_statement, wait};
+use super::reader::{PreparedStatement, Reader, no_statement, wait};
 use kernel_base::error::Result;
 
 /// With more unsettled names than this, the reader waits for their transactions.
@@ -37,12 +37,12 @@ pub struct NameChange {
     /// As [`Unsettled::serial`].
     serial: u64,
     name: String,
-    old: Option<Rc<Prepared>>,
+    old: Option<Rc<PreparedStatement>>,
 }
 
 impl Reader {
     /// Gives `name` to a statement, or frees it. Returns false if the name was free.
-    pub(super) fn set_name(&mut self, name: &str, new: Option<Rc<Prepared>>) -> bool {
+    pub(super) fn set_name(&mut self, name: &str, new: Option<Rc<PreparedStatement>>) -> bool {
         let old = match new {
             Some(new) => self.prepared.insert(name.to_owned(), new),
             None => self.prepared.remove(name),

@@ -13,8 +13,8 @@ use kernel_base::error::Result;
 use kernel_base::unsent::Unsent;
 use kernel_sql_types::reply;
 
-impl From<reply::Outcome> for Outcome {
-    fn from(done: reply::Outcome) -> Self {
+impl From<reply::StatementResult> for Outcome {
+    fn from(done: reply::StatementResult) -> Self {
         Self {
             rows: done.rows,
             tag: done.tag,

@@ -9,12 +9,12 @@ use pgwire::messages::extendedquery::{Close, Describe, Execute};
 use super::budget::Held;
 use super::format::Formats;
 use super::queue::{Cursor, Reply};
-use super::reader::{PREPARED_OVERHEAD, Plan, Prepared, Reader, no_statement};
+use super::reader::{PREPARED_OVERHEAD, PreparedStatement, Reader, StatementKind, no_statement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
 pub(super) struct Portal {
-    pub prepared: Rc<Prepared>,
+    pub prepared: Rc<PreparedStatement>,
     pub params: Vec<Value>,
     pub formats: Formats,
     /// Set by the first Execute.
@@ -160,7 +160,7 @@ impl Reader {
         }
         match cursor {
             Some(cursor) => self.result(&prepared, cursor, formats, max_rows, false),
-            None if matches!(prepared.plan, Plan::Empty) => {
+            None if matches!(prepared.kind, StatementKind::Empty) => {
                 self.part.replies.push(Reply::EmptyQuery);
             }
             None => {}

@@ -40,25 +40,25 @@ const PREPARED_MAX: usize = 10_000;
 pub(super) const PREPARED_OVERHEAD: usize = 512;
 
 /// What a prepared statement does.
-pub(super) enum Plan {
+pub(super) enum StatementKind {
     Empty,
     Session(Command),
     Query(Rc<Statement>),
     Utility(Box<Planned>),
 }
 
-pub(super) struct Prepared {
-    pub plan: Plan,
+pub(super) struct PreparedStatement {
+    pub kind: StatementKind,
     pub shape: Shape,
     pub sql: Arc<str>,
     /// Of one with a name.
     pub held: Option<Held>,
 }
 
-impl Prepared {
-    fn new(plan: Plan, shape: Shape, sql: &str) -> Self {
+impl PreparedStatement {
+    fn new(kind: StatementKind, shape: Shape, sql: &str) -> Self {
         Self {
-            plan,
+            kind,
             shape,
             sql: sql.into(),
             held: None,
@@ -67,7 +67,7 @@ impl Prepared {
 
     pub fn query(statement: Statement, sql: &str) -> Self {
         let shape = Shape::of(&statement);
-        Self::new(Plan::Query(Rc::new(statement)), shape, sql)
+        Self::new(StatementKind::Query(Rc::new(statement)), shape, sql)
     }
 }
 
@@ -95,7 +95,7 @@ pub struct Reader {
     pub(super) owes_commit_actions: bool,
     /// Number of the session's next transaction (I11). `None` until the client sets it: something that it may have counted was not.
     pub(super) next_request: Option<u64>,
-    pub(super) prepared: HashMap<String, Rc<Prepared>>,
+    pub(super) prepared: HashMap<String, Rc<PreparedStatement>>,
     pub(super) unsettled: Unsettled,
     pub(super) idle_session_timeout: Option<Duration>,
     /// The socket lacks the current keepalive settings.
@@ -286,7 +286,7 @@ impl Reader {
             false => Some(self.reserve_name(&name, &parse.query)?),
         };
         let mut prepared = match lexer::statements(&parse.query).as_slice() {
-            [] => Prepared::new(Plan::Empty, Shape::default(), ""),
+            [] => PreparedStatement::new(StatementKind::Empty, Shape::default(), ""),
             [_] => self.prepare(&parse.query, &parse.type_oids).await?,
             _ => {
                 return Err(Error::new(
@@ -315,7 +315,7 @@ impl Reader {
     }
 
     /// Plans one statement of any kind.
-    pub(super) async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<Prepared> {
+    pub(super) async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<PreparedStatement> {
         let offset = self.offset;
         let parsed = kernel_sql_syntax::parse(sql);
         // As in PostgreSQL, a syntax error is reported even in a failed transaction.
@@ -327,7 +327,7 @@ impl Reader {
         if self.explicit_failed() && !passes_failure {
             return Err(aborted());
         }
-        let query = |statement| Prepared::query(statement, sql);
+        let query = |statement| PreparedStatement::query(statement, sql);
         let prepared = match parsed {
             Ok(Parsed::Sql) => self.plan_query(sql, oids).await.map(query),
             Ok(Parsed::Session(command)) => {
@@ -335,13 +335,17 @@ impl Reader {
                     params: Rc::default(),
                     columns: columns_of(&command).map(Rc::from),
                 };
-                Ok(Prepared::new(Plan::Session(command), shape, sql))
+                Ok(PreparedStatement::new(
+                    StatementKind::Session(command),
+                    shape,
+                    sql,
+                ))
             }
             Ok(Parsed::Utility(utility)) => {
                 let planned = Box::pin(self.plan_utility(utility, oids)).await;
                 planned.map(|planned| {
                     let shape = planned.shape();
-                    Prepared::new(Plan::Utility(Box::new(planned)), shape, sql)
+                    PreparedStatement::new(StatementKind::Utility(Box::new(planned)), shape, sql)
                 })
             }
             Ok(Parsed::Admin(admin)) => Box::pin(self.plan_admin(admin)).await.map(query),
@@ -416,7 +420,7 @@ impl Reader {
             });
         }
         // Who ends a transaction needs no room.
-        let is_command = matches!(prepared.plan, Plan::Session(_));
+        let is_command = matches!(prepared.kind, StatementKind::Session(_));
         let held = match !name.is_empty() || self.explicit.is_some() && !is_command {
             true => {
                 let bytes = PREPARED_OVERHEAD + kept_bytes(&params);
@@ -443,7 +447,7 @@ impl Reader {
 
     pub(super) fn result(
         &mut self,
-        prepared: &Prepared,
+        prepared: &PreparedStatement,
         cursor: Rc<Cursor>,
         formats: Formats,
         max_rows: usize,
@@ -463,23 +467,23 @@ impl Reader {
     /// Adds a statement to the transaction, or does it at once if it is about the connection. `None`: empty statement, or COPY.
     pub(super) async fn run(
         &mut self,
-        prepared: &Prepared,
+        prepared: &PreparedStatement,
         params: Vec<Value>,
     ) -> Result<Option<Rc<Cursor>>> {
-        match &prepared.plan {
-            Plan::Empty => Ok(None),
-            Plan::Session(command) => {
+        match &prepared.kind {
+            StatementKind::Empty => Ok(None),
+            StatementKind::Session(command) => {
                 let outcome = self.command(command).await?;
                 Ok(Some(Cursor::done(outcome)))
             }
-            Plan::Query(statement) => {
+            StatementKind::Query(statement) => {
                 let bound = Bound {
                     statement: statement.clone(),
                     params,
                 };
                 self.run_query(bound, prepared.sql.clone()).await.map(Some)
             }
-            Plan::Utility(planned) => {
+            StatementKind::Utility(planned) => {
                 Box::pin(self.run_utility(planned, params, prepared.sql.clone())).await
             }
         }

@@ -8,14 +8,14 @@ use std::rc::Rc;
 
 use super::format::Formats;
 use super::queue::{Cursor, Reply};
-use super::reader::{Plan, Prepared, Reader};
+use super::reader::{PreparedStatement, Reader, StatementKind};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
-impl Prepared {
+impl PreparedStatement {
     /// Applies to the next execution.
     pub(super) fn allow_reshape(&self, allowed: bool) {
-        if let Plan::Query(statement) = &self.plan {
+        if let StatementKind::Query(statement) = &self.kind {
             statement.may_reshape.set(allowed);
         }
     }
@@ -25,11 +25,11 @@ impl Reader {
     /// Runs the statement of a portal for the first time.
     pub(super) async fn run_portal(
         &mut self,
-        prepared: &Prepared,
+        prepared: &PreparedStatement,
         params: Vec<Value>,
         max_rows: usize,
     ) -> Result<Option<Rc<Cursor>>> {
-        let is_query = matches!(prepared.plan, Plan::Query(_));
+        let is_query = matches!(prepared.kind, StatementKind::Query(_));
         let may_reshape = is_query && max_rows == 0 && self.is_described_unsent();
         prepared.allow_reshape(may_reshape);
         let cursor = self.run(prepared, params).await?;

@@ -6,7 +6,7 @@ use kernel_base::error::{Error, Result};
 
 use super::format::Formats;
 use super::queue::{Reply, shifted};
-use super::reader::{Plan, Reader};
+use super::reader::{Reader, StatementKind};
 use kernel_sql_syntax::{Statement, lexer};
 
 /// Bytes of a query that are parsed or planned before other connections get the event loop.
@@ -107,8 +107,8 @@ impl Reader {
             }
             prepared.allow_reshape(true);
             if let Some(cursor) = self.run(&prepared, Vec::new()).await? {
-                let formats = match &prepared.plan {
-                    Plan::Utility(planned) => self.default_formats(planned),
+                let formats = match &prepared.kind {
+                    StatementKind::Utility(planned) => self.default_formats(planned),
                     _ => Formats::TEXT,
                 };
                 self.result(&prepared, cursor, formats, 0, true);

@@ -82,9 +82,10 @@ fn no_type_is_spread_over_many_files() {
             paths.insert(&source.path);
         }
     }
-    // The binder has one method for each form of SQL's grammar.
+    // These have one method for each form of SQL's grammar: of queries, and of DDL.
+    let is_exempt = |name: &str| ["Binder", "Change"].contains(&name);
     let found: Vec<String> = (files.iter())
-        .filter(|((_, name), paths)| *name != "Binder" && paths.len() > IMPL_FILES_MAX)
+        .filter(|((_, name), paths)| !is_exempt(name) && paths.len() > IMPL_FILES_MAX)
         .map(|((package, name), paths)| format!("{package}: {name} in {} files", paths.len()))
         .collect();
     assert!(
@@ -403,7 +404,7 @@ fn the_api_crate_does_not_depend_on_the_node() {
     for name in [
         "rocksdb",
         "raft",
-        "kernel-sql",
+        "kernel-sql-engine",
         "kernel-replication",
         "kernel-node",
     ] {

@@ -505,7 +505,7 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
 pub(super) fn in_order(
     statements: &[(Arc<Prepared>, Vec<Value>)],
     unsent: &Arc<Unsent>,
-    mut run: impl FnMut(&Prepared, &[Value]) -> Result<exec::Outcome>,
+    mut run: impl FnMut(&Prepared, &[Value]) -> Result<exec::StatementResult>,
 ) -> Result<Vec<Outcome>> {
     let mut done = Vec::with_capacity(statements.len());
     for (prepared, params) in statements {

@@ -17,7 +17,7 @@ use crate::budget::Held;
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::format::Formats;
 use crate::queue::{Cursor, Reply, kept_bytes};
-use crate::reader::{Plan, Reader, wait};
+use crate::reader::{Reader, StatementKind, wait};
 use kernel_sql_syntax::utility::{Declare, Direction, Fetch};
 
 /// Memory of a cursor without its rows.
@@ -159,7 +159,8 @@ impl Reader {
             return Ok(Vec::new());
         };
         let prepared = &portal.prepared;
-        let (Plan::Query(statement), Some(columns)) = (&prepared.plan, &prepared.shape.columns)
+        let (StatementKind::Query(statement), Some(columns)) =
+            (&prepared.kind, &prepared.shape.columns)
         else {
             return Err(Error::unsupported(
                 "FETCH or MOVE in a portal that is not a query",

@@ -1,7 +1,6 @@
 //! Statements that the connection builds from ordinary queries: COPY, cursors, PREPARE and VACUUM.
 
 mod cursor;
-mod maintenance;
 mod prepare;
 mod run;
 

@@ -10,7 +10,7 @@ use kernel_sql_types::{DataType, Value};
 use crate::backend::{Bound, Outcome};
 use crate::explicit::done;
 use crate::queue::{Cursor, shifted};
-use crate::reader::{Plan, Prepared, Reader, no_statement, wait};
+use crate::reader::{PreparedStatement, Reader, StatementKind, no_statement, wait};
 use crate::{format, outcome};
 use kernel_sql_syntax::string_value;
 use kernel_sql_syntax::utility::{Execute, Prepare};
@@ -21,7 +21,7 @@ impl Reader {
         let oids = self.type_oids(&prepare.types).await?;
         let statement = self.plan_query(&prepare.statement, &oids).await;
         let statement = statement.map_err(|error| shifted(error, self.offset + prepare.offset))?;
-        let mut prepared = Prepared::query(statement, &prepare.statement);
+        let mut prepared = PreparedStatement::query(statement, &prepare.statement);
         prepared.held = Some(held);
         self.set_name(&prepare.name, Some(Rc::new(prepared)));
         Ok(done("PREPARE", None))
@@ -45,7 +45,7 @@ impl Reader {
         let name = &execute.name;
         let prepared = self.prepared.get(name).cloned();
         let prepared = prepared.ok_or_else(|| no_statement(name))?;
-        let Plan::Query(statement) = &prepared.plan else {
+        let StatementKind::Query(statement) = &prepared.kind else {
             return Err(Error::unsupported("EXECUTE of a utility statement"));
         };
         let (expected, given) = (statement.params.len(), execute.arguments.len());

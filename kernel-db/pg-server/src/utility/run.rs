@@ -7,12 +7,12 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
 use crate::backend::{Bound, Column, Outcome, Statement};
-use crate::explicit::aborted;
+use crate::explicit::{aborted, done};
 use crate::format::Formats;
 use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
-use kernel_sql_syntax::utility::Utility;
 use kernel_sql_syntax::utility::copy::{self, Copy};
+use kernel_sql_syntax::utility::{Maintenance, Utility};
 
 /// A utility statement with the plan of the query that it contains.
 pub(crate) struct Planned {
@@ -156,6 +156,24 @@ impl Reader {
             context: self.info.context(),
         });
         Ok(())
+    }
+
+    /// VACUUM and ANALYZE only check their arguments. The state store removes old row versions by
+    /// itself, and the planner uses no statistics.
+    async fn maintain(&mut self, maintenance: &Maintenance) -> Result<Outcome> {
+        if maintenance.is_vacuum && self.in_transaction() {
+            let message = "VACUUM cannot run inside a transaction block";
+            return Err(Error::new("25001", message));
+        }
+        for query in &maintenance.queries {
+            self.plan_generated(query).await?;
+        }
+        let tag = if maintenance.is_vacuum {
+            "VACUUM"
+        } else {
+            "ANALYZE"
+        };
+        Ok(done(tag, None))
     }
 
     /// Reports the end of a statement that returns no rows.

@@ -14,7 +14,7 @@ use sqlparser::ast;
 use super::bind::Binder;
 use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::exec::compiled::{self, Rows};
-use super::exec::{self, Done, ExecCtx, Notice, Outcome, SystemTables};
+use super::exec::{self, Done, ExecCtx, Notice, StatementResult, SystemTables};
 use super::extensions::{DdlPlan, SchemaChange};
 use super::plan::{Expr, Origin, Plan, Routing, Tables};
 use super::{DataType, Value};
@@ -316,7 +316,7 @@ impl Prepared {
         store: &mut dyn Store,
         env: &mut TxnEnv,
         params: &[Value],
-    ) -> Result<Outcome> {
+    ) -> Result<StatementResult> {
         let mut ctx = ExecCtx::new(store, env, &self.catalog, None);
         self.run_alone(&mut ctx, params)
     }
@@ -329,7 +329,7 @@ impl Prepared {
         catalog: &Arc<Catalog>,
         params: &[Value],
         system: Option<&dyn SystemTables>,
-    ) -> Result<Outcome> {
+    ) -> Result<StatementResult> {
         let mut ctx = ExecCtx::new(store, env, catalog, system);
         let outcome = self.run_plan(&mut ctx, params);
         with_notices(&mut ctx, outcome)
@@ -343,20 +343,20 @@ impl Prepared {
         catalog: &Arc<Catalog>,
         params: &[Value],
         system: Option<&dyn SystemTables>,
-    ) -> Result<Outcome> {
+    ) -> Result<StatementResult> {
         let mut ctx = ExecCtx::new(store, env, catalog, system);
         ctx.reads_past = true;
         self.run_alone(&mut ctx, params)
     }
 
     /// Runs as a statement of a transaction that is under way: its notices are with its outcome, or its error.
-    pub fn run_alone(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
+    pub fn run_alone(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
         let outcome = self.run(ctx, params);
         with_notices(ctx, outcome)
     }
 
     /// Runs inside a transaction or procedure that is under way; notices are left in `ctx`.
-    pub fn run(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
+    pub fn run(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
         // A store of the present must not pass for one of the past.
         if self.as_of.is_some() && self.kind != Kind::Explain {
             return Err(Error::unsupported(
@@ -367,10 +367,10 @@ impl Prepared {
         if let Some(ddl) = &self.ddl {
             exec::capture::store_writes(ctx)?;
             let tag = ddl.run(ctx, params)?;
-            return Ok(Outcome {
+            return Ok(StatementResult {
                 count: Done::of_ddl(&tag).count,
                 tag,
-                ..Outcome::default()
+                ..StatementResult::default()
             });
         }
         let outcome = self.run_plan(ctx, params)?;
@@ -388,7 +388,7 @@ impl Prepared {
         exec::before_commit(ctx).map(|()| exec::reply::encode_one(rows, &notices))
     }
 
-    fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Outcome> {
+    fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
         let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
         let done = match variant {
             Some(plan) => {
@@ -499,8 +499,11 @@ impl Prepared {
     }
 }
 
-fn with_notices(ctx: &mut ExecCtx<'_>, outcome: Result<Outcome>) -> Result<Outcome> {
-    take_notices(ctx, outcome).map(|(outcome, notices)| Outcome { notices, ..outcome })
+fn with_notices(
+    ctx: &mut ExecCtx<'_>,
+    outcome: Result<StatementResult>,
+) -> Result<StatementResult> {
+    take_notices(ctx, outcome).map(|(outcome, notices)| StatementResult { notices, ..outcome })
 }
 
 /// Ends a statement: its notices and changes of settings leave `ctx`.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
-use super::exec::{ExecCtx, Outcome, before_commit};
+use super::exec::{ExecCtx, StatementResult, before_commit};
 use super::fingerprint::RequestHash;
 use super::prepare::Prepared;
 use kernel_base::context::Context;
@@ -220,22 +220,22 @@ pub fn schema_changed(planned: u64, version: u64) -> Error {
 pub struct Outcomes;
 
 impl Outcomes {
-    pub fn encode(outcomes: &[Outcome]) -> Bytes {
+    pub fn encode(outcomes: &[StatementResult]) -> Bytes {
         kernel_sql_types::reply::encode(outcomes)
     }
 
-    pub fn decode(bytes: &Bytes) -> Result<Vec<Outcome>> {
+    pub fn decode(bytes: &Bytes) -> Result<Vec<StatementResult>> {
         kernel_sql_types::reply::decode(bytes)
     }
 
     /// Runs the deferred checks of an implicit transaction. A violation fails its last statement.
-    pub fn before_commit(outcomes: &[Outcome], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub fn before_commit(outcomes: &[StatementResult], ctx: &mut ExecCtx<'_>) -> Result<()> {
         let earlier = &outcomes[..outcomes.len().saturating_sub(1)];
         before_commit(ctx).map_err(|error| Self::before(earlier, error))
     }
 
     /// `error` of the statement that came after `outcomes`.
-    pub fn before(outcomes: &[Outcome], error: Error) -> Error {
+    pub fn before(outcomes: &[StatementResult], error: Error) -> Error {
         match outcomes {
             [] => error,
             _ => error.after(Self::encode(outcomes)),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::Value;
 use crate::catalog::Catalog;
-use crate::exec::Outcome;
+use crate::exec::StatementResult;
 use crate::prepare::Prepared;
 use crate::transaction::{Outcomes, SqlTransaction};
 use kernel_base::context::Context;
@@ -78,7 +78,11 @@ impl Database {
         reply
     }
 
-    pub fn run_prepared(&mut self, prepared: Arc<Prepared>, params: &[Value]) -> Result<Outcome> {
+    pub fn run_prepared(
+        &mut self,
+        prepared: Arc<Prepared>,
+        params: &[Value],
+    ) -> Result<StatementResult> {
         if prepared.is_dynamic() {
             let outcome = self.run_dynamic(&prepared, params)?;
             return self.fill_indexes().map(|()| outcome);

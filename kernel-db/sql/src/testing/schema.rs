@@ -9,7 +9,7 @@ use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::cluster::SinglePartition;
-use crate::exec::{ExecCtx, Outcome, before_commit};
+use crate::exec::{ExecCtx, StatementResult, before_commit};
 use crate::prepare::Prepared;
 use crate::schema::{
     Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, commit_rows, decode, end_backfill,
@@ -38,7 +38,11 @@ impl Database {
 
     /// Runs a statement that may change the schema, as a transaction of its own. The index of a
     /// CREATE INDEX is left unfilled.
-    pub fn run_dynamic(&mut self, prepared: &Prepared, params: &[Value]) -> Result<Outcome> {
+    pub fn run_dynamic(
+        &mut self,
+        prepared: &Prepared,
+        params: &[Value],
+    ) -> Result<StatementResult> {
         let ids: Range<u32> = decode(&self.in_system_group(&SchemaWork::ReserveIds(0))?)?;
         let mut access = SchemaAccess::single_user(ids.start);
         (access.is_alone, access.history_s) = (true, self.history_s);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Database;
-use crate::exec::Outcome;
+use crate::exec::StatementResult;
 use crate::prepare::{Prepared, prepare};
 use crate::{Value, text};
 use kernel_base::Result;
@@ -41,15 +41,15 @@ impl Database {
     }
 
     /// Runs each statement of `sql` as a transaction of its own; the last outcome.
-    pub fn run(&mut self, sql: &str) -> Result<Outcome> {
-        let mut last = Outcome::default();
+    pub fn run(&mut self, sql: &str) -> Result<StatementResult> {
+        let mut last = StatementResult::default();
         for (_, text) in parse_many(sql)? {
             last = self.run_one(&text, &[])?;
         }
         Ok(last)
     }
 
-    pub fn run_one(&mut self, sql: &str, params: &[Value]) -> Result<Outcome> {
+    pub fn run_one(&mut self, sql: &str, params: &[Value]) -> Result<StatementResult> {
         let prepared = Arc::new(prepare(&self.catalog, sql, &[])?);
         self.run_prepared(prepared, params)
     }

@@ -441,6 +441,10 @@ mod tests {
                 "{sql}"
             );
         }
+    }
+
+    #[test]
+    fn malformed_commands_are_syntax_errors() {
         for sql in [
             "SET",
             "SET x",

@@ -12,7 +12,7 @@ use kernel_base::error::{Error, Notice, Result};
 
 /// What a statement gave.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Outcome {
+pub struct StatementResult {
     pub rows: Vec<Vec<Value>>,
     /// Command tag, such as `INSERT 0 1`.
     pub tag: String,
@@ -41,7 +41,7 @@ pub fn row_bytes(row: &[Value]) -> u64 {
     row.iter().map(|value| value.bytes() as u64).sum()
 }
 
-pub fn encode(outcomes: &[Outcome]) -> Bytes {
+pub fn encode(outcomes: &[StatementResult]) -> Bytes {
     // Growing the buffer would copy large values again.
     let rows = outcomes.iter().flat_map(|outcome| &outcome.rows);
     let value_bytes: usize = rows.flatten().map(|value| value.bytes() + 4).sum();
@@ -73,7 +73,7 @@ pub fn put_notices(out: &mut Vec<u8>, notices: &[Notice]) {
     }
 }
 
-pub fn decode(reply: &Bytes) -> Result<Vec<Outcome>> {
+pub fn decode(reply: &Bytes) -> Result<Vec<StatementResult>> {
     let rest = &mut &reply[..];
     let outcomes = take_count(rest).and_then(|count| {
         let mut outcomes = Vec::with_capacity(count);
@@ -85,7 +85,7 @@ pub fn decode(reply: &Bytes) -> Result<Vec<Outcome>> {
     outcomes.ok_or_else(|| Error::internal("a reply is damaged"))
 }
 
-fn outcome(reply: &Bytes, rest: &mut &[u8]) -> Option<Outcome> {
+fn outcome(reply: &Bytes, rest: &mut &[u8]) -> Option<StatementResult> {
     let tag = string(rest)?;
     let count = take_len(rest)?;
     let row_count = take_count(rest)?;
@@ -103,7 +103,7 @@ fn outcome(reply: &Bytes, rest: &mut &[u8]) -> Option<Outcome> {
             hint: optional(rest)?,
         });
     }
-    Some(Outcome {
+    Some(StatementResult {
         rows,
         tag,
         count,

@@ -12,7 +12,7 @@ use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
 use kernel_sql::cluster::SystemTables;
-use kernel_sql::exec::{self, ExecCtx, Outcome};
+use kernel_sql::exec::{self, ExecCtx, StatementResult};
 use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
 
 /// What a transaction does.
@@ -31,7 +31,7 @@ pub(super) struct SqlBody {
 }
 
 impl Body for SqlBody {
-    type Output = Vec<Outcome>;
+    type Output = Vec<StatementResult>;
 
     fn writes(&self) -> bool {
         match &self.program {
@@ -40,7 +40,7 @@ impl Body for SqlBody {
         }
     }
 
-    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<Outcome>> {
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<StatementResult>> {
         let mut env = self.env.clone();
         env.budget = budget;
         let result = self.run_program(store, &mut env);
@@ -53,15 +53,15 @@ impl Body for SqlBody {
 }
 
 impl SqlBody {
-    fn run_program(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<Outcome>> {
+    fn run_program(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Vec<StatementResult>> {
         let work = match &self.program {
             Program::Statements(work) => work,
             Program::Backfill(step) => {
                 let next = exec::backfill(step, store, env)?;
                 let rows = next.into_iter().map(|next| vec![Value::Bytea(next)]);
-                return Ok(vec![Outcome {
+                return Ok(vec![StatementResult {
                     rows: rows.collect(),
-                    ..Outcome::default()
+                    ..StatementResult::default()
                 }]);
             }
         };
@@ -85,7 +85,7 @@ impl SqlBody {
 impl Respond for SqlBody {
     type Response = Vec<kernel_pg_server::Outcome>;
 
-    fn encode(&self, outcomes: &Vec<Outcome>) -> Bytes {
+    fn encode(&self, outcomes: &Vec<StatementResult>) -> Bytes {
         Outcomes::encode(outcomes)
     }
 
@@ -96,7 +96,7 @@ impl Respond for SqlBody {
         }
     }
 
-    fn admit(&self, outcomes: Vec<Outcome>) -> Result<Self::Response> {
+    fn admit(&self, outcomes: Vec<StatementResult>) -> Result<Self::Response> {
         let mut response: Self::Response = outcomes.into_iter().map(Into::into).collect();
         kernel_pg_server::Outcome::hold(&mut response, &self.unsent)?;
         Ok(response)

@@ -168,7 +168,11 @@ impl Gateway {
         Ok(done)
     }
 
-    async fn run_all(&self, open: &mut OpenTxn, dynamic: &Dynamic) -> Result<Vec<exec::Outcome>> {
+    async fn run_all(
+        &self,
+        open: &mut OpenTxn,
+        dynamic: &Dynamic,
+    ) -> Result<Vec<exec::StatementResult>> {
         let mut done = Vec::with_capacity(dynamic.statements.len());
         for ((plan, params), calls) in dynamic.statements.iter().zip(&dynamic.calls) {
             open.env.seed = rand::random();

@@ -26,7 +26,7 @@ use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::{Answers, SessionCall};
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
-use kernel_sql::exec::{ExecCtx, Outcome, TxnState};
+use kernel_sql::exec::{ExecCtx, StatementResult, TxnState};
 use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key, commit_rows};
 
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
@@ -72,7 +72,7 @@ struct Statement {
 }
 
 impl Body for Statement {
-    type Output = (Outcome, TxnState, Answers);
+    type Output = (StatementResult, TxnState, Answers);
 
     fn writes(&self) -> bool {
         self.plan.prepared.writes()
@@ -232,7 +232,11 @@ impl OpenTxn {
 
 impl Gateway {
     /// Runs one statement. After an error it has no effect, apart from the locks that it took.
-    pub(super) async fn run_in(&self, open: &mut OpenTxn, request: &Request) -> Result<Outcome> {
+    pub(super) async fn run_in(
+        &self,
+        open: &mut OpenTxn,
+        request: &Request,
+    ) -> Result<StatementResult> {
         let savepoint = open.savepoint();
         let is_first = open.snapshot_version.is_none();
         let result = loop {
@@ -270,7 +274,11 @@ impl Gateway {
     }
 
     /// Returns none if the run must be undone and repeated.
-    async fn run_once(&self, open: &mut OpenTxn, request: &Request) -> Result<Option<Outcome>> {
+    async fn run_once(
+        &self,
+        open: &mut OpenTxn,
+        request: &Request,
+    ) -> Result<Option<StatementResult>> {
         let deadline = request.bounds.end().into();
         let is_dynamic = request.plan.is_dynamic();
         if is_dynamic {
@@ -291,10 +299,7 @@ impl Gateway {
         if plan.is_dynamic() && !is_dynamic {
             Box::pin(self.provide_ids(open, request)).await?;
         }
-        let report = plan.is_dynamic().then(|| {
-            let report = (open.access.clone(), Dependencies::default());
-            Arc::new(Mutex::new(report))
-        });
+        let report = plan.is_dynamic().then(|| new_report(&open.access));
         let scope = self.scope([(&*plan.prepared, &*request.params)], &open.env)?;
         let job = Job {
             scope: Arc::clone(&scope),
@@ -312,11 +317,9 @@ impl Gateway {
             },
         };
         let result = open.txn.run(job, isolation).await;
-        let is_final = |e: &Error| matches!(e.sqlstate(), "57014" | "40001" | "40P01" | "55P03");
         let mut is_stale = false;
         if let Some(report) = report {
-            let (access, read) =
-                std::mem::take(&mut *report.lock().unwrap_or_else(PoisonError::into_inner));
+            let (access, read) = take_report(&report);
             open.access = access;
             if !result.as_ref().is_err_and(is_final) {
                 let error = result.as_ref().err();
@@ -458,4 +461,17 @@ fn check_ids(catalog: &Catalog, access: &SchemaAccess) -> Result<()> {
         }
         false => Ok(()),
     }
+}
+
+fn new_report(access: &SchemaAccess) -> Report {
+    Arc::new(Mutex::new((access.clone(), Dependencies::default())))
+}
+
+fn take_report(report: &Report) -> (SchemaAccess, Dependencies) {
+    std::mem::take(&mut *report.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// True for a cancellation, a conflict or a lock timeout. Another run of the statement does not help.
+fn is_final(error: &Error) -> bool {
+    matches!(error.sqlstate(), "57014" | "40001" | "40P01" | "55P03")
 }

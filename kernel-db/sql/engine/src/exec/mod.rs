@@ -70,7 +70,7 @@ pub use foreign_keys::{set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, StoreKind, TxnEnv};
-pub use kernel_sql_types::reply::{Outcome, row_bytes};
+pub use kernel_sql_types::reply::{StatementResult, row_bytes};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
@@ -425,10 +425,10 @@ impl Done {
     }
 
     /// The outcome, without notices.
-    pub(crate) fn into_outcome(self) -> Outcome {
+    pub(crate) fn into_outcome(self) -> StatementResult {
         let mut tag = Vec::with_capacity(self.verb.len() + 4);
         put_tag(&mut tag, self.verb, self.count);
-        Outcome {
+        StatementResult {
             tag: String::from_utf8(tag).unwrap_or_default(),
             rows: self.rows,
             count: self.count,

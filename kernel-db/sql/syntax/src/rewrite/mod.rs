@@ -1,8 +1,8 @@
 //! Rewrites the tokens of PostgreSQL's syntax that `sqlparser` lacks into forms that it accepts.
 //!
 //! Most rewrites leave a **mark**: a quoted name that starts with NUL, which no statement can
-//! contain. Marks are private to this crate. [`kernel_sql_engine::clauses`] reads them from a tree, and
-//! [`kernel_sql_engine::print`] removes them from text. New syntax gets a parser, not a mark.
+//! contain. Marks are private to this crate. [`crate::clauses`] reads them from a tree, and
+//! [`crate::print`] removes them from text. New syntax gets a parser, not a mark.
 //!
 //! In this file, `TABLE t` becomes `SELECT * FROM t`, AS OF SYSTEM TIME is returned beside the
 //! statement, and COST and ROWS of CREATE FUNCTION become SET clauses.
