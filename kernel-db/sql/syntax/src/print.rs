@@ -8,14 +8,14 @@ pub fn has_marks(printed: &str) -> bool {
     printed.contains('\0')
 }
 
-/// The printed query of a view in PostgreSQL's syntax, without the parser's marks. Release 0.1.0
+/// The printed query of a view or a policy in PostgreSQL's syntax, without the marks. Release 0.1.0
 /// stored the marks, and [`parse_query`] reads both forms.
-pub fn view_text(printed: String) -> String {
+pub fn query_text(printed: String) -> String {
     if !has_marks(&printed) {
         return printed;
     }
     let standard = standard_text(printed.clone());
-    // A view must never change its meaning, so text that parses differently keeps its marks.
+    // A query must never change its meaning, so text that parses differently keeps its marks.
     let is_same = parse_query(&standard).is_ok_and(|query| query.to_string() == printed);
     if is_same { standard } else { printed }
 }

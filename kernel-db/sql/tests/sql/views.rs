@@ -44,3 +44,58 @@ fn a_view_with_the_marks_of_a_release_is_read_and_loses_them_at_a_rename() {
     assert!(!stored(&db).contains(r"\u0000"));
     assert_eq!(db.show("SELECT k FROM v"), ["2"]);
 }
+
+#[test]
+fn a_policy_is_stored_without_marks_and_one_with_the_marks_of_a_release_is_read() {
+    let mut db = Database::with(
+        "CREATE TABLE t (k int PRIMARY KEY);
+         INSERT INTO t VALUES (2), (5);
+         CREATE ROLE reader;
+         GRANT SELECT ON t TO reader;
+         ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY p ON t USING (k IN (SELECT n FROM ROWS FROM (generate_series(1, 3)) r (n)));
+         CREATE FUNCTION visible() RETURNS bigint LANGUAGE plpgsql SECURITY DEFINER AS $$
+             DECLARE n bigint; BEGIN EXECUTE 'SELECT count(*) FROM t' INTO n; RETURN n; END $$;
+         ALTER FUNCTION visible OWNER TO reader",
+    );
+    let stored = |db: &Database| String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
+    for rename in [
+        "ALTER TABLE t RENAME k TO id",
+        "ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME TO t",
+    ] {
+        assert!(!stored(&db).contains(r"\u0000"));
+        let released = stored(&db).replace("ROWS FROM ", r#"\"\u0000rows from\""#);
+        db.catalog = Arc::new(Catalog::from_bytes(released.as_bytes()).unwrap());
+        assert!(stored(&db).contains(r"\u0000rows from"));
+        assert_eq!(db.show("SELECT visible()"), ["1"]);
+        let shown = db.show("SELECT qual FROM pg_policies").remove(0);
+        assert!(shown.contains("ROWS FROM (generate_series"), "{shown:?}");
+        db.run(rename).unwrap();
+        assert!(!stored(&db).contains(r"\u0000"), "{rename}");
+        assert_eq!(db.show("SELECT visible()"), ["1"]);
+    }
+}
+
+/// Only a subquery can hold a mark, and these are parsed without the rewrites that make marks.
+#[test]
+fn no_other_stored_expression_takes_a_subquery() {
+    let mut db = Database::with(
+        "CREATE TABLE t (k int PRIMARY KEY);
+         CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
+    );
+    for sql in [
+        "ALTER TABLE t ADD CHECK (k = @)",
+        "ALTER TABLE t ALTER k SET DEFAULT @",
+        "ALTER TABLE t ADD g int GENERATED ALWAYS AS (@) STORED",
+        "CREATE INDEX ON t ((k + @))",
+        "CREATE INDEX ON t (k) WHERE k = @",
+        "CREATE TRIGGER r BEFORE INSERT ON t FOR EACH ROW WHEN (NEW.k = @) EXECUTE FUNCTION f()",
+        "CREATE FUNCTION g(a int DEFAULT @) RETURNS int LANGUAGE sql AS 'SELECT a'",
+    ] {
+        let sql = sql.replace(
+            '@',
+            "(SELECT n FROM ROWS FROM (generate_series(1, 1)) r (n))",
+        );
+        assert_eq!(db.fails(&sql), "0A000", "{sql}");
+    }
+}

@@ -13,7 +13,6 @@ use kernel_sql_engine::bind::view::{
     ColumnUse, column_use, readers_through_functions, rename_column,
 };
 use kernel_sql_engine::catalog::{Catalog, ColumnDef, Object, Privileges, Table, View};
-use kernel_sql_syntax::print::view_text;
 
 impl Change<'_> {
     pub(crate) fn follow_changes(&mut self, before: &Catalog) -> Result<()> {
@@ -41,10 +40,8 @@ impl Change<'_> {
         }
         for oid in stale {
             let mut object = self.stored(oid)?;
-            let is_view = object.as_view().is_some();
             for text in object.texts_mut() {
-                let printed = renamed(&before, &self.catalog, text).0;
-                *text = if is_view { view_text(printed) } else { printed };
+                *text = renamed(&before, &self.catalog, text).0;
             }
             self.catalog.put(object);
         }
@@ -131,7 +128,7 @@ impl Change<'_> {
                     (_, Some(new)) if is_retyped(new) => return Err(type_in_use(name, &user)),
                     (ColumnUse::Renamable, Some(new)) => {
                         let renamed = rename_column(before, &view.query, oid, name, &new.name)?;
-                        view.query = view_text(renamed.0);
+                        view.query = renamed.0;
                         self.catalog.put(view);
                     }
                     (ColumnUse::Fixed, Some(_)) => {

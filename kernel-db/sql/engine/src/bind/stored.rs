@@ -13,6 +13,7 @@ use crate::catalog::{Catalog, PG_TEMP, Relation};
 use crate::functions::is_function;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::{self, parse_query};
+use kernel_sql_syntax::print::query_text;
 use kernel_sql_syntax::{ident, object_name, walk};
 use kernel_sql_types::quote::{identifier_list, quoted_identifier};
 
@@ -128,7 +129,7 @@ impl<'a> Renamer<'a> {
     /// Text that names nothing, or cannot be parsed, is returned as it is.
     fn text(self, text: &str) -> (String, Vec<u32>) {
         let (named, written) = if let Ok(mut query) = parse_query(text) {
-            (self.run(&mut query), query.to_string())
+            (self.run(&mut query), query_text(query.to_string()))
         } else if let Ok(mut expr) = parser::parse_expression(text) {
             (self.run(&mut expr), expr.to_string())
         } else {

@@ -11,6 +11,7 @@ use crate::catalog::{Catalog, Object, Relation, Table, View};
 use kernel_base::error::Result;
 use kernel_sql_syntax::clauses::is_all_fields;
 use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_syntax::print::query_text;
 use kernel_sql_syntax::{ident, object_name, walk};
 
 /// How a view uses a column.
@@ -67,7 +68,7 @@ pub fn rename_column(
         found: ColumnUse::None,
     };
     let _ = walk::edit(&mut query, &mut finder);
-    Ok((query.to_string(), finder.found))
+    Ok((query_text(query.to_string()), finder.found))
 }
 
 /// The items of a FROM clause, and all joins in parentheses within them.

@@ -20,7 +20,7 @@ use crate::catalog::{Catalog, ColumnDef};
 use crate::prepare::Prepared;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
-use kernel_sql_syntax::print::view_text;
+use kernel_sql_syntax::print::query_text;
 use kernel_sql_syntax::{ident, object_name, walk};
 
 /// What the catalogue stores of a view's query.
@@ -81,7 +81,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
         false => query.to_string(),
     };
     Ok(Definition {
-        text: view_text(text),
+        text: query_text(text),
         columns,
         depends,
     })

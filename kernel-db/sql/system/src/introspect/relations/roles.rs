@@ -14,6 +14,7 @@ use kernel_sql_engine::bind::stored::identifier;
 use kernel_sql_engine::catalog::{
     AclKind, BOOTSTRAP_ROLE, Catalog, PUBLIC_ROLE, Policy, PolicyCommand, Role, Table,
 };
+use kernel_sql_syntax::print::standard_text;
 use kernel_sql_syntax::{ident, walk};
 use kernel_sql_types::Value;
 
@@ -160,7 +161,7 @@ fn condition(table: &Table, text: Option<&String>) -> Option<String> {
         }
         ControlFlow::<()>::Continue(())
     });
-    Some(condition.to_string())
+    Some(standard_text(condition.to_string()))
 }
 
 pub(super) fn policies(rows: &mut Rows<'_>, catalog: &Catalog) {
