@@ -228,6 +228,11 @@ impl Change<'_> {
         self.execute_as(actor, sql)
     }
 
+    /// The protocol version that all nodes use.
+    pub(super) fn protocol(&self) -> u32 {
+        self.access.protocol
+    }
+
     pub(super) fn is_read_only(&self) -> bool {
         self.access.read_only
     }

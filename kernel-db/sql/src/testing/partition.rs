@@ -29,6 +29,8 @@ pub struct Database {
     pub wall_us: i64,
     /// How long the rows that TRUNCATE removes stay.
     pub history_s: u64,
+    /// The active protocol version. By default every format may be stored.
+    pub protocol: u32,
     /// The context of statements that may change the schema.
     pub context: Option<Arc<Context>>,
     seed: u64,
@@ -46,6 +48,7 @@ impl Database {
             steps_max,
             wall_us,
             history_s: 0,
+            protocol: u32::MAX,
             context: None,
             seed: 0,
         }

@@ -3,6 +3,7 @@
 mod audit;
 mod catalogue;
 mod compilation;
+mod duties;
 mod executors;
 mod explain;
 mod functions;

@@ -113,6 +113,7 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
         }
         GovernanceCommand::Purpose { purpose } => {
             session.install().await?;
+            session.execute(sql::DECLARE, &[]).await?;
             session.execute(ADD_PURPOSE, &[&purpose]).await?;
             (
                 format!("sessions can SET dbos.purpose = '{purpose}'"),

@@ -65,7 +65,8 @@ impl Gateway {
         let txn = self.txns.begin(context.as_ref().map_or(0, |c| c.pid));
         let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
-        OpenTxn::new(txn, env, self.config.history_window_s)
+        let protocol = self.event_loop.loops().versions.get().active;
+        OpenTxn::new(txn, env, self.config.history_window_s, protocol)
     }
 
     /// One statement of an explicit transaction. On an error it has no effect.

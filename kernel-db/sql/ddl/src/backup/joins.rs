@@ -1,4 +1,5 @@
-//! The objects through which machines join a cluster. `dbos cluster token` creates them.
+//! The objects through which machines join a cluster: the roles of join tokens, and tables with the
+//! option `dbos.cluster_local`.
 //!
 //! Their contents are valid only in their own cluster. So a backup leaves the contents out, and a
 //! cluster that has nothing else counts as empty.
@@ -6,19 +7,9 @@
 use std::sync::Arc;
 
 use crate::role_uses;
-use kernel_sql_engine::catalog::{Catalog, DEFAULT_DATABASE, Meta, Object, Role};
+use kernel_sql_engine::catalog::{Catalog, Object, Role};
 use kernel_sql_types::admin::is_join_role;
-
-const SCHEMA: &str = "dbos_cluster";
-const TABLES: [&str; 2] = ["invitation", "machine"];
-
-fn is_join_schema(object: &Object) -> bool {
-    (object.as_schema()).is_some_and(|s| s.name == SCHEMA && s.meta.parent == DEFAULT_DATABASE)
-}
-
-pub(super) fn is_join_table(catalog: &Catalog, name: &str, meta: &Meta) -> bool {
-    TABLES.contains(&name) && catalog.object(meta.parent).is_some_and(is_join_schema)
-}
+use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 fn is_in_use(catalog: &Catalog, role: &Role) -> bool {
     let oid = role.meta.oid;
@@ -47,9 +38,14 @@ pub fn drop_join_object(catalog: &Catalog, object: &Object) -> Option<String> {
         Object::Role(role) if is_join_role(&role.name) && !is_in_use(catalog, role) => {
             Some(format!("DROP ROLE IF EXISTS {}", role.name))
         }
-        Object::Table(table) if is_join_table(catalog, &table.name, &table.meta) => {
-            Some(format!("DROP TABLE IF EXISTS {SCHEMA}.{}", table.name))
+        Object::Table(table) if catalog.is_cluster_local(table) => {
+            let name = qualified(&table.schema, &table.name);
+            Some(format!("DROP TABLE IF EXISTS {name}"))
         }
-        _ => is_join_schema(object).then(|| format!("DROP SCHEMA IF EXISTS {SCHEMA}")),
+        Object::Schema(schema) if catalog.is_cluster_local_schema(schema) => {
+            let name = quoted_identifier(&schema.name);
+            Some(format!("DROP SCHEMA IF EXISTS {name}"))
+        }
+        _ => None,
     }
 }

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::joins::is_join_table;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot};
 use kernel_sql_engine::catalog::{AUDIT, Catalog, Table};
@@ -34,7 +33,7 @@ impl Selection {
     pub fn of(catalog: &Catalog) -> Self {
         let mut ranges = BTreeMap::new();
         let tables = catalog.all_tables();
-        let tables = tables.filter(|table| !is_join_table(catalog, &table.name, &table.meta));
+        let tables = tables.filter(|table| !catalog.is_cluster_local(table));
         for table in tables.chain([&*AUDIT]) {
             let entries = table
                 .all_indexes()

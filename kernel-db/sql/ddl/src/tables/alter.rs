@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::super::Change;
 use super::capture::{reset_capture, set_capture};
+use super::duties::{reset_duties, set_duties};
 use super::personal::{reset_personal, set_personal};
 use super::retype::is_conversion_input;
 use super::storage::{reset_options, set_options};
@@ -222,10 +223,12 @@ impl Change<'_> {
             Action::SetOptions(added) => {
                 set_capture(&mut new, added)?;
                 set_personal(&mut new, added)?;
+                set_duties(self, &mut new, added)?;
             }
             Action::ResetOptions(removed) => {
                 reset_capture(&mut new, removed);
                 reset_personal(&mut new, removed);
+                reset_duties(self, &mut new, removed)?;
             }
             _ => {}
         }

@@ -3,6 +3,7 @@
 use super::super::Change;
 use super::capture::set_capture;
 use super::columns::{add_row_id, push_column};
+use super::duties::set_duties;
 use super::personal::set_personal;
 use super::storage::set_options;
 use super::{Target, is_temporary};
@@ -40,6 +41,7 @@ impl Change<'_> {
             ..Table::default()
         };
         set_options(&mut table.options, &create.options, false)?;
+        set_duties(self, &mut table, &create.options)?;
         let count = match &create.query {
             Some(source) => self.create_from_query(table, source)?,
             None => self

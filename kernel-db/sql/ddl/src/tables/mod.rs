@@ -12,6 +12,7 @@ mod constraints;
 mod create;
 mod create_as;
 mod drop;
+mod duties;
 mod foreign_keys;
 mod index;
 mod like;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::super::Change;
 use super::Target;
 use super::capture::is_capture_option;
+use super::duties::is_duty_option;
 use super::personal::is_personal_option;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
@@ -160,7 +161,8 @@ pub(super) fn set_options(
         "vacuum_",
     ];
     reset_options(options, added);
-    let is_apart = |own: &str| is_capture_option(own) || is_personal_option(own);
+    let is_apart =
+        |own: &str| is_capture_option(own) || is_personal_option(own) || is_duty_option(own);
     let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_apart(own));
     for option in added.iter().filter(is_stored) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));

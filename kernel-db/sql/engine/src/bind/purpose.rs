@@ -10,9 +10,6 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_types::quote::{qualified, quoted_identifier, quoted_literal};
 
-/// The governance service installs this schema.
-const SCHEMA: &str = "governance";
-
 impl Binder<'_> {
     /// True if the statement must not see all values of `table`. Policies see all values.
     pub(super) fn withholds(&self, table: &Table) -> bool {
@@ -26,21 +23,33 @@ impl Binder<'_> {
     pub(super) fn looks_up_opt_outs(&self, table: &Table) -> bool {
         self.authority.is_withholding
             && self.authority.policies.is_empty()
-            && (table.schema.as_str(), table.name.as_str()) == (SCHEMA, "opt_out")
+            && self
+                .opt_outs()
+                .is_ok_and(|own| own.meta.oid == table.meta.oid)
+    }
+
+    /// The table that lists the opt-outs. 55000 unless there is exactly one.
+    fn opt_outs(&self) -> Result<&Table> {
+        let (problem, hint) = match self.catalog.opt_out_tables()[..] {
+            [only] => return Ok(only),
+            [] => (
+                "no superuser has installed a table of opt-outs",
+                "add the first purpose as a superuser, or RESET dbos.purpose",
+            ),
+            _ => (
+                "several tables list opt-outs",
+                "RESET the option dbos.opt_outs of all but one",
+            ),
+        };
+        Err(Error::new("55000", format!("dbos.purpose is set, but {problem}")).hint(hint))
     }
 
     /// The query that stands for `table`.
     pub(super) fn permitted_rows(&mut self, table: &Table) -> Result<Query> {
         self.require_select(table.secured())?;
-        // The query calls a function of that schema with the session's privileges.
-        let schema = self.catalog.schema(SCHEMA);
-        if !schema.is_some_and(|own| self.catalog.is_superuser_role(own.meta.owner)) {
-            let message =
-                "dbos.purpose is set, but no superuser has installed the schema governance";
-            return Err(Error::new("55000", message).hint("run `dbos governance purpose NAME`"));
-        }
         let purpose = self.catalog.scope().purpose.as_deref().unwrap_or_default();
-        let (parsed, reader) = (parse_query(&text(table, purpose)?)?, self.reader());
+        let parsed = parse_query(&text(table, self.opt_outs()?, purpose)?)?;
+        let reader = self.reader();
         let mut query = self.with_authority(
             |authority| authority.is_withholding = true,
             |binder| binder.isolated(reader, true, |binder| binder.query(&parsed)),
@@ -86,12 +95,16 @@ pub(super) fn locked_part(query: &Query) -> Option<&'static str> {
     query.table_key.is_some().then_some("t")
 }
 
-fn text(table: &Table, purpose: &str) -> Result<String> {
+fn text(table: &Table, opt_outs: &Table, purpose: &str) -> Result<String> {
     let subject = table.subject_column();
     let subject = subject.ok_or_else(|| Error::internal("personal columns without a subject"))?;
     let (subject, purpose) = (quoted_identifier(&subject.name), quoted_literal(purpose));
-    let is_permitted =
-        format!("(SELECT {SCHEMA}.require_purpose({purpose})) AND o.subject IS NULL");
+    let check = qualified(
+        &opt_outs.schema,
+        opt_outs.purpose_check().unwrap_or_default(),
+    );
+    let opt_outs = qualified(&opt_outs.schema, &opt_outs.name);
+    let is_permitted = format!("(SELECT {check}({purpose})) AND o.subject IS NULL");
     let mut columns = Vec::new();
     for (position, column) in table.visible_columns().iter().enumerate() {
         let name = quoted_identifier(&column.name);
@@ -103,7 +116,7 @@ fn text(table: &Table, purpose: &str) -> Result<String> {
     let name = qualified(&table.schema, &table.name);
     // Unlike EXISTS, a join changes from lookups to hashing when it meets many rows.
     Ok(format!(
-        "SELECT {} FROM {name} t LEFT JOIN {SCHEMA}.opt_out o \
+        "SELECT {} FROM {name} t LEFT JOIN {opt_outs} o \
          ON o.purpose = {purpose} AND o.subject = t.{subject}::text",
         columns.join(", ")
     ))

@@ -21,6 +21,7 @@ mod object;
 pub mod oid;
 mod options;
 mod past;
+mod released;
 mod resolve;
 mod restore;
 mod result;

@@ -24,6 +24,8 @@ pub(super) enum Space {
     /// Objects, by an object that they depend on. The name is empty.
     Dependent,
     Role,
+    /// The tables of all databases that list opt-outs. The parent is 0, and the name is empty.
+    OptOuts,
 }
 
 /// Space, parent, name, oid.
@@ -74,7 +76,7 @@ impl Names {
 
 impl Space {
     fn has_names(self) -> bool {
-        !matches!(self, Self::Storage | Self::Dependent)
+        !matches!(self, Self::Storage | Self::Dependent | Self::OptOuts)
     }
 }
 
@@ -120,6 +122,9 @@ fn entries(object: &Object) -> Vec<Entry> {
     if let Object::Table(table) = object {
         entries.push((Space::Storage, table.id, String::new(), meta.oid));
         entries.extend(table.indexes.iter().map(|i| named(Space::Index, &i.name)));
+        if table.purpose_check().is_some() {
+            entries.push((Space::OptOuts, 0, String::new(), meta.oid));
+        }
         if !table.hidden_row_id {
             entries.push(named(Space::Index, &table.primary_key_name));
         }

@@ -6,6 +6,7 @@
 
 mod capture;
 mod constraint;
+mod duties;
 mod index;
 mod layout;
 mod personal;
@@ -145,6 +146,12 @@ pub struct Table {
     /// None for a table without personal data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub personal: Option<Personal>,
+    /// The option `dbos.opt_outs`. Read it through [`Table::purpose_check`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub opt_outs: Option<String>,
+    /// The option `dbos.cluster_local`. Read it through [`super::Catalog::is_cluster_local`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cluster_local: bool,
     /// The names that columns have lost while the table was captured or marked. In an event, such a
     /// name may mean another column than today.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

@@ -1,4 +1,3 @@
--- A backup leaves out the rows of these tables, and a restore drops them from the new cluster.
 SET client_min_messages = warning;
 CREATE SCHEMA IF NOT EXISTS dbos_cluster;
 
@@ -20,3 +19,13 @@ CREATE TABLE IF NOT EXISTS dbos_cluster.machine (
     node_id int4 PRIMARY KEY,
     host text NOT NULL
 );
+
+-- A backup leaves out the rows of these tables, and a restore drops them from the new cluster. Until
+-- all nodes can store the option, they know the tables by their names.
+DO $$
+BEGIN
+    ALTER TABLE dbos_cluster.invitation SET (dbos.cluster_local = true);
+    ALTER TABLE dbos_cluster.machine SET (dbos.cluster_local = true);
+EXCEPTION WHEN object_not_in_prerequisite_state OR invalid_parameter_value THEN
+    NULL;
+END $$;

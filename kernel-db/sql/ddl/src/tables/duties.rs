@@ -1,0 +1,67 @@
+//! The storage parameters `dbos.opt_outs` and `dbos.cluster_local`, which only a superuser changes.
+//!
+//! Like the parameters of capture, they are not among a table's `reloptions`.
+
+use super::storage::{option_name, option_value};
+use crate::Change;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{DEFAULT_DATABASE, Table};
+
+const OPT_OUTS: &str = "dbos.opt_outs";
+const CLUSTER_LOCAL: &str = "dbos.cluster_local";
+
+/// A node of an older version would ignore the options.
+const FIRST_PROTOCOL: u32 = 14;
+
+/// `option` is `name` or `name=value`.
+pub(super) fn is_duty_option(option: &str) -> bool {
+    [OPT_OUTS, CLUSTER_LOCAL].contains(&option_name(option))
+}
+
+pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[String]) -> Result<()> {
+    let Some(first) = options.iter().find(|option| is_duty_option(option)) else {
+        return Ok(());
+    };
+    let name = option_name(first);
+    change.catalog.require_superuser(&format!("set {name}"))?;
+    if change.protocol() < FIRST_PROTOCOL {
+        let message = format!("{name} needs protocol version {FIRST_PROTOCOL}");
+        return Err(Error::new("55000", message).hint("upgrade all nodes first"));
+    }
+    if let Some(check) = option_value(options, OPT_OUTS) {
+        let overloads = change.catalog.functions_in(Some(&table.schema), check);
+        if overloads.is_empty() {
+            let message = format!("{OPT_OUTS} must name a function in the table's schema");
+            return Err(Error::new("22023", message));
+        }
+        table.opt_outs = Some(check.to_string());
+    }
+    match option_value(options, CLUSTER_LOCAL) {
+        None => {}
+        Some("false") => table.cluster_local = false,
+        Some("true") if change.catalog.scope().database == DEFAULT_DATABASE => {
+            table.cluster_local = true;
+        }
+        Some(_) => {
+            let message = format!("{CLUSTER_LOCAL} must be false, or true in the default database");
+            return Err(Error::new("22023", message));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn reset_duties(
+    change: &Change<'_>,
+    table: &mut Table,
+    options: &[String],
+) -> Result<()> {
+    for name in options.iter().map(|option| option_name(option)) {
+        match name {
+            OPT_OUTS => table.opt_outs = None,
+            CLUSTER_LOCAL => table.cluster_local = false,
+            _ => continue,
+        }
+        change.catalog.require_superuser(&format!("reset {name}"))?;
+    }
+    Ok(())
+}
