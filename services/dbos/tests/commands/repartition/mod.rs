@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 
 use serde_json::Value;
 use testkit::Home;
-use testkit::sql::{connect, eventually, query};
+use testkit::sql::{connect, eventually, query, state};
 use tokio_postgres::Client;
 
 struct Site(Home);
@@ -163,4 +163,20 @@ async fn bad_requests_are_refused_and_a_move_can_be_cancelled() {
     })
     .await;
     assert_eq!(query(&client, "SELECT sum(k) FROM t").await, "5151");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_statements_take_any_case_spacing_and_comments() {
+    let site = Site::new("cluster up --nodes 1 --partitions 2 --durability memory");
+    let client = site.connect(1).await;
+    for text in ["repartition status", "-- a\n Repartition /* b */ STATUS ;"] {
+        let row = client.query_one(text, &[]).await.unwrap();
+        assert_eq!(row.get::<_, i64>("partitions"), 2, "{text}");
+        client.simple_query(text).await.unwrap();
+    }
+    assert_eq!(state(&client, "repartition status now").await, "42601");
+    assert_eq!(
+        state(&client, "SELECT 1; repartition status").await,
+        "25001"
+    );
 }
