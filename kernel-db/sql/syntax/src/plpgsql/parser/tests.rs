@@ -191,7 +191,7 @@ fn parses_every_procedure_of_the_services() {
     let mut parsed = 0;
     for service in ["scheduler", "ipc", "dbfs"] {
         let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../..")
+            .join("../../..")
             .join(service)
             .join("sql");
         let mut pending = vec![folder];
