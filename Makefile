@@ -238,7 +238,7 @@ check: setup-check
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/mount scripts/notices.py ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
-	rustfmt --edition 2024 --check kernel-db/fuzz/build.rs kernel-db/fuzz/src/main.rs
+	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	$(CARGO) fmt $(HISTORY_MANIFEST) --check
 	$(NO_WARNINGS) $(CI_TEST) --no-run

@@ -147,7 +147,7 @@ impl Tree {
         }
         Err(
             Error::request(format!("{path} changes faster than it can be read"))
-                .sqlstate_is("55006"),
+                .sqlstate_is(sqlstate::OBJECT_IN_USE),
         )
     }
 
@@ -281,16 +281,16 @@ pub(crate) fn copy_overlap(target: &mut [u8], at: i64, source: &[u8], from: i64)
 
 pub(crate) fn too_large(bytes: usize, most: usize) -> Error {
     Error::request(format!("a write of {bytes} bytes, at most {most}"))
-        .sqlstate_is("54000")
+        .sqlstate_is(sqlstate::PROGRAM_LIMIT_EXCEEDED)
         .hint("write it in several pieces")
 }
 
 fn wrong_kind(path: &str) -> Error {
-    Error::request(format!("{path} is a directory")).sqlstate_is("42809")
+    Error::request(format!("{path} is a directory")).sqlstate_is(sqlstate::WRONG_OBJECT_TYPE)
 }
 
 pub(crate) fn range(why: &str) -> Error {
-    Error::request(why).sqlstate_is("22023")
+    Error::request(why).sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE)
 }
 
 #[cfg(test)]

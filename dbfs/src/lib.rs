@@ -177,7 +177,7 @@ impl FileSystem {
         let rows = self.client.read(user, sql, &[&user]).await?;
         let row = rows.first().ok_or_else(|| {
             Error::request(format!("no such user: {user}"))
-                .sqlstate_is("58P01")
+                .sqlstate_is(sqlstate::UNDEFINED_FILE)
                 .hint(format!("`dbos fs install --user {user}` makes the user"))
         })?;
         Ok(Tree::new(

@@ -42,7 +42,7 @@ impl Tree {
             .saturating_mul(places.len());
         if bytes > WRITE_MAX {
             let message = format!("a read of {bytes} bytes, at most {WRITE_MAX}");
-            return Err(Error::request(message).sqlstate_is("54000"));
+            return Err(Error::request(message).sqlstate_is(sqlstate::PROGRAM_LIMIT_EXCEEDED));
         }
         let (parents, names) = split(places.iter().map(|(path, _)| *path))?;
         let offsets: Vec<i64> = places.iter().map(|(_, offset)| *offset).collect();

@@ -97,7 +97,7 @@ fn split(path: &str) -> Option<(&str, &str)> {
 fn bad(path: &str, why: &str) -> Error {
     Error::request(format!("bad path {path:?}: {why}"))
         .hint("paths look like /directory/file")
-        .sqlstate_is("22023")
+        .sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE)
 }
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ impl Tree {
     pub async fn create(&self, path: &str, kind: Kind, block_size: Option<i32>) -> Result<()> {
         if kind == Kind::Directory {
             return Err(Error::request("create makes files")
-                .sqlstate_is("42809")
+                .sqlstate_is(sqlstate::WRONG_OBJECT_TYPE)
                 .hint("mkdir makes directories"));
         }
         self.make(path, kind, block_size.unwrap_or(self.block_size))
@@ -234,7 +234,11 @@ impl Tree {
         let replaced: bool = loop {
             match self.at_place(sql, &from, params).await {
                 // On PostgreSQL another file got the name at the same moment: that one is replaced, then.
-                Err(error) if matches!(error.sqlstate(), Some("23505" | "58P02")) => {}
+                Err(error)
+                    if matches!(
+                        error.sqlstate(),
+                        Some(sqlstate::UNIQUE_VIOLATION | sqlstate::DUPLICATE_FILE)
+                    ) => {}
                 rows => break first_field(&rows?)?,
             }
         };
@@ -399,7 +403,8 @@ pub(crate) fn kind_of(row: &Row, column: usize) -> Result<Kind> {
 }
 
 pub(crate) fn missing(parent: &str, name: &str) -> Error {
-    Error::request(format!("no such file or directory: {name} in {parent}")).sqlstate_is("58P01")
+    Error::request(format!("no such file or directory: {name} in {parent}"))
+        .sqlstate_is(sqlstate::UNDEFINED_FILE)
 }
 
 /// A fresh random number for a file.

@@ -23,7 +23,7 @@ pub use schema::{
 };
 
 /// A worker or task that is not there: a worker that was reaped, say.
-pub const NOT_THERE: &str = "P0002";
+pub const NOT_THERE: &str = sqlstate::NO_DATA_FOUND;
 
 /// A longer wait for a task is several calls: a statement may wait for as long as its timeout, 30 s by default.
 const WAIT_STEP: Duration = Duration::from_secs(5);

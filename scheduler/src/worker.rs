@@ -35,7 +35,7 @@ pub const EXIT_NOT_STARTED: i32 = 127;
 /// A task that signal N ended has this exit code plus N.
 pub const EXIT_SIGNALLED: i32 = 128;
 /// The SQLSTATE with which a worker ends if a live process has its id.
-pub const ID_TAKEN: &str = "42710";
+pub const ID_TAKEN: &str = sqlstate::DUPLICATE_OBJECT;
 
 /// How often a worker shows its runners that it is neither dead nor suspended.
 const RENEW_INTERVAL: Duration = Duration::from_millis(250);

@@ -12,17 +12,21 @@ pub(crate) fn errno(error: Error) -> Errno {
         return Errno::from_i32(number);
     }
     match sqlstate {
-        "58P01" => Errno::ENOENT,
-        "58P02" | "23505" => Errno::EEXIST,
-        "55000" if error.message().starts_with("directory not empty") => Errno::ENOTEMPTY,
-        "42501" => Errno::EACCES,
-        "22023" => Errno::EINVAL,
-        "53400" => {
+        sqlstate::UNDEFINED_FILE => Errno::ENOENT,
+        sqlstate::DUPLICATE_FILE | sqlstate::UNIQUE_VIOLATION => Errno::EEXIST,
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE
+            if error.message().starts_with("directory not empty") =>
+        {
+            Errno::ENOTEMPTY
+        }
+        sqlstate::INSUFFICIENT_PRIVILEGE => Errno::EACCES,
+        sqlstate::INVALID_PARAMETER_VALUE => Errno::EINVAL,
+        sqlstate::CONFIGURATION_LIMIT_EXCEEDED => {
             tracing::warn!(%error, "a request fails with ENOSPC");
             Errno::ENOSPC
         }
         // The moment of a read-only mount has left the history window.
-        "72000" => Errno::ESTALE,
+        sqlstate::SNAPSHOT_TOO_OLD => Errno::ESTALE,
         _ => {
             tracing::warn!(%error, "a request fails with EIO");
             Errno::EIO

@@ -190,7 +190,13 @@ impl Checker<'_> {
             );
             let params: Params<'_> = &[&after[0], &after[1], &after[2]];
             let rows = match self.client.read_all(&sql, &params[..depth]).await {
-                Err(error) if limit > 1 && matches!(error.sqlstate(), Some("54000" | "57014")) => {
+                Err(error)
+                    if limit > 1
+                        && matches!(
+                            error.sqlstate(),
+                            Some(sqlstate::PROGRAM_LIMIT_EXCEEDED | sqlstate::QUERY_CANCELED)
+                        ) =>
+                {
                     limit /= 2;
                     continue;
                 }

@@ -49,7 +49,10 @@ pub struct Content {
 
 pub(super) fn check_size(size: i64) -> Result<()> {
     match size > FILE_SIZE_MAX {
-        true => Err(Error::request("a file may have at most 16 TiB").sqlstate_is("FS027")),
+        true => {
+            Err(Error::request("a file may have at most 16 TiB")
+                .sqlstate_is(sqlstate::FILE_TOO_LARGE))
+        }
         false => Ok(()),
     }
 }
@@ -111,7 +114,7 @@ impl Volume {
             let is_inode = |row: &&Row| field::<i64>(row, 0).is_ok_and(|block| block < 0);
             let Some(inode) = rows.iter().find(is_inode) else {
                 let message = format!("no such inode: {}", file.number);
-                return Err(Error::request(message).sqlstate_is("FS116"));
+                return Err(Error::request(message).sqlstate_is(sqlstate::STALE_FILE_HANDLE));
             };
             let (size, found): (i64, i32) = (field(inode, 2)?, field(inode, 3)?);
             if std::mem::replace(&mut block_size, found.into()) != i64::from(found) {
@@ -261,7 +264,8 @@ impl Volume {
             self.call("write_buffered_parallel", args).await?;
             Ok(Kind::Parallel)
         };
-        self.retrying_on(&["53400"], attempt).await
+        self.retrying_on(&[sqlstate::CONFIGURATION_LIMIT_EXCEEDED], attempt)
+            .await
     }
 
     /// Shortens a file from its end, in as many transactions as that takes.

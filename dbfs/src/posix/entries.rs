@@ -161,7 +161,8 @@ impl Volume {
 
 fn check_length(name: &str) -> Result<()> {
     match super::name::decode(name).len() > crate::NAME_BYTES_MAX {
-        true => Err(Error::request(format!("file name too long: {name}")).sqlstate_is("FS036")),
+        true => Err(Error::request(format!("file name too long: {name}"))
+            .sqlstate_is(sqlstate::FILE_NAME_TOO_LONG)),
         false => Ok(()),
     }
 }

@@ -215,8 +215,10 @@ impl Volume {
 
     /// As [`Volume::find`], but 58P01 if nothing is there.
     pub async fn resolve(&self, path: &str) -> Result<Inode> {
-        let missing =
-            || Error::request(format!("no such file or directory: {path}")).sqlstate_is("58P01");
+        let missing = || {
+            Error::request(format!("no such file or directory: {path}"))
+                .sqlstate_is(sqlstate::UNDEFINED_FILE)
+        };
         self.find(path).await?.ok_or_else(missing)
     }
 

@@ -60,7 +60,8 @@ impl Volume {
     /// interval such as `-10s`, or a timestamp.
     pub async fn as_of(&self, time: &str) -> Result<Self> {
         if self.tree.client.kind() != ServerKind::KernelDb {
-            return Err(Error::request("PostgreSQL keeps no earlier versions").sqlstate_is("0A000"));
+            return Err(Error::request("PostgreSQL keeps no earlier versions")
+                .sqlstate_is(sqlstate::FEATURE_NOT_SUPPORTED));
         }
         let stamp = match time.parse::<u64>() {
             Ok(stamp) => stamp.to_string(),
@@ -107,10 +108,11 @@ impl Volume {
     /// Calls `fs.PROCEDURE` with the home, the user and `args`.
     async fn call(&self, procedure: &str, args: Params<'_>) -> Result<Vec<Row>> {
         if self.is_past() {
-            return Err(Error::request("an earlier moment is read-only").sqlstate_is("FS030"));
+            return Err(Error::request("an earlier moment is read-only")
+                .sqlstate_is(sqlstate::READ_ONLY_FILE_SYSTEM));
         } else if self.is_read_only {
             let message = "permission denied: the tree is shared only for reading";
-            return Err(Error::request(message).sqlstate_is("42501"));
+            return Err(Error::request(message).sqlstate_is(sqlstate::INSUFFICIENT_PRIVILEGE));
         }
         let sql = call_text(procedure, args.len());
         self.send(&sql, &self.with_owner(args)).await

@@ -177,7 +177,7 @@ impl Volume {
                 }
                 match self.shrink(field(row, 0)?, 0, None).await {
                     // Another client has deleted it.
-                    Err(error) if error.sqlstate() == Some("FS116") => {}
+                    Err(error) if error.sqlstate() == Some(sqlstate::STALE_FILE_HANDLE) => {}
                     result => result?,
                 }
             }

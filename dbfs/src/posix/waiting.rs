@@ -57,7 +57,11 @@ impl Volume {
     where
         F: Future<Output = Result<T>>,
     {
-        self.retrying_on(&["57014", "55P03"], attempt).await
+        self.retrying_on(
+            &[sqlstate::QUERY_CANCELED, sqlstate::LOCK_NOT_AVAILABLE],
+            attempt,
+        )
+        .await
     }
 
     /// Repeats a statement that fails with one of `sqlstates`, if this volume is for programs.

@@ -122,7 +122,7 @@ pub(super) fn check_batch(payloads: &[&[u8]]) -> Result<()> {
     match limits.into_iter().find(|(_, _, found, most)| found > most) {
         Some((what, unit, found, most)) => {
             let message = format!("a {what} has {found} {unit}; the limit is {most}");
-            Err(Error::request(message).sqlstate_is("54000"))
+            Err(Error::request(message).sqlstate_is(sqlstate::PROGRAM_LIMIT_EXCEEDED))
         }
         None => Ok(()),
     }

@@ -181,7 +181,7 @@ impl Queue {
             Some((shard, _)) if self.shards.iter().any(|own| own == shard) => Ok(shard),
             _ => {
                 let message = format!("\"{receipt}\" is not a receipt of {}", self.name());
-                Err(Error::request(message).sqlstate_is("22023"))
+                Err(Error::request(message).sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE))
             }
         }
     }

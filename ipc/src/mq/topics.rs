@@ -63,7 +63,7 @@ impl Broker {
         check_batch(payloads)?;
         if options.delay.or(options.ttl).is_some() {
             let message = "a topic's messages have no delay and no time to live";
-            return Err(Error::request(message).sqlstate_is("22023"));
+            return Err(Error::request(message).sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE));
         }
         let sql = "SELECT * FROM mq.publish_at($1, $2, $3, $4::text::jsonb, $5, $6)";
         let params: Params<'_> = &[

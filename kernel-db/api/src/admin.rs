@@ -162,7 +162,7 @@ impl Administration<'_> {
     async fn talk(&self, work: admin::Work) -> Result<Bytes> {
         let failed = |e: std::io::Error| {
             Error::retry(
-                "08006",
+                sqlstate::CONNECTION_FAILURE,
                 format!("node {} at {}: {e}", self.node, self.address),
             )
         };

@@ -42,10 +42,14 @@ pub async fn connect(certificates: Option<&Certificates>, tcp: TcpStream) -> Res
         match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(cause @ rustls::Error::InvalidCertificate(_)) => {
                 let message = format!("the other node's certificate {}", cause_of(cause));
-                Error::new("28000", message).hint(HANDSHAKE_HINT)
+                Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message)
+                    .hint(HANDSHAKE_HINT)
             }
-            _ => Error::retry("08006", format!("the TLS handshake failed: {error}"))
-                .hint(HANDSHAKE_HINT),
+            _ => Error::retry(
+                sqlstate::CONNECTION_FAILURE,
+                format!("the TLS handshake failed: {error}"),
+            )
+            .hint(HANDSHAKE_HINT),
         },
     )
 }

@@ -120,7 +120,7 @@ impl SettingChange {
         };
         Notice {
             severity: severity.to_string(),
-            sqlstate: "00000".to_string(),
+            sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_string(),
             message: self.name,
             detail: self.value,
             hint: None,

@@ -95,23 +95,30 @@ impl Error {
 
     /// An error of class `Unknown` (SQLSTATE 08007): the effect may or may not be there.
     pub fn unknown(message: impl Into<String>) -> Self {
-        Self::with_class(Class::Unknown, "08007", message)
+        Self::with_class(
+            Class::Unknown,
+            sqlstate::TRANSACTION_RESOLUTION_UNKNOWN,
+            message,
+        )
     }
 
     /// Feature not built yet: 0A000.
     pub fn unsupported(what: impl fmt::Display) -> Self {
-        Self::new("0A000", format!("{what} is not supported yet"))
-            .hint("docs/reference/sql.md lists the supported SQL")
+        Self::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("{what} is not supported yet"),
+        )
+        .hint("docs/reference/sql.md lists the supported SQL")
     }
 
     /// A bounded queue or buffer is full: 53000-class, try again.
     pub fn busy(what: impl fmt::Display) -> Self {
-        Self::retry("53300", format!("busy: {what}"))
+        Self::retry(sqlstate::TOO_MANY_CONNECTIONS, format!("busy: {what}"))
     }
 
     /// A broken promise inside the kernel: XX000.
     pub fn internal(message: impl Into<String>) -> Self {
-        Self::new("XX000", message)
+        Self::new(sqlstate::INTERNAL_ERROR, message)
     }
 
     /// Any class; used when an error arrives from another node.
@@ -199,7 +206,7 @@ impl Error {
     }
 
     pub fn sqlstate(&self) -> &str {
-        std::str::from_utf8(&self.0.sqlstate).unwrap_or("XX000")
+        std::str::from_utf8(&self.0.sqlstate).unwrap_or(sqlstate::INTERNAL_ERROR)
     }
 
     /// True for the kernel's own "try again" of this SQLSTATE. A procedure may raise the same one, but not of this class.

@@ -16,7 +16,7 @@ pub const SLOT: Slot = 0;
 pub const RING: u64 = 1 << 16;
 pub const CHANNEL_BYTES_MAX: usize = 63;
 /// The SQLSTATE of a reader whose next entry is gone.
-pub const OVERTAKEN: &str = "72000";
+pub const OVERTAKEN: &str = sqlstate::SNAPSHOT_TOO_OLD;
 
 /// In the key space of the counters, under the id 0, which no table has.
 const HEAD: &[u8] = b"\0\0\0\x01\0\0\0\0\0\0n";
@@ -70,7 +70,10 @@ fn position_in(head: Option<&[u8]>) -> Result<u64> {
 }
 
 fn damaged() -> Error {
-    Error::new("XX001", "the log of notifications is damaged")
+    Error::new(
+        sqlstate::DATA_CORRUPTED,
+        "the log of notifications is damaged",
+    )
 }
 
 /// The rows that append `notifications`, given the newest head row. The caller holds its lock.

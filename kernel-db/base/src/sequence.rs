@@ -127,7 +127,7 @@ impl Drawn {
     pub fn into_notice(self) -> Notice {
         Notice {
             severity: DRAWN_SEVERITY.to_owned(),
-            sqlstate: "00000".to_owned(),
+            sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_owned(),
             message: format!("{} {} {}", self.oid, self.value, self.is_last),
             detail: None,
             hint: None,

@@ -96,7 +96,7 @@ impl Unsent {
         let message = format!(
             "busy: no memory for a result of {bytes} bytes beside those that clients have not read; the bound is {max} bytes per node"
         );
-        Error::retry("53200", message)
+        Error::retry(sqlstate::OUT_OF_MEMORY, message)
             .hint("read results before asking for more, try again later, or raise unsent_bytes_max")
     }
 }

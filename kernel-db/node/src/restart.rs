@@ -81,7 +81,7 @@ impl Restart {
         match *phase {
             Phase::Stopping => Ok(None),
             Phase::Checking => Err(Error::new(
-                "55P03",
+                sqlstate::LOCK_NOT_AVAILABLE,
                 "another restart of it is being checked",
             )),
             Phase::Serving => {

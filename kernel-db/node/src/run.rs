@@ -214,8 +214,8 @@ fn limits(config: &NodeConfig, unsent: &Arc<Unsent>) -> pg::Limits {
 async fn bind(address: std::net::SocketAddr, what: &str) -> Result<TcpListener> {
     TcpListener::bind(address).await.map_err(|e| {
         let code = match e.kind() {
-            std::io::ErrorKind::AddrInUse => "55006",
-            _ => "58000",
+            std::io::ErrorKind::AddrInUse => sqlstate::OBJECT_IN_USE,
+            _ => sqlstate::SYSTEM_ERROR,
         };
         Error::new(code, format!("cannot listen on {address} ({what}): {e}"))
             .hint("if another process uses the port, stop it or choose another port")

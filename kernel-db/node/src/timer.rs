@@ -30,13 +30,14 @@ impl Timer for SystemTimer {
     fn sleep(&self, duration_us: u64, cancel: &AtomicBool) -> Result<()> {
         let _permit = SLEEPERS.try_acquire().map_err(|_| {
             let message = format!("more than {SLEEPERS_MAX} statements are sleeping on this node");
-            Error::new("53400", message).hint("sleep in the client instead")
+            Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message)
+                .hint("sleep in the client instead")
         })?;
         let (start, duration) = (Instant::now(), Duration::from_micros(duration_us));
         while let Some(left) = duration.checked_sub(start.elapsed()) {
             if cancel.load(Ordering::Relaxed) {
                 let message = "canceling statement due to user request or timeout";
-                return Err(Error::new("57014", message));
+                return Err(Error::new(sqlstate::QUERY_CANCELED, message));
             }
             std::thread::sleep(left.min(CANCEL_INTERVAL));
         }

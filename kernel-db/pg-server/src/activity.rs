@@ -58,7 +58,7 @@ impl Activity {
     /// Ends the connection with 57P01. Its explicit transaction is rolled back.
     pub fn terminate(&self) {
         let message = "terminating connection due to administrator command";
-        self.terminate_with(Error::new("57P01", message));
+        self.terminate_with(Error::new(sqlstate::ADMIN_SHUTDOWN, message));
     }
 
     pub fn terminate_with(&self, reason: Error) {

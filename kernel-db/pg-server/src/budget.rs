@@ -61,7 +61,8 @@ impl Share {
         let message = format!(
             "busy: no memory for a message of {bytes} bytes; requests in progress may use {max} bytes per node"
         );
-        Error::retry("53200", message).hint("try again later, or raise request_bytes_max")
+        Error::retry(sqlstate::OUT_OF_MEMORY, message)
+            .hint("try again later, or raise request_bytes_max")
     }
 
     /// Another share of the same budget, with 64 KiB of its own.
@@ -82,12 +83,12 @@ impl Share {
         let what = "prepared statements, transaction blocks and results that are fetched in parts";
         if bytes > max {
             let message = format!("one client needs {bytes} bytes; the limit is {max} for {what}");
-            return Error::new("54000", message)
+            return Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
                 .hint("write or fetch less at once, or raise kept_bytes_max");
         }
         let message =
             format!("busy: no memory for another {bytes} bytes; the limit is {max} for {what}");
-        Error::retry("53200", message).hint(
+        Error::retry(sqlstate::OUT_OF_MEMORY, message).hint(
             "end transactions, close portals and DEALLOCATE statements that are not needed, or raise kept_bytes_max",
         )
     }

@@ -20,7 +20,10 @@ use kernel_sql_types::time::style;
 use kernel_sql_types::{DataType, Value};
 
 /// SET LOCAL where there is nothing that could end.
-const NO_LOCAL: (&str, &str) = ("25P01", "SET LOCAL can only be used in transaction blocks");
+const NO_LOCAL: (&str, &str) = (
+    sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+    "SET LOCAL can only be used in transaction blocks",
+);
 
 /// Setting one of these means SET TRANSACTION.
 const TRANSACTION_MODES: [&str; 3] = [
@@ -54,10 +57,11 @@ impl Reader {
                 self.backend.observe(seen)?;
             }
             Command::Set { name, .. } | Command::Reset { name } if name == SESSION => {
-                return Err(
-                    Error::new("55P02", "parameter \"dbos.session\" cannot be changed")
-                        .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
-                );
+                return Err(Error::new(
+                    sqlstate::CANT_CHANGE_RUNTIME_PARAM,
+                    "parameter \"dbos.session\" cannot be changed",
+                )
+                .hint("set it in the startup options: -c dbos.session=<32 hex digits>"));
             }
             Command::Set { name, value, .. } if TRANSACTION_MODES.contains(&name.as_str()) => {
                 let modes = transaction_modes(name, value.as_deref())?;
@@ -101,7 +105,7 @@ impl Reader {
     async fn discard_all(&mut self) -> Result<()> {
         if self.explicit.is_some() {
             let message = "DISCARD ALL cannot run inside a transaction block";
-            return Err(Error::new("25001", message));
+            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         self.discard_temporary().await?;
         self.discard_sequences().await?;
@@ -172,10 +176,11 @@ impl Reader {
     /// I11: a retry of an unknown outcome runs under the number it had.
     fn set_request(&mut self, value: Option<&str>) -> Result<u64> {
         if self.info.session.is_none() {
-            return Err(
-                Error::new("55000", "dbos.session is not set for this connection")
-                    .hint("set it in the startup options: -c dbos.session=<32 hex digits>"),
-            );
+            return Err(Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "dbos.session is not set for this connection",
+            )
+            .hint("set it in the startup options: -c dbos.session=<32 hex digits>"));
         }
         let number = parse_request(value.unwrap_or_default())?;
         self.next_request = Some(number);
@@ -310,7 +315,7 @@ fn transaction_modes(name: &str, value: Option<&str>) -> Result<Modes> {
 fn parse_seen(value: &str) -> Result<u64> {
     value.parse().map_err(|_| {
         let message = format!("invalid value for parameter \"{SEEN}\": \"{value}\"");
-        Error::new("22023", message)
+        Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
             .hint("use the value that SHOW dbos.seen returns on another node")
     })
 }
@@ -320,7 +325,7 @@ pub fn parse_request(value: &str) -> Result<u64> {
     match value.parse::<u64>() {
         Ok(number) if number > 0 => Ok(number),
         _ => Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("invalid value for parameter \"{REQUEST}\": \"{value}\""),
         )
         .hint("use a positive integer")),

@@ -80,7 +80,10 @@ async fn serve(
     poll_fn(|cx| {
         loop {
             if reading.is_some() && stopped.as_mut().poll(cx).is_ready() {
-                let error = Error::retry("57P01", "terminating connection: the node is stopping");
+                let error = Error::retry(
+                    sqlstate::ADMIN_SHUTDOWN,
+                    "terminating connection: the node is stopping",
+                );
                 queue.push(Part {
                     replies: vec![Reply::Fatal(error)],
                     ..Part::default()
@@ -218,8 +221,11 @@ async fn idle_too_long(reader: &Reader, limit: Duration) -> Error {
     }
     tokio::time::sleep(limit).await;
     let (sqlstate, timeout) = match reader.explicit {
-        Some(_) => ("25P03", "idle-in-transaction"),
-        None => ("57P05", "idle-session"),
+        Some(_) => (
+            sqlstate::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+            "idle-in-transaction",
+        ),
+        None => (sqlstate::IDLE_SESSION_TIMEOUT, "idle-session"),
     };
     Error::new(
         sqlstate,

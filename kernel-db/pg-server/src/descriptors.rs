@@ -48,7 +48,7 @@ pub(super) fn exhausted() -> Error {
          its storage",
         limit()
     );
-    Error::retry("53300", message).hint(
+    Error::retry(sqlstate::TOO_MANY_CONNECTIONS, message).hint(
         "connect to another node, or raise the node's hard limit of open files (ulimit -Hn, or \
          LimitNOFILE in systemd)",
     )

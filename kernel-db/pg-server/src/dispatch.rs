@@ -158,7 +158,8 @@ impl Drop for Seat {
 
 pub fn invalid_partition(value: &str) -> Error {
     let message = format!("invalid value for parameter \"{PARTITION}\": \"{value}\"");
-    Error::new("22023", message).hint("use a partition_id of dbos.partitions")
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        .hint("use a partition_id of dbos.partitions")
 }
 
 #[cfg(test)]

@@ -16,5 +16,5 @@ pub(crate) fn to_wire(error: Error) -> pg_wire::Error {
 
 /// The client does not follow the protocol.
 pub(crate) fn protocol(message: impl Into<String>) -> Error {
-    Error::new("08P01", message)
+    Error::new(sqlstate::PROTOCOL_VIOLATION, message)
 }

@@ -81,7 +81,8 @@ impl OpenExplicit {
     pub fn savepoint(&mut self, name: String, settings: Settings) -> Result<()> {
         if self.savepoints.len() >= SAVEPOINTS_MAX {
             let message = format!("more than {SAVEPOINTS_MAX} savepoints in one transaction");
-            return Err(Error::new("54000", message).hint("RELEASE those that are not needed"));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .hint("RELEASE those that are not needed"));
         }
         let mark = self.txn.savepoint();
         self.savepoints.push((name, mark, settings));
@@ -115,7 +116,12 @@ impl OpenExplicit {
         self.savepoints
             .iter()
             .rposition(|(n, ..)| n == name)
-            .ok_or_else(|| Error::new("3B001", format!("savepoint \"{name}\" does not exist")))
+            .ok_or_else(|| {
+                Error::new(
+                    sqlstate::INVALID_SAVEPOINT_SPECIFICATION,
+                    format!("savepoint \"{name}\" does not exist"),
+                )
+            })
     }
 
     /// SET TRANSACTION: before the first statement, but for READ ONLY, which may always be added.
@@ -124,7 +130,7 @@ impl OpenExplicit {
         if let Some(isolation) = modes.isolation {
             if self.started && isolation != mode.isolation {
                 return Err(Error::new(
-                    "25001",
+                    sqlstate::ACTIVE_SQL_TRANSACTION,
                     "SET TRANSACTION ISOLATION LEVEL must be called before any query",
                 ));
             }
@@ -133,7 +139,7 @@ impl OpenExplicit {
         if let Some(read_only) = modes.read_only {
             if self.started && mode.read_only && !read_only {
                 return Err(Error::new(
-                    "25001",
+                    sqlstate::ACTIVE_SQL_TRANSACTION,
                     "transaction read-write mode must be set before any query",
                 ));
             }
@@ -149,7 +155,7 @@ impl OpenExplicit {
 /// Nothing but its end is possible in a failed transaction.
 pub fn aborted() -> Error {
     Error::new(
-        "25P02",
+        sqlstate::IN_FAILED_SQL_TRANSACTION,
         "current transaction is aborted, commands ignored until end of transaction block",
     )
 }

@@ -16,7 +16,10 @@ use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 const REPLIES_KEPT: usize = 256;
 
 /// There is no explicit transaction to end.
-const NO_TRANSACTION: (&str, &str) = ("25P01", "there is no transaction in progress");
+const NO_TRANSACTION: (&str, &str) = (
+    sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+    "there is no transaction in progress",
+);
 
 impl Reader {
     /// As ReadyForQuery says it.
@@ -68,7 +71,10 @@ impl Reader {
         match command {
             TransactionCommand::Begin { modes, .. } => {
                 if self.in_progress() {
-                    let warning = ("25001", "there is already a transaction in progress");
+                    let warning = (
+                        sqlstate::ACTIVE_SQL_TRANSACTION,
+                        "there is already a transaction in progress",
+                    );
                     return Ok(done(tag, Some(warning)));
                 }
                 self.begin(*modes).await?;
@@ -77,7 +83,10 @@ impl Reader {
                 Some(open) if !open.is_hidden => open.set(*modes)?,
                 _ => {
                     let message = "SET TRANSACTION can only be used in transaction blocks";
-                    return Ok(done(tag, Some(("25P01", message))));
+                    return Ok(done(
+                        tag,
+                        Some((sqlstate::NO_ACTIVE_SQL_TRANSACTION, message)),
+                    ));
                 }
             },
             TransactionCommand::Commit { chain } => return self.commit(*chain).await,
@@ -123,7 +132,7 @@ impl Reader {
         let open = self.explicit.as_mut().filter(|open| !open.is_hidden);
         open.ok_or_else(|| {
             Error::new(
-                "25P01",
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
                 format!("{what} can only be used in transaction blocks"),
             )
         })
@@ -256,7 +265,7 @@ impl Reader {
 fn no_chain(chain: bool) -> Result<()> {
     if chain {
         let message = "COMMIT AND CHAIN can only be used in transaction blocks";
-        return Err(Error::new("25P01", message));
+        return Err(Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message));
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ impl Formats {
             0 => Ok(false),
             1 => Ok(true),
             code => Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("unsupported format code: {code}"),
             )),
         };
@@ -70,7 +70,12 @@ pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value>
 
 /// As [`decode`], into memory of its own.
 pub fn decode_copy(bytes: &[u8], data_type: DataType, binary: bool) -> Result<Value> {
-    let invalid = || Error::new("22021", "invalid byte sequence for encoding \"UTF8\"");
+    let invalid = || {
+        Error::new(
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\"",
+        )
+    };
     let character = matches!(
         data_type,
         DataType::Text | DataType::Varchar | DataType::Unknown

@@ -39,7 +39,9 @@ impl Reader {
         if self.txn.len() >= TRANSACTION_STATEMENTS_MAX {
             let message =
                 format!("more than {TRANSACTION_STATEMENTS_MAX} statements in one transaction");
-            return Err(Error::new("54000", message).hint("send Sync more often"));
+            return Err(
+                Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint("send Sync more often")
+            );
         }
         if self.txn.is_empty() {
             self.text = Some(text);
@@ -309,7 +311,7 @@ impl Reader {
 
 fn not_counted() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "the request id is unknown because an earlier message was refused",
     )
     .hint("set dbos.request to the request's id, then send the request again")

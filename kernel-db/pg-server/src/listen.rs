@@ -61,7 +61,7 @@ impl ConnInfo {
         inbox.bytes.set(inbox.bytes.get() + size(notification));
         if inbox.bytes.get() > WAITING_BYTES_MAX {
             let message = "terminating connection: it has not received its notifications";
-            return self.stop_listening(Error::new("54000", message));
+            return self.stop_listening(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         inbox
             .waiting
@@ -110,7 +110,7 @@ impl Reader {
             return Ok(());
         } else if words.len() >= CHANNELS_MAX {
             let message = format!("a connection may listen to {CHANNELS_MAX} channels");
-            return Err(Error::new("54000", message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let position = self.backend.listen().await?;
         let channels = &self.info.inbox.channels;

@@ -95,7 +95,7 @@ impl Listener {
             }
             Err(error) => {
                 let message = format!("cannot listen on a Unix socket in {directory}: {error}");
-                return Err(Error::new("58000", message)
+                return Err(Error::new(sqlstate::SYSTEM_ERROR, message)
                     .hint("change socket_directory, or make it empty to use TCP only"));
             }
         }

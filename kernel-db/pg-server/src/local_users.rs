@@ -21,7 +21,7 @@ pub async fn check_local_user(socket: &Socket, tasks_of: Option<SocketAddr>) -> 
     };
     let owner = owner.map_err(|error| {
         let message = format!("cannot determine the Unix user of this connection: {error}");
-        Error::new("28000", message).hint(HINT)
+        Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message).hint(HINT)
     })?;
     if owner.is_own_or_root() {
         return Ok(());
@@ -37,5 +37,5 @@ pub async fn check_local_user(socket: &Socket, tasks_of: Option<SocketAddr>) -> 
         owner.uid,
         socket_owner::own_uid()
     );
-    Err(Error::new("28000", message).hint(HINT))
+    Err(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message).hint(HINT))
 }

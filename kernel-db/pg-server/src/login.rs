@@ -87,9 +87,11 @@ impl Gate {
         ) {
             (Ok(Opened::Tls), Socket::Tcp(tcp)) => tcp,
             (Ok(Opened::Hello(hello)), socket) => {
-                let error = Error::new("28000", "this server requires TLS").hint(
-                    "connect with sslmode=verify-full, and the cluster's ca.crt as sslrootcert",
-                );
+                let error = Error::new(
+                    sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+                    "this server requires TLS",
+                )
+                .hint("connect with sslmode=verify-full, and the cluster's ca.crt as sslrootcert");
                 let login = hello.login(client);
                 self.backend.login_refused(&login, error.message());
                 return Some((socket, Err(error)));
@@ -140,7 +142,7 @@ impl Gate {
                 self.backend.login_refused(login, cause);
                 sleep(delay).await;
                 let message = format!("password authentication failed for user \"{}\"", login.user);
-                Err(Error::new("28P01", message))
+                Err(Error::new(sqlstate::INVALID_PASSWORD, message))
             }
         }
     }
@@ -186,7 +188,8 @@ impl Gate {
         while let Some(until) = self.throttle.blocked_until(key, Instant::now()) {
             if until > deadline {
                 let message = "too many failed logins of this user from this address";
-                return Err(Error::retry("53300", message).hint("try again in a few seconds"));
+                return Err(Error::retry(sqlstate::TOO_MANY_CONNECTIONS, message)
+                    .hint("try again in a few seconds"));
             }
             sleep_until(until).await;
         }
@@ -202,10 +205,11 @@ fn check_certificate(identity: Identity, user: &str) -> Result<()> {
         Identity::Anonymous => "is missing".to_owned(),
         Identity::Invalid(cause) => cause,
     };
-    Err(
-        Error::new("28000", format!("the client certificate {cause}"))
-            .hint("use this user's own certificate, or a password without a certificate"),
+    Err(Error::new(
+        sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+        format!("the client certificate {cause}"),
     )
+    .hint("use this user's own certificate, or a password without a certificate"))
 }
 
 /// A TLS connection during the SASL exchange.

@@ -140,7 +140,7 @@ impl Reader {
         if let Some(cursor) = portal.cursor.clone() {
             if prepared.shape.columns.is_none() {
                 return Err(Error::new(
-                    "55000",
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     format!("portal \"{name}\" cannot be run"),
                 ));
             }
@@ -185,5 +185,8 @@ impl Reader {
 }
 
 fn no_portal(name: &str) -> Error {
-    Error::new("34000", format!("portal \"{name}\" does not exist"))
+    Error::new(
+        sqlstate::INVALID_CURSOR_NAME,
+        format!("portal \"{name}\" does not exist"),
+    )
 }

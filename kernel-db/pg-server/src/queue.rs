@@ -397,7 +397,11 @@ impl Queue {
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {
                 self.has_error.set(true);
-                if let Some(report) = self.on_denied.get().filter(|_| error.sqlstate() == "42501") {
+                if let Some(report) = self
+                    .on_denied
+                    .get()
+                    .filter(|_| error.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE)
+                {
                     report(&error);
                 }
                 for notice in error.notices() {

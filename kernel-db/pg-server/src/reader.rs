@@ -290,7 +290,7 @@ impl Reader {
             [_] => self.prepare(&parse.query, &parse.type_oids).await?,
             _ => {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     "cannot insert multiple commands into a prepared statement",
                 ));
             }
@@ -305,11 +305,12 @@ impl Reader {
     pub(super) fn reserve_name(&self, name: &str, sql: &str) -> Result<Held> {
         if self.prepared.contains_key(name) {
             let message = format!("prepared statement \"{name}\" already exists");
-            return Err(Error::new("42P05", message));
+            return Err(Error::new(sqlstate::DUPLICATE_PREPARED_STATEMENT, message));
         }
         if self.prepared.len() >= PREPARED_MAX {
             let message = format!("more than {PREPARED_MAX} prepared statements on one connection");
-            return Err(Error::new("53400", message).hint("DEALLOCATE those that are not needed"));
+            return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message)
+                .hint("DEALLOCATE those that are not needed"));
         }
         self.kept.hold(PREPARED_OVERHEAD + sql.len())
     }
@@ -322,7 +323,7 @@ impl Reader {
         let passes_failure = match &parsed {
             Ok(Parsed::Session(Command::Transaction(command))) => command.ends_failure(),
             Ok(_) => false,
-            Err(error) => error.sqlstate() == "42601",
+            Err(error) => error.sqlstate() == sqlstate::SYNTAX_ERROR,
         };
         if self.explicit_failed() && !passes_failure {
             return Err(aborted());
@@ -391,7 +392,7 @@ impl Reader {
             && (self.portals.get(name).is_some() || self.cursors.get(name).is_some())
         {
             return Err(Error::new(
-                "42P03",
+                sqlstate::DUPLICATE_CURSOR,
                 format!("portal \"{name}\" already exists"),
             ));
         }
@@ -531,5 +532,5 @@ pub(super) fn no_statement(name: &str) -> Error {
     } else {
         format!("prepared statement \"{name}\" does not exist")
     };
-    Error::new("26000", message)
+    Error::new(sqlstate::INVALID_SQL_STATEMENT_NAME, message)
 }

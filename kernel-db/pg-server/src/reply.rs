@@ -136,7 +136,8 @@ pub fn row_description(out: &mut BytesMut, columns: &[Column], formats: &Formats
 }
 
 fn column_count(columns: &[Column]) -> Result<i16> {
-    i16::try_from(columns.len()).map_err(|_| Error::new("54011", "more than 32767 result columns"))
+    i16::try_from(columns.len())
+        .map_err(|_| Error::new(sqlstate::TOO_MANY_COLUMNS, "more than 32767 result columns"))
 }
 
 /// What Describe says about results: their columns, or that there are none.
@@ -189,8 +190,12 @@ pub fn data_row(
 }
 
 pub fn patch(out: &mut BytesMut, at: usize, length: usize) -> Result<()> {
-    let length = i32::try_from(length)
-        .map_err(|_| Error::new("54000", "a result row is longer than 2 GiB"))?;
+    let length = i32::try_from(length).map_err(|_| {
+        Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            "a result row is longer than 2 GiB",
+        )
+    })?;
     out[at..at + 4].copy_from_slice(&length.to_be_bytes());
     Ok(())
 }

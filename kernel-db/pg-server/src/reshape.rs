@@ -71,7 +71,7 @@ impl Reader {
         } else if cursor.reshaped().is_some() {
             // The description has left with a long run of other replies.
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cached plan must not change result type",
             ));
         }

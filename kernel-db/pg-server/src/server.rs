@@ -370,7 +370,7 @@ async fn start(
     let Some(pid) = seat.register(key.to_bytes(), &pids, connections_max) else {
         let message =
             format!("sorry, too many clients already: the limit is {connections_max} per node");
-        return Err(Error::retry("53300", message)
+        return Err(Error::retry(sqlstate::TOO_MANY_CONNECTIONS, message)
             .hint("connect to another node, or raise connections_max"));
     };
     if login.method.is_some() {

@@ -90,7 +90,9 @@ impl Reader {
             Ok(Statement::Sql) => self.backend.check_syntax(sql),
             parsed => parsed.map(drop),
         };
-        let error = checked.err().filter(|error| error.sqlstate() == "42601");
+        let error = checked
+            .err()
+            .filter(|error| error.sqlstate() == sqlstate::SYNTAX_ERROR);
         error.map_or(Ok(()), Err)
     }
 
@@ -102,8 +104,10 @@ impl Reader {
             counted = *at;
             let prepared = self.prepare(sql, &[]).await?;
             if !prepared.shape.params.is_empty() {
-                return Err(Error::new("42P02", "there is no parameter $1")
-                    .hint("use the extended query protocol"));
+                return Err(
+                    Error::new(sqlstate::UNDEFINED_PARAMETER, "there is no parameter $1")
+                        .hint("use the extended query protocol"),
+                );
             }
             prepared.allow_reshape(true);
             if let Some(cursor) = self.run(&prepared, Vec::new()).await? {

@@ -88,7 +88,7 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         name => {
             if let Err(error) = hello.settings.start(name, value) {
                 // Clients send their locale's encoding unasked; they are told what holds instead.
-                if error.sqlstate() != "0A000" {
+                if error.sqlstate() != sqlstate::FEATURE_NOT_SUPPORTED {
                     return Err(error);
                 }
                 hello.warnings.push(warning(&error));
@@ -113,7 +113,7 @@ fn parse_session(value: &str) -> Result<u128> {
     let parsed = hex.then(|| u128::from_str_radix(value, 16).ok()).flatten();
     parsed.ok_or_else(|| {
         Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("invalid value for parameter \"{SESSION}\": \"{value}\""),
         )
         .hint("use 32 hex digits")

@@ -25,8 +25,11 @@ impl Error {
     }
 
     pub(crate) fn unsupported(what: &str) -> Self {
-        Self::new("0A000", format!("{what} is not supported yet"))
-            .hint("docs/reference/sql.md lists the supported SQL")
+        Self::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("{what} is not supported yet"),
+        )
+        .hint("docs/reference/sql.md lists the supported SQL")
     }
 
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
@@ -49,7 +52,7 @@ impl Error {
 
 /// The client does not follow the protocol.
 pub(crate) fn protocol(message: impl Into<String>) -> Error {
-    Error::new("08P01", message)
+    Error::new(sqlstate::PROTOCOL_VIOLATION, message)
 }
 
 impl fmt::Display for Error {

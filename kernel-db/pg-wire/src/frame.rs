@@ -180,7 +180,7 @@ fn check(kind: u8, body: &[u8]) -> Result<Result<()>> {
     }
     if !fields.utf8 {
         return Ok(Err(Error::new(
-            "22021",
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
             "invalid byte sequence for encoding \"UTF8\"",
         )));
     }
@@ -300,7 +300,7 @@ impl<'a> Fields<'a> {
 #[cold]
 fn too_long(bytes: usize, max_bytes: usize) -> Error {
     let message = format!("message of {bytes} bytes exceeds the limit of {max_bytes} bytes");
-    Error::new("54000", message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
         .hint("split the work into smaller statements, or raise message_bytes_max")
 }
 

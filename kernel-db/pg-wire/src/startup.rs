@@ -148,7 +148,7 @@ fn hello(version: u32, mut packet: BytesMut) -> Result<Hello> {
     if major != 3 {
         let message =
             format!("unsupported frontend protocol {major}.{minor}: server supports 3.0 to 3.2");
-        return Err(Error::new("0A000", message));
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let body = &packet[8..];
     if body.last() != Some(&0) || std::str::from_utf8(body).is_err() {
@@ -197,7 +197,7 @@ fn parameters(given: &BTreeMap<String, String>) -> Result<Hello> {
     }
     if hello.user.is_empty() {
         return Err(Error::new(
-            "28000",
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
             "no PostgreSQL user name specified in startup packet",
         ));
     }
@@ -227,7 +227,7 @@ fn parse_options(text: &str) -> Result<Vec<(String, String)>> {
 
 fn bad_option(word: &str) -> Error {
     Error::new(
-        "42601",
+        sqlstate::SYNTAX_ERROR,
         format!("invalid command-line argument for server process: {word}"),
     )
     .hint("use -c name=value in the startup parameter \"options\"")

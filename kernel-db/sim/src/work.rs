@@ -80,7 +80,7 @@ impl Transaction for Work {
             Work::Fail { counter, .. } => {
                 let value = load(store, COUNTER_TABLE, counter)?;
                 save(store, COUNTER_TABLE, counter, value + 1000, 0)?;
-                Err(Error::new("P0001", value.to_string()))
+                Err(Error::new(sqlstate::RAISE_EXCEPTION, value.to_string()))
             }
         }
     }

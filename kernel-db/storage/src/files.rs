@@ -71,7 +71,7 @@ pub fn require_free_bytes(dir: &Path, bytes: u64) -> Result<()> {
     }
     let dir = dir.display();
     let message = format!("rewriting {dir} needs {bytes} bytes, but only {free} are free");
-    Err(Error::new("53100", message).hint("free some space on this disk"))
+    Err(Error::new(sqlstate::DISK_FULL, message).hint("free some space on this disk"))
 }
 
 /// The directories in `dir`, which may be absent.

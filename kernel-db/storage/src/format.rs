@@ -72,7 +72,7 @@ fn check(dir: &Path, text: &str, kind: &str, identity: Identity) -> Result<()> {
         .and_then(|line| line.strip_prefix(&format!("dbos-{kind} ")));
     match version.and_then(|version| version.parse::<u32>().ok()) {
         Some(version) if version > FORMAT_VERSION => Err(Error::new(
-            "F0000",
+            sqlstate::CONFIG_FILE_ERROR,
             format!("directory {shown} has format {version}, but this version of dbos reads formats up to {FORMAT_VERSION}"),
         )
         .hint("run the version of dbos that wrote it, or a newer one")),
@@ -88,14 +88,15 @@ fn check(dir: &Path, text: &str, kind: &str, identity: Identity) -> Result<()> {
 
 /// F0000: a directory does not hold the data that the node expects in it.
 pub fn wrong_directory(message: String) -> Error {
-    Error::new("F0000", message).hint(format!(
+    Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(format!(
         "check data_dir in the node's configuration. If it is correct, {REPLACE_NODE_HINT}"
     ))
 }
 
 /// 55006: another process has a store open.
 pub(super) fn in_use(message: &str) -> Error {
-    Error::new("55006", message).hint("another process uses this data directory: stop it first")
+    Error::new(sqlstate::OBJECT_IN_USE, message)
+        .hint("another process uses this data directory: stop it first")
 }
 
 /// 53100 when the disk is full, 58030 for everything else.
@@ -116,25 +117,26 @@ pub(super) fn storage_error(message: &str) -> Error {
     let lower = message.to_lowercase();
     // The second is what raft-engine says.
     if lower.contains("no space left") || lower.contains("nospace") {
-        return Error::new("53100", message)
+        return Error::new(sqlstate::DISK_FULL, message)
             .hint("free space on the node's disk and start the node again");
     }
     // raft-engine drops the error number of a failed open.
     if lower.contains(NO_DESCRIPTOR) || lower.contains("\"open\"") && lacks_descriptors() {
-        return Error::new("58030", format!("the node has too many open files: {message}")).hint(
+        return Error::new(sqlstate::IO_ERROR, format!("the node has too many open files: {message}")).hint(
             "raise its hard limit of open files (ulimit -Hn, or LimitNOFILE in systemd) and start it again",
         );
     }
     let damage = ["corrupt", "checksum", "decompress"];
     if damage.iter().any(|word| lower.contains(word)) {
-        return Error::new("XX001", message).hint(REPLACE_NODE_HINT);
+        return Error::new(sqlstate::DATA_CORRUPTED, message).hint(REPLACE_NODE_HINT);
     }
     if lower.contains("lock")
         && (lower.contains("unavailable") || lower.contains("held") || lower.contains("hold"))
     {
         return in_use(message);
     }
-    Error::new("58030", message).hint("the node's disk or file system failed; see the node's log")
+    Error::new(sqlstate::IO_ERROR, message)
+        .hint("the node's disk or file system failed; see the node's log")
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ impl Held {
     /// What a read gave.
     fn noted<T>(&self, read: Result<T>) -> Result<T> {
         read.map_err(|error| {
-            if error.sqlstate() != "XX001" {
+            if error.sqlstate() != sqlstate::DATA_CORRUPTED {
                 return error;
             }
             let _ = self.damage.set(error.clone());
@@ -108,7 +108,7 @@ impl ReplaceableState {
         let state = RocksState::open_database(&wanted, shared)?;
         if state.meta().applied_index < origin.0 {
             return Err(Error::new(
-                "XX001",
+                sqlstate::DATA_CORRUPTED,
                 format!(
                     "{} has applied entries up to {}, but was installed from a checkpoint at entry {}",
                     wanted.display(),
@@ -304,7 +304,11 @@ fn current(dir: &Path) -> Result<(String, (u64, u64))> {
     {
         return Ok((name.into(), (index, term)));
     }
-    Err(Error::new("XX001", format!("{} is damaged", path.display())).hint(REPLACE_NODE_HINT))
+    Err(Error::new(
+        sqlstate::DATA_CORRUPTED,
+        format!("{} is damaged", path.display()),
+    )
+    .hint(REPLACE_NODE_HINT))
 }
 
 impl StateSnapshot for ReplaceableState {

@@ -304,7 +304,7 @@ pub(super) fn snapshot_too_old(ts: u64, watermark: u64) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(
-        "72000",
+        sqlstate::SNAPSHOT_TOO_OLD,
         format!("snapshot too old: reading at {ts}, history starts at {watermark}"),
     )
     .hint(

@@ -260,7 +260,10 @@ pub fn read_piece(state_dir: &Path, id: u64, name: &str, offset: u64, limit: u64
         Ok(bytes.into())
     };
     read().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => Error::retry("DB004", "the sender no longer has this checkpoint"),
+        ErrorKind::NotFound => Error::retry(
+            sqlstate::CHECKPOINT_GONE,
+            "the sender no longer has this checkpoint",
+        ),
         _ => io_error("read", &path, &error),
     })
 }
@@ -294,7 +297,7 @@ fn checksum(path: &Path) -> Result<(u64, u64)> {
 }
 
 pub(super) fn damaged(what: String) -> Error {
-    Error::new("XX001", format!("checkpoint refused: {what}"))
+    Error::new(sqlstate::DATA_CORRUPTED, format!("checkpoint refused: {what}"))
         .hint("the transfer restarts automatically with a new checkpoint; if the error repeats, check the disks of both nodes")
 }
 

@@ -33,7 +33,14 @@ pub fn has_ended(state: &str) -> bool {
 
 /// True if the error says that a schema, table or procedure is missing.
 pub fn is_not_installed(error: &Error) -> bool {
-    matches!(error.sqlstate(), Some("3F000" | "42P01" | "42883"))
+    matches!(
+        error.sqlstate(),
+        Some(
+            sqlstate::INVALID_SCHEMA_NAME
+                | sqlstate::UNDEFINED_TABLE
+                | sqlstate::UNDEFINED_FUNCTION
+        )
+    )
 }
 
 /// An error of the procedures as a failure. They refuse invalid arguments with SQLSTATE class 22.

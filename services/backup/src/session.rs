@@ -95,17 +95,19 @@ fn transient(step: Step, error: &tokio_postgres::Error) -> Result<Failure, Stop>
     };
     match error.code().code() {
         SNAPSHOT_LOST => Err(Stop::SnapshotLost(error.message().to_string())),
-        "42601" if step == Step::ListTables || step == Step::VerifyTable => {
+        sqlstate::SYNTAX_ERROR if step == Step::ListTables || step == Step::VerifyTable => {
             let failure = Failure::new("the server does not support `dbos cluster check`");
             Err(failure.hint("upgrade its nodes").into())
         }
-        "42601" | "0A000" if step != Step::VerifyTable => {
+        sqlstate::SYNTAX_ERROR | sqlstate::FEATURE_NOT_SUPPORTED if step != Step::VerifyTable => {
             let failure = Failure::new("the server does not support `dbos backup`");
             Err(failure
                 .hint("upgrade its nodes; for PostgreSQL, use pg_dump")
                 .into())
         }
-        "57014" | "57P01" | "08P01" => Ok(failure),
+        sqlstate::QUERY_CANCELED | sqlstate::ADMIN_SHUTDOWN | sqlstate::PROTOCOL_VIOLATION => {
+            Ok(failure)
+        }
         _ if matches!(failure.code, TRY_AGAIN | UNKNOWN) => Ok(failure),
         _ => Err(failure.into()),
     }

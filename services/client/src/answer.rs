@@ -127,5 +127,5 @@ fn unexpected(why: &str) -> Error {
 }
 
 fn too_large() -> Error {
-    Error::request("an answer of more than 4 GiB").sqlstate_is("54000")
+    Error::request("an answer of more than 4 GiB").sqlstate_is(sqlstate::PROGRAM_LIMIT_EXCEEDED)
 }

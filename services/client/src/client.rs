@@ -202,7 +202,8 @@ impl Client {
     /// cache ([`Client::caches`]) each read goes to the server.
     pub async fn read_cached(&self, sql: &str, params: &[PartitionKey<'_>]) -> Result<Arc<Rows>> {
         let Some(key) = params.first() else {
-            return Err(Error::request("a cached read needs a key").sqlstate_is("22023"));
+            return Err(Error::request("a cached read needs a key")
+                .sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE));
         };
         let Some(cache) = &self.inner.cache else {
             let rows = self.read(*key, sql, &of_keys(params)).await?;
@@ -390,7 +391,7 @@ fn cache_of(options: &Options, is_kernel: bool) -> Result<Option<Arc<Cache>>> {
     if lease < Duration::from_millis(1) || lease > CACHE_LEASE_MAX {
         return Err(
             Error::request(format!("a cache_lease of {lease:?}, from 1 ms to 10 s"))
-                .sqlstate_is("22023"),
+                .sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE),
         );
     }
     if !is_kernel {

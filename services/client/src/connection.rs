@@ -70,7 +70,8 @@ impl Connection {
         match Self::open_for(endpoint, session, true).await {
             // Release 46ffae7 refuses the option that names the partition.
             Err(Failure::Answered(error) | Failure::NotSent(error))
-                if endpoint.partition.is_some() && error.sqlstate() == Some("42704") =>
+                if endpoint.partition.is_some()
+                    && error.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT) =>
             {
                 Self::open_for(endpoint, session, false).await
             }

@@ -8,7 +8,7 @@
 use std::fmt;
 
 /// The SQLSTATE of a refused login, unless a wrong password is the cause.
-pub(crate) const LOGIN_REFUSED: &str = "28000";
+pub(crate) const LOGIN_REFUSED: &str = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
 
 /// What a caller may conclude from an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

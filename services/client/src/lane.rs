@@ -189,7 +189,7 @@ impl Lane {
             _ => connection.query(&prepared, params, sent).await,
         };
         if let Err(Failure::Answered(error)) = &result
-            && error.sqlstate() == Some("26000")
+            && error.sqlstate() == Some(sqlstate::INVALID_SQL_STATEMENT_NAME)
         {
             connection.forget(sql);
         }
@@ -273,7 +273,10 @@ impl Lane {
         started: Instant,
     ) -> Result<()> {
         let may_have_moved = match &failure {
-            Failure::Answered(error) => matches!(error.sqlstate(), Some("DB002" | "08007")),
+            Failure::Answered(error) => matches!(
+                error.sqlstate(),
+                Some(sqlstate::NOT_LEADER | sqlstate::TRANSACTION_RESOLUTION_UNKNOWN)
+            ),
             _ => true,
         };
         match attempts.failed(failure, started.elapsed(), rand::random()) {

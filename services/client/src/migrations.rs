@@ -31,7 +31,6 @@ const PROCEDURES: &str = "SELECT proname::text FROM pg_proc \
     WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid) \
     UNION ALL SELECT nspname || '.' || proname FROM pg_proc p, pg_namespace n \
     WHERE n.oid = pronamespace AND nspname || '.' || proname = ANY ($1)";
-const UNDEFINED_COLUMN: &str = "42703";
 /// Failed attempts in a row that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
 /// How long one migration is repeated while leaders change or its statements time out.
@@ -93,7 +92,7 @@ impl Service {
                          continues the installation",
                     ));
                 }
-                Err(error) if error.sqlstate() == Some(UNDEFINED_COLUMN) => {
+                Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
                     return Err(error.in_file(file).hint(format!(
                         "the {} service needs the table names {}; if one of your tables has such \
                          a name, rename it with ALTER TABLE ... RENAME TO",
@@ -189,7 +188,8 @@ impl Service {
                 "the {name} service has schema version {}, but this program knows only {newest}",
                 found.version
             );
-            let error = Error::request(message).sqlstate_is("55000");
+            let error =
+                Error::request(message).sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE);
             return Err(error.hint("use a newer version of this program"));
         }
         let start_over = found.version == newest && found.lacks_a_table;
@@ -240,7 +240,14 @@ fn definitions(sql: &str) -> Vec<(&str, &str)> {
 
 /// True if the error can mean that another installer did the same step first.
 fn is_conflict(error: &Error) -> bool {
-    let conflicts = ["23505", "40001", "40P01", "42P07", "42710", "42723"];
+    let conflicts = [
+        sqlstate::UNIQUE_VIOLATION,
+        sqlstate::SERIALIZATION_FAILURE,
+        sqlstate::DEADLOCK_DETECTED,
+        sqlstate::DUPLICATE_TABLE,
+        sqlstate::DUPLICATE_OBJECT,
+        sqlstate::DUPLICATE_FUNCTION,
+    ];
     error
         .sqlstate()
         .is_some_and(|code| conflicts.contains(&code))
@@ -249,11 +256,9 @@ fn is_conflict(error: &Error) -> bool {
 /// True if a slow or failing machine can cause the error. An unknown outcome is safe too, because
 /// the next attempt first reads which migrations have committed.
 fn is_transient(error: &Error) -> bool {
-    const STATEMENT_TIMEOUT: &str = "57014";
-    const LIMIT_REACHED: &str = "53400";
     match error.sqlstate() {
-        Some(STATEMENT_TIMEOUT) => true,
-        Some(LIMIT_REACHED) => false,
+        Some(sqlstate::QUERY_CANCELED) => true,
+        Some(sqlstate::CONFIGURATION_LIMIT_EXCEEDED) => false,
         _ => matches!(error.class(), Class::Retry | Class::Unknown),
     }
 }

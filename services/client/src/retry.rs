@@ -127,30 +127,47 @@ impl Attempts {
 
 /// A session or number that the server no longer knows is answered with a protocol violation.
 pub fn is_about_session(error: &Error) -> bool {
-    error.sqlstate().is_some_and(|code| code == "08P01")
+    error
+        .sqlstate()
+        .is_some_and(|code| code == sqlstate::PROTOCOL_VIOLATION)
 }
 
 /// Such an answer does not tell what an earlier attempt did: it is about the number itself, or about this attempt's time
 /// (cancelled, a lock not had) or login, while the earlier one may still run.
 fn is_about_attempt(error: &Error) -> bool {
-    let about_time = |code| matches!(code, "57014" | "55P03");
-    let about_login = error.is_refused_login() || error.sqlstate() == Some("08001");
+    let about_time = |code| {
+        matches!(
+            code,
+            sqlstate::QUERY_CANCELED | sqlstate::LOCK_NOT_AVAILABLE
+        )
+    };
+    let about_login = error.is_refused_login()
+        || error.sqlstate() == Some(sqlstate::SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION);
     is_about_session(error) || about_login || error.sqlstate().is_some_and(about_time)
 }
 
 /// Somebody has to make room first, and is not known to be about to.
 fn is_at_a_limit(error: &Error) -> bool {
-    error.sqlstate().is_some_and(|code| code == "53400")
+    error
+        .sqlstate()
+        .is_some_and(|code| code == sqlstate::CONFIGURATION_LIMIT_EXCEEDED)
 }
 
 /// The class of a server's SQLSTATE.
 pub fn classify(sqlstate: &str) -> Class {
     match sqlstate {
         // The kernel's own: schema changed, not leader. Then serialization failure, deadlock, starting up.
-        "DB001" | "DB002" | "40001" | "40P01" | "57P03" => Class::Retry,
-        "08007" => Class::Unknown,
+        sqlstate::SCHEMA_CHANGED
+        | sqlstate::NOT_LEADER
+        | sqlstate::SERIALIZATION_FAILURE
+        | sqlstate::DEADLOCK_DETECTED
+        | sqlstate::CANNOT_CONNECT_NOW => Class::Retry,
+        sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => Class::Unknown,
         // The server is going down: what it was running may have been committed.
-        "57P01" | "57P02" | "08006" | "08003" => Class::Unknown,
+        sqlstate::ADMIN_SHUTDOWN
+        | sqlstate::CRASH_SHUTDOWN
+        | sqlstate::CONNECTION_FAILURE
+        | sqlstate::CONNECTION_DOES_NOT_EXIST => Class::Unknown,
         code if code.starts_with("53") => Class::Retry,
         _ => Class::Request,
     }

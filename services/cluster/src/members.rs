@@ -117,7 +117,7 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
 pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
     let address = spec.node_address(node);
     let added = with(spec, asked, async |a| {
-        settle("42710", async || a.add(&address).await).await
+        settle(sqlstate::DUPLICATE_OBJECT, async || a.add(&address).await).await
     });
     added.await.map_err(|failure| match failure.code {
         UNKNOWN => failure.hint(format!(
@@ -160,9 +160,13 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
 /// Has the cluster move everything away from `node`, and waits until it has dropped the node.
 pub(super) async fn take_out(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
     let removed = with(spec, asked, async |a| {
-        match settle("42704", async || a.remove(node.into()).await).await {
+        match settle(sqlstate::UNDEFINED_OBJECT, async || {
+            a.remove(node.into()).await
+        })
+        .await
+        {
             // Another command came that far.
-            Err(error) if error.sqlstate() == "42704" => Ok(()),
+            Err(error) if error.sqlstate() == sqlstate::UNDEFINED_OBJECT => Ok(()),
             result => result,
         }
     });
@@ -302,7 +306,7 @@ async fn settle(
     let mut unknown = false;
     loop {
         match ask().await {
-            Err(error) if error.sqlstate() == "08007" => {
+            Err(error) if error.sqlstate() == sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => {
                 unknown = true;
                 if Instant::now() > until {
                     return Err(error);
@@ -357,7 +361,9 @@ pub(super) async fn with<T>(
         };
         // A process that has just started does not listen yet, one that is ending no more.
         match ask(administration).await {
-            Err(error) if error.sqlstate() == "08006" && Instant::now() < until => {
+            Err(error)
+                if error.sqlstate() == sqlstate::CONNECTION_FAILURE && Instant::now() < until =>
+            {
                 tokio::time::sleep(LOOK).await;
             }
             result => return result.map_err(node_failure),

@@ -140,9 +140,14 @@ impl Session<'_> {
 fn transient(error: &tokio_postgres::Error) -> Result<Failure> {
     let failure = db::failure(error);
     match error.code().map(|code| code.code()) {
-        Some("42601" | "0A000") => Err(Failure::new("the server does not support repartitioning")),
-        None | Some("57014" | "57P01" | "08P01") => Ok(failure),
-        Some("55006") => Err(failure),
+        Some(sqlstate::SYNTAX_ERROR | sqlstate::FEATURE_NOT_SUPPORTED) => {
+            Err(Failure::new("the server does not support repartitioning"))
+        }
+        None
+        | Some(
+            sqlstate::QUERY_CANCELED | sqlstate::ADMIN_SHUTDOWN | sqlstate::PROTOCOL_VIOLATION,
+        ) => Ok(failure),
+        Some(sqlstate::OBJECT_IN_USE) => Err(failure),
         _ if matches!(failure.code, TRY_AGAIN | UNKNOWN) => Ok(failure),
         _ => Err(failure),
     }

@@ -362,7 +362,9 @@ async fn least_leaders(spec: &ClusterSpec, nodes: &[u16]) -> Result<usize, NotRe
         let urls = [spec.command_url(*node)];
         let client = db::log_in(&urls).await.map_err(|error| {
             let failure = db::not_connected(&urls, &error);
-            match error.is_refused_login() || error.sqlstate() == Some("08001") {
+            match error.is_refused_login()
+                || error.sqlstate() == Some(sqlstate::SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION)
+            {
                 true => NotReady::Refused(failure),
                 false => NotReady::Yet(failure),
             }

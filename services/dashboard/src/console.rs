@@ -44,7 +44,9 @@ pub async fn run(database: &Database, request: Request, limits: Limits) -> Resul
     });
     result.await.map_err(|error| match error.code() {
         // 25001 is how a read-only connection refuses CREATE DATABASE.
-        Some("25006" | "25001") if request.scope.at.is_none() => {
+        Some(sqlstate::READ_ONLY_SQL_TRANSACTION | sqlstate::ACTIVE_SQL_TRANSACTION)
+            if request.scope.at.is_none() =>
+        {
             error.hint("the console is read-only until you switch on \"Allow writes\"")
         }
         _ => error,

@@ -193,11 +193,16 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
     }
     ExitCode::from(match state.code() {
         _ if io == Some(ErrorKind::NotFound) => 4,
-        "58P01" | "P0002" => 4,
-        "08007" => 5,
-        "40001" | "40P01" | "55P03" | "57P03" | "DB001" | "DB002" => 6,
+        sqlstate::UNDEFINED_FILE | sqlstate::NO_DATA_FOUND => 4,
+        sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => 5,
+        sqlstate::SERIALIZATION_FAILURE
+        | sqlstate::DEADLOCK_DETECTED
+        | sqlstate::LOCK_NOT_AVAILABLE
+        | sqlstate::CANNOT_CONNECT_NOW
+        | sqlstate::SCHEMA_CHANGED
+        | sqlstate::NOT_LEADER => 6,
         code if code.starts_with("53") => 6,
-        "57000" => 130,
+        sqlstate::OPERATOR_INTERVENTION => 130,
         _ => 1,
     })
 }

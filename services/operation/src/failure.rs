@@ -19,9 +19,15 @@ pub const INTERRUPTED: u8 = 130;
 /// The code for an error of a server or a node.
 pub fn code_of(sqlstate: &str) -> u8 {
     match sqlstate {
-        "08007" => UNKNOWN,
+        sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => UNKNOWN,
         // The retryable errors of docs/reference/errors.md, and a PostgreSQL that is starting.
-        "40001" | "40P01" | "55P03" | "08006" | "DB001" | "DB002" | "57P03" => TRY_AGAIN,
+        sqlstate::SERIALIZATION_FAILURE
+        | sqlstate::DEADLOCK_DETECTED
+        | sqlstate::LOCK_NOT_AVAILABLE
+        | sqlstate::CONNECTION_FAILURE
+        | sqlstate::SCHEMA_CHANGED
+        | sqlstate::NOT_LEADER
+        | sqlstate::CANNOT_CONNECT_NOW => TRY_AGAIN,
         _ if sqlstate.starts_with("53") => TRY_AGAIN,
         _ => 1,
     }

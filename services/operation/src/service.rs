@@ -54,7 +54,7 @@ pub fn failure(error: Error) -> Failure {
     let code = match (error.class(), error.sqlstate()) {
         (Class::Unknown, _) => 5,
         (Class::Retry, _) => 6,
-        (_, Some("58P01" | "P0002")) => 4,
+        (_, Some(sqlstate::UNDEFINED_FILE | sqlstate::NO_DATA_FOUND)) => 4,
         _ => 1,
     };
     let mut text = error.message().to_owned();
@@ -70,7 +70,14 @@ pub fn failure(error: Error) -> Failure {
     let failure = Failure::with_code(code, text);
     match (error.sqlstate(), error.get_hint()) {
         // Undefined table, undefined function: the server's own hint is about SQL that the user did not write.
-        (Some("42P01" | "42883" | "3F000"), _) => failure.hint(NOT_INSTALLED),
+        (
+            Some(
+                sqlstate::UNDEFINED_TABLE
+                | sqlstate::UNDEFINED_FUNCTION
+                | sqlstate::INVALID_SCHEMA_NAME,
+            ),
+            _,
+        ) => failure.hint(NOT_INSTALLED),
         (_, Some(hint)) => failure.hint(hint),
         _ => failure,
     }

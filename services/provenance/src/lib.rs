@@ -46,7 +46,9 @@ pub fn require_kernel(client: &Client) -> Result<()> {
         return Ok(());
     }
     let error = Error::request("provenance needs a DBOS cluster, but this server is PostgreSQL");
-    Err(error.sqlstate_is("0A000").hint("start one with `dbos up`"))
+    Err(error
+        .sqlstate_is(sqlstate::FEATURE_NOT_SUPPORTED)
+        .hint("start one with `dbos up`"))
 }
 
 /// Brings the schema up to date. Returns false if it was.

@@ -177,6 +177,33 @@ fn nothing_is_left_over() {
 }
 
 #[test]
+fn sqlstates_are_named_constants() {
+    let is_code = |text: &str| {
+        let bytes = text.as_bytes();
+        let is_symbol = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
+        bytes.len() == 5 && bytes.iter().all(is_symbol) && bytes[3].is_ascii_digit()
+    };
+    let mut found = Vec::new();
+    for source in rust_sources() {
+        let path = &source.path;
+        let is_test = path.contains("/tests/") || path.ends_with("tests.rs");
+        // PL/pgSQL's table of condition names lists codes that no Rust code uses.
+        let is_table = path.ends_with("plpgsql/conditions.rs");
+        if !path.contains("/src/") || is_test || is_table || path.ends_with("fuzz.rs") {
+            continue;
+        }
+        let lines = source.text.lines();
+        for (number, line) in lines.take_while(|l| *l != "#[cfg(test)]").enumerate() {
+            let mut literals = line.split('"').skip(1).step_by(2);
+            if !line.contains("const ") && !line.contains("//") && literals.any(is_code) {
+                found.push(format!("{path}:{}: {}", number + 1, line.trim()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "use `sqlstate`:\n{}", found.join("\n"));
+}
+
+#[test]
 fn every_source_file_is_compiled() {
     let sources = rust_sources();
     let mut found = Vec::new();

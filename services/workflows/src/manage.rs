@@ -144,13 +144,18 @@ impl Workflows {
 }
 
 fn is_conflict(error: &tokio_postgres::Error) -> bool {
-    matches!(error.code().map(SqlState::code), Some("40001" | "40P01"))
+    matches!(
+        error.code().map(SqlState::code),
+        Some(sqlstate::SERIALIZATION_FAILURE | sqlstate::DEADLOCK_DETECTED)
+    )
 }
 
 /// A COMMIT that the server did not clearly refuse may have succeeded.
 fn commit_error(error: tokio_postgres::Error) -> Error {
     match error.code().map(SqlState::code) {
-        None | Some("08007" | "57P01") => Error::CommitUnknown(error),
+        None | Some(sqlstate::TRANSACTION_RESOLUTION_UNKNOWN | sqlstate::ADMIN_SHUTDOWN) => {
+            Error::CommitUnknown(error)
+        }
         Some(_) => Error::Database(error),
     }
 }

@@ -40,7 +40,11 @@ impl NodeConfig {
 /// the log off. Such a word is refused, unless another directive sets the default level.
 fn filter(log_level: &str) -> Result<EnvFilter> {
     let invalid = |cause: String| {
-        Error::new("F0000", format!("log_level = {log_level:?}: {cause}")).hint(
+        Error::new(
+            sqlstate::CONFIG_FILE_ERROR,
+            format!("log_level = {log_level:?}: {cause}"),
+        )
+        .hint(
             "use off, error, warn, info, debug or trace, or a filter such as \
              `info,kernel_node::peers=debug`",
         )

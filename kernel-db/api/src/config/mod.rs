@@ -393,7 +393,7 @@ fn predates_owner_check(data_dir: &Path) -> bool {
 }
 
 fn invalid(message: impl Into<String>) -> Error {
-    Error::new("F0000", message)
+    Error::new(sqlstate::CONFIG_FILE_ERROR, message)
 }
 
 /// One value on one line, tables included.

@@ -112,8 +112,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 /// Writes frames with few system calls: small ones together, large ones without a copy.
 pub async fn write_frames(write: &mut (impl AsyncWrite + Unpin), frames: &[Bytes]) -> Result<()> {
     let mut small = BytesMut::new();
-    let failed =
-        |e: std::io::Error| Error::retry("08006", format!("connection between nodes: {e}"));
+    let failed = |e: std::io::Error| {
+        Error::retry(
+            sqlstate::CONNECTION_FAILURE,
+            format!("connection between nodes: {e}"),
+        )
+    };
     for frame in frames {
         if frame.len() < COPY_BELOW {
             small.extend_from_slice(frame);
@@ -128,7 +132,10 @@ pub async fn write_frames(write: &mut (impl AsyncWrite + Unpin), frames: &[Bytes
 }
 
 fn broken(what: impl std::fmt::Display) -> Error {
-    Error::retry("08P01", format!("connection between nodes: {what}"))
+    Error::retry(
+        sqlstate::PROTOCOL_VIOLATION,
+        format!("connection between nodes: {what}"),
+    )
 }
 
 #[cfg(test)]

@@ -98,13 +98,16 @@ impl Mark {
 
 /// XX001.
 pub fn damaged() -> Error {
-    Error::new("XX001", "a page of provenance events is damaged")
+    Error::new(
+        sqlstate::DATA_CORRUPTED,
+        "a page of provenance events is damaged",
+    )
 }
 
 /// 53400, for a write to a captured table.
 pub fn full() -> Error {
     let message = "the provenance events that wait for a consumer exceed provenance_bytes_max";
-    Error::new("53400", message).hint(
+    Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message).hint(
         "start or drop the consumer that dbos.provenance_consumers shows behind, or set \
          provenance_when_full = \"gap\" in the nodes' configuration",
     )

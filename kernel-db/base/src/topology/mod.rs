@@ -137,7 +137,7 @@ impl Topology {
     pub fn add(&self, node: NodeAddress) -> Result<Self> {
         if node.id == 0 || node.id > NODE_MAX {
             let text = format!("a node's id is between 1 and {NODE_MAX}, not {}", node.id);
-            return Err(Error::new("22023", text));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, text));
         }
         let same = |n: &&NodeAddress| {
             n.id == node.id
@@ -147,7 +147,7 @@ impl Topology {
         };
         if let Some(there) = self.nodes.iter().find(same) {
             return Err(Error::new(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("node {} already exists ({}, {})", there.id, there.sql, there.peer),
             )
             .hint("every node needs its own id and ports; a node that lost its disk must be added under a new id"));
@@ -161,8 +161,11 @@ impl Topology {
     /// With one node on its way out. 42704 if there is none of that id, 55000 if too few would be left.
     pub fn remove(&self, node: u64) -> Result<Self> {
         if !self.nodes.iter().any(|n| n.id == node) {
-            return Err(Error::new("42704", format!("there is no node {node}"))
-                .hint("`SELECT * FROM dbos.nodes` shows the nodes"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("there is no node {node}"),
+            )
+            .hint("`SELECT * FROM dbos.nodes` shows the nodes"));
         }
         let mut next = self.next();
         if !next.leaving.contains(&node) {
@@ -177,7 +180,7 @@ impl Topology {
         let needed = (1..).zip(&self.groups[1..]).map(copies).max().unwrap_or(1);
         if next.staying().len() < needed {
             return Err(Error::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!(
                     "{} nodes would be left, and every partition has {} replicas",
                     next.staying().len(),

@@ -96,11 +96,11 @@ impl Budget {
             return Ok(());
         }
         let bytes = self.result_bytes_max;
-        Err(
-            Error::new("54000", format!("a result of more than {bytes} bytes")).hint(
-                "narrow the WHERE clause, or raise result_bytes_max in the node's configuration",
-            ),
+        Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("a result of more than {bytes} bytes"),
         )
+        .hint("narrow the WHERE clause, or raise result_bytes_max in the node's configuration"))
     }
 
     /// Uses `n` steps; `TOO_LONG` when none are left, 57014 when cancelled.
@@ -127,7 +127,7 @@ impl Budget {
     fn refill(&mut self, n: u64) -> Result<()> {
         match &self.cancel {
             Some(cancel) if cancel.load(Ordering::Relaxed) => Err(Error::new(
-                "57014",
+                sqlstate::QUERY_CANCELED,
                 "canceling statement due to user request or timeout",
             )),
             Some(_) => {

@@ -314,5 +314,8 @@ pub trait JournalStore: RowStore {
 }
 
 fn read_only() -> Error {
-    Error::new("25006", "cannot write in a read-only transaction")
+    Error::new(
+        sqlstate::READ_ONLY_SQL_TRANSACTION,
+        "cannot write in a read-only transaction",
+    )
 }

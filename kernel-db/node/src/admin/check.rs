@@ -92,11 +92,13 @@ impl Checks {
         self.schema.catch_up(version, deadline).await?;
         if !verify::is_unchanged(&catalog, &self.schema.catalog(), table) {
             let message = "the table was changed during a step of the check";
-            return Err(Error::retry("40001", message));
+            return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
         }
         // A purge or a change of leader can end the snapshot, and the next attempt takes a new one.
         row.map_err(|error| match error.sqlstate() {
-            "72000" => Error::retry("40001", error.message()),
+            sqlstate::SNAPSHOT_TOO_OLD => {
+                Error::retry(sqlstate::SERIALIZATION_FAILURE, error.message())
+            }
             _ => error,
         })
     }

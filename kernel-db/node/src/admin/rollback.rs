@@ -73,7 +73,8 @@ impl Rollbacks {
         let mut running = self.last.borrow_mut();
         if running.as_ref().is_some_and(|p| busy(&p.borrow())) {
             return Err(
-                Error::new("55006", "a rollback is running already").hint("wait for it to end")
+                Error::new(sqlstate::OBJECT_IN_USE, "a rollback is running already")
+                    .hint("wait for it to end"),
             );
         }
         let to = moment(&kernel_sql::Value::Text(time.into()), wall_us())?;
@@ -103,7 +104,10 @@ impl Rollbacks {
     pub fn progress(&self) -> Result<String> {
         let running = self.last.borrow();
         let Some(progress) = &*running else {
-            return Err(Error::new("42704", "no rollback is running on this node"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                "no rollback is running on this node",
+            ));
         };
         serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
     }
@@ -154,7 +158,9 @@ impl Rollbacks {
         let names = Span::range(from, until);
         let ended = self.txns.roll_back_scoped(&plan, &names, scope, &observe);
         ended.await.map_err(|error| match planned.get() {
-            Some(way) if error.sqlstate() == "2BP01" => way.neighbours.changed(),
+            Some(way) if error.sqlstate() == sqlstate::DEPENDENT_OBJECTS_STILL_EXIST => {
+                way.neighbours.changed()
+            }
             _ => error,
         })?;
         if let Some(rows) = committed {

@@ -75,7 +75,7 @@ impl Jobs {
         if (step.is_restore() || step == Step::BeginPurge) && info.access.get() != Access::ReadWrite
         {
             let message = format!("cannot {write} in a read-only transaction");
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         if matches!(
             step,
@@ -144,7 +144,7 @@ impl Jobs {
 
 pub(super) fn invalid(what: &str) -> Error {
     Error::new(
-        "22023",
+        sqlstate::INVALID_PARAMETER_VALUE,
         format!("invalid {what} in a step of a backup or purge"),
     )
 }

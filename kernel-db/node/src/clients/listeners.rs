@@ -63,12 +63,16 @@ impl Listeners {
                     }
                 }
                 // The log outlives its leader, so nothing is lost by waiting.
-                Err(error) if error.class() != Class::Request || error.sqlstate() == "57014" => {
+                Err(error)
+                    if error.class() != Class::Request
+                        || error.sqlstate() == sqlstate::QUERY_CANCELED =>
+                {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 Err(error) => {
                     let message = "terminating connection: notifications may have been lost";
-                    let reason = Error::new("57P01", message).detail(error.message().to_owned());
+                    let reason = Error::new(sqlstate::ADMIN_SHUTDOWN, message)
+                        .detail(error.message().to_owned());
                     listeners
                         .iter()
                         .for_each(|info| info.stop_listening(reason.clone()));

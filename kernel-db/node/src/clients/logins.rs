@@ -62,7 +62,7 @@ impl Logins {
             return Err(cannot_check_logins());
         }
         let message = format!("database \"{}\" cannot be looked up now", login.database);
-        Err(Error::retry("57P03", message)
+        Err(Error::retry(sqlstate::CANNOT_CONNECT_NOW, message)
             .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""))
     }
 
@@ -157,7 +157,7 @@ impl Logins {
 }
 
 fn cannot_check_logins() -> Error {
-    Error::retry("57P03", "logins cannot be checked now").hint(
+    Error::retry(sqlstate::CANNOT_CONNECT_NOW, "logins cannot be checked now").hint(
         "a majority of the nodes must be alive; try again, or use the certificate of \"dbos\"",
     )
 }
@@ -204,7 +204,7 @@ fn find<'a>(
         (None, Some(default)) if fallback => {
             let warning = Notice {
                 severity: "WARNING".to_string(),
-                sqlstate: "01000".to_string(),
+                sqlstate: sqlstate::WARNING.to_string(),
                 message: format!("{message}; connected to \"{DEFAULT_NAME}\" instead"),
                 detail: None,
                 hint: Some(format!(
@@ -213,7 +213,7 @@ fn find<'a>(
             };
             Ok((default, Some(warning)))
         }
-        _ => Err(Error::new("3D000", message)),
+        _ => Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message)),
     }
 }
 
@@ -222,7 +222,7 @@ fn unfinished_warning(catalog: &Catalog) -> Option<Notice> {
     let error = catalog.unfinished_restore()?.unfinished_error();
     Some(Notice {
         severity: "WARNING".to_string(),
-        sqlstate: "01000".to_string(),
+        sqlstate: sqlstate::WARNING.to_string(),
         message: error.message().to_string(),
         detail: None,
         hint: error.get_hint().map(str::to_string),

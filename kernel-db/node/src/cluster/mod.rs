@@ -349,8 +349,11 @@ fn leaderless(group: u32) -> Error {
     } else {
         format!("partition {}", group - 1)
     };
-    Error::retry("DB002", format!("not leader: {name} has no leader now"))
-        .hint("a majority of its replicas must be alive and reach each other")
+    Error::retry(
+        sqlstate::NOT_LEADER,
+        format!("not leader: {name} has no leader now"),
+    )
+    .hint("a majority of its replicas must be alive and reach each other")
 }
 
 pub fn no_leader(group: u32) -> LocalBoxFuture<'static, Result<Bytes>> {

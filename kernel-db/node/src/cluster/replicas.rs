@@ -109,7 +109,7 @@ impl LocalReplicas {
     ) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let Some(store) = self.event_loop.store(scan.group) else {
             return failed(Error::retry(
-                "DB002",
+                sqlstate::NOT_LEADER,
                 "not leader: no replica of this partition is here",
             ));
         };
@@ -119,7 +119,7 @@ impl LocalReplicas {
             while store.meta().applied_index < scan.applied {
                 if Instant::now() >= end {
                     return Err(Error::retry(
-                        "40001",
+                        sqlstate::SERIALIZATION_FAILURE,
                         "the node serving this read has restarted and has not caught up yet",
                     )
                     .hint("run the transaction again"));
@@ -154,7 +154,8 @@ impl LocalReplicas {
                 let status = event_loop
                     .status(advance.group)
                     .filter(|status| status.open);
-                let status = status.ok_or_else(|| Error::retry("DB002", "not leader"))?;
+                let status =
+                    status.ok_or_else(|| Error::retry(sqlstate::NOT_LEADER, "not leader"))?;
                 if let Some(step) = steps.next(&status, &advance.voters) {
                     break step;
                 }

@@ -66,7 +66,7 @@ impl Snapshots {
         if ts < wall.saturating_sub(window_us) {
             let seconds = self.cluster.config.history_window_s;
             return Err(Error::new(
-                "72000",
+                sqlstate::SNAPSHOT_TOO_OLD,
                 format!("snapshot too old: history is kept for {seconds} s"),
             )
             .hint("read at a later time, or raise history_window_s in the node's configuration"));
@@ -77,8 +77,11 @@ impl Snapshots {
         // A stamp of a node whose clock is ahead is in the past all the same.
         let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         if ts > self.newest_of(&groups, deadline).await? {
-            return Err(Error::new("22023", "AS OF SYSTEM TIME is in the future")
-                .hint("give an earlier time, or none to read current data"));
+            return Err(Error::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "AS OF SYSTEM TIME is in the future",
+            )
+            .hint("give an earlier time, or none to read current data"));
         }
         Ok(())
     }

@@ -189,7 +189,7 @@ fn lock(path: &Path) -> Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::new(
-            "55006",
+            sqlstate::OBJECT_IN_USE,
             format!(
                 "data directory {} is open in another process",
                 path.display()
@@ -256,7 +256,7 @@ impl Stamp {
         // A newer format may have changed the other lines, so it is refused before they are looked at.
         if format > FORMAT {
             return Err(Error::new(
-                "F0000",
+                sqlstate::CONFIG_FILE_ERROR,
                 format!(
                     "data directory {} has format {format}, but this version of dbos reads formats up to {FORMAT}",
                     path.display()
@@ -287,7 +287,7 @@ impl Stamp {
             return Ok(());
         };
         Err(Error::new(
-            "F0000",
+            sqlstate::CONFIG_FILE_ERROR,
             format!("data directory {} {complaint}", path.display()),
         )
         .hint("correct the configuration, or choose another data_dir"))
@@ -304,9 +304,9 @@ fn damaged(path: &Path) -> Error {
 
 pub fn io_error(what: &str, path: &Path, error: &std::io::Error) -> Error {
     let code = match error.kind() {
-        std::io::ErrorKind::StorageFull => "53100",
-        std::io::ErrorKind::PermissionDenied => "42501",
-        _ => "58030",
+        std::io::ErrorKind::StorageFull => sqlstate::DISK_FULL,
+        std::io::ErrorKind::PermissionDenied => sqlstate::INSUFFICIENT_PRIVILEGE,
+        _ => sqlstate::IO_ERROR,
     };
     Error::new(code, format!("cannot {what} {}: {error}", path.display()))
 }

@@ -66,8 +66,8 @@ pub fn open(
     let certificates = certificates::open(config)?;
     let versions = StoredVersions::open(dir.path())?;
     let cluster = config.cluster_number();
-    let number =
-        u32::try_from(config.node_id).map_err(|_| Error::new("F0000", "node_id is too large"))?;
+    let number = u32::try_from(config.node_id)
+        .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
@@ -133,7 +133,7 @@ impl PlannedLoop {
                     Ok(store) => {
                         replicas.push((group, storage.open_replica(group, &store)?, store))
                     }
-                    Err(error) if error.sqlstate() == "XX001" && can_rebuild => {
+                    Err(error) if error.sqlstate() == sqlstate::DATA_CORRUPTED && can_rebuild => {
                         damaged.push((group, error));
                     }
                     Err(error) => return Err(error),

@@ -26,7 +26,7 @@ pub(crate) fn for_reads(config: &NodeConfig) -> Scratch {
     bounded(config, |max| {
         let message =
             format!("a sort or join needs more than transaction_bytes_max = {max} bytes on disk");
-        Error::new("54000", message).hint(
+        Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(
             "narrow the WHERE clause, or raise transaction_bytes_max in the node's configuration",
         )
     })
@@ -91,5 +91,12 @@ impl ScratchFile for DiskFile {
 fn failed(error: std::io::Error) -> Error {
     let is_full = error.kind() == std::io::ErrorKind::StorageFull;
     let message = format!("cannot use a temporary file: {error}");
-    Error::new(if is_full { "53100" } else { "58030" }, message)
+    Error::new(
+        if is_full {
+            sqlstate::DISK_FULL
+        } else {
+            sqlstate::IO_ERROR
+        },
+        message,
+    )
 }

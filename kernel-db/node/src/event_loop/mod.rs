@@ -527,7 +527,7 @@ impl EventLoop {
                 Ok(Err(error)) => tracing::error!(group, index, "cannot truncate the log: {error}"),
                 // The log engine panics when it cannot sync: what it holds is unknown.
                 Err(panic) if panic.is_panic() => fatal(&Error::new(
-                    "58030",
+                    sqlstate::IO_ERROR,
                     format!("log truncation panicked: {panic}"),
                 )),
                 Err(_) => {}

@@ -51,10 +51,13 @@ impl EventLoop {
             Ok(result) => result,
             // The log engine panics when it cannot sync, and the log's contents are then unknown.
             Err(error) if error.is_panic() => fatal(&Error::new(
-                "58030",
+                sqlstate::IO_ERROR,
                 format!("rewriting the log panicked: {error}"),
             )),
-            Err(_) => Err(Error::retry("57P01", "the node is stopping")),
+            Err(_) => Err(Error::retry(
+                sqlstate::ADMIN_SHUTDOWN,
+                "the node is stopping",
+            )),
         }
     }
 }

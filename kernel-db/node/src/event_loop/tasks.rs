@@ -142,7 +142,12 @@ pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Error::new("58000", format!("cannot start the runtime: {e}")))?;
+        .map_err(|e| {
+            Error::new(
+                sqlstate::SYSTEM_ERROR,
+                format!("cannot start the runtime: {e}"),
+            )
+        })?;
     let tasks = LocalSet::new();
     let result = tasks.block_on(&runtime, work);
     // Tasks hold replicas and stores, so they must be dropped before the runtime.
@@ -177,8 +182,12 @@ impl LoopThreads {
             })
         };
         let thread = std::thread::Builder::new().name(name.clone()).spawn(body);
-        let thread =
-            thread.map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))?;
+        let thread = thread.map_err(|e| {
+            Error::new(
+                sqlstate::SYSTEM_ERROR,
+                format!("cannot start thread {name}: {e}"),
+            )
+        })?;
         self.threads.push((thread, is_open));
         Ok(())
     }

@@ -94,7 +94,10 @@ impl EventLoop {
             | Input::ChangeMembers { id, .. } => id,
             _ => return,
         };
-        let error = Error::retry("DB002", "not leader: no replica of this partition is here");
+        let error = Error::retry(
+            sqlstate::NOT_LEADER,
+            "not leader: no replica of this partition is here",
+        );
         if Siblings::is_foreign(id) {
             return self.siblings.respond(id, Err(error));
         }

@@ -19,7 +19,7 @@ use kernel_base::error::{Class, Error, Result};
 use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::dropped_index;
 use kernel_sql::schema::end_backfill;
-use kernel_sql::transaction::{Backfill, SCHEMA_CHANGED};
+use kernel_sql::transaction::Backfill;
 
 /// Rows read by one step: a few milliseconds on the event loop.
 const STEP_ROWS: usize = 500;
@@ -73,10 +73,12 @@ impl Gateway {
                     deadline = deadline.max(Instant::now() + MAINTENANCE_TIMEOUT);
                 }
                 Ok(None) => return Ok(()),
-                Err(error) if error.sqlstate() == "54000" && rows > 1 => rows = rows.div_ceil(8),
+                Err(error) if error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {
+                    rows = rows.div_ceil(8)
+                }
                 Err(error) if error.class() == Class::Request => return Err(error),
                 Err(error) if Instant::now() >= deadline => return Err(error),
-                Err(error) if error.is_retry(SCHEMA_CHANGED) => {
+                Err(error) if error.is_retry(sqlstate::SCHEMA_CHANGED) => {
                     self.schema.refresh(deadline).await?;
                 }
                 Err(_) => tokio::time::sleep(STEP_PAUSE).await,

@@ -191,7 +191,8 @@ impl Connections {
             Ok(Ok(Ok(answer::Body::Reply(found)))) => Ok(found[..] == [1]),
             _ => {
                 let message = format!("node {node}, which serves pid {pid}, does not respond");
-                Err(Error::new("08006", message).hint("check the node in dbos.nodes"))
+                Err(Error::new(sqlstate::CONNECTION_FAILURE, message)
+                    .hint("check the node in dbos.nodes"))
             }
         }
     }

@@ -143,7 +143,7 @@ impl Gateway {
         let check = move |new: pg::Statement| match shape(&new) == before {
             true => Ok(new),
             false => Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cached plan must not change result type",
             )),
         };
@@ -308,7 +308,7 @@ fn effect(plan: &CachedPlan) -> Effect {
 /// The catalogue cannot be read now, so whether `error` is true is not known.
 fn unknown_yet(error: &Error, cause: &Error) -> Error {
     Error::retry(
-        "57P03",
+        sqlstate::CANNOT_CONNECT_NOW,
         format!("the schema cannot be read now ({})", cause.message()),
     )
     .detail(error.message())
@@ -319,6 +319,11 @@ fn unknown_yet(error: &Error, cause: &Error) -> Error {
 fn is_unknown_name(error: &Error) -> bool {
     matches!(
         error.sqlstate(),
-        "42P01" | "42703" | "42883" | "42704" | "3F000" | "42501"
+        sqlstate::UNDEFINED_TABLE
+            | sqlstate::UNDEFINED_COLUMN
+            | sqlstate::UNDEFINED_FUNCTION
+            | sqlstate::UNDEFINED_OBJECT
+            | sqlstate::INVALID_SCHEMA_NAME
+            | sqlstate::INSUFFICIENT_PRIVILEGE
     ) || is_missing_built_in(error)
 }

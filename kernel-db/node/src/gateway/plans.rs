@@ -223,10 +223,11 @@ impl PlanCache {
             new = self.get(catalog, plan.scope(), &plan.text, &oids)?;
         }
         if new.prepared.columns != old.columns {
-            return Err(
-                Error::new("0A000", "cached plan must not change result type")
-                    .hint("the schema changed since the statement was prepared: prepare it again"),
-            );
+            return Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "cached plan must not change result type",
+            )
+            .hint("the schema changed since the statement was prepared: prepare it again"));
         }
         Ok(new.carried_to(catalog).unwrap_or(new))
     }
@@ -235,9 +236,12 @@ impl PlanCache {
 fn param_types(oids: &[u32]) -> Result<Vec<Option<DataType>>> {
     let one = |&oid: &u32| match oid {
         0 => Ok(None),
-        oid => DataType::from_oid(oid)
-            .map(Some)
-            .ok_or_else(|| Error::new("42704", format!("type with oid {oid} does not exist"))),
+        oid => DataType::from_oid(oid).map(Some).ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type with oid {oid} does not exist"),
+            )
+        }),
     };
     oids.iter().map(one).collect()
 }

@@ -168,9 +168,9 @@ impl Gateway {
 
     /// Another leader than the one that was asked for its timestamp has kept nothing for this read.
     fn fresh_again(&self, error: Error) -> Error {
-        match error.sqlstate() == "72000" && self.config.history_window_s == 0 {
+        match error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD && self.config.history_window_s == 0 {
             true => Error::retry(
-                "DB002",
+                sqlstate::NOT_LEADER,
                 "not leader: the leader changed at the start of a read",
             ),
             false => error,
@@ -200,7 +200,7 @@ impl ClusterStore {
 pub(super) fn check_retained(until_us: i64) -> Result<()> {
     match wall_us() > until_us {
         true => Err(Error::new(
-            "72000",
+            sqlstate::SNAPSHOT_TOO_OLD,
             "snapshot too old: the table was truncated, and its earlier rows are no longer retained",
         )
         .hint("read at a later time")),

@@ -29,7 +29,7 @@ use kernel_replication::txn_manager::{gone, is_routing};
 use kernel_sql::Value;
 use kernel_sql::exec;
 use kernel_sql::prepare::Prepared;
-use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED, SqlTransaction};
+use kernel_sql::transaction::{Outcomes, SqlTransaction};
 
 /// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
 const CANCEL_WAIT: Duration = Duration::from_millis(500);
@@ -156,7 +156,10 @@ impl Gateway {
                 Err(error) if error.is_retry(WAITS) => {
                     // It waits for a change as long as somebody waits for its answer.
                     if txn.has_nobody() {
-                        return Err(Error::new("57014", "canceled while waiting"));
+                        return Err(Error::new(
+                            sqlstate::QUERY_CANCELED,
+                            "canceled while waiting",
+                        ));
                     }
                     ticket.answered();
                     attempt = self.attempt(&txn, &ticket);
@@ -175,7 +178,7 @@ impl Gateway {
                     return txn.with_columns(result?);
                 }
             };
-            if error.is_retry(SCHEMA_CHANGED) || asked.elapsed() > patience {
+            if error.is_retry(sqlstate::SCHEMA_CHANGED) || asked.elapsed() > patience {
                 // It was at a leader: the search for the next one begins only now.
                 ticket.answered();
             }
@@ -247,7 +250,7 @@ impl Gateway {
             Target::Group(group) => vec![group],
             Target::Read(groups) => groups,
         };
-        if !error.is_retry(SCHEMA_CHANGED) {
+        if !error.is_retry(sqlstate::SCHEMA_CHANGED) {
             match groups.first() {
                 Some(group) if groups.len() == 1 => self.cluster.pause(*group, error).await,
                 _ => tokio::time::sleep(Duration::from_millis(15)).await,
@@ -434,7 +437,7 @@ impl Txn {
         self.cancel.store(true, Ordering::Relaxed);
         let writes = |plan: &Arc<CachedPlan>| plan.prepared.writes();
         match tokio::time::timeout(CANCEL_WAIT, attempt).await {
-            Ok(Err(error)) if error.sqlstate() == "57014" => Err(timed_out(false)),
+            Ok(Err(error)) if error.sqlstate() == sqlstate::QUERY_CANCELED => Err(timed_out(false)),
             // It may have been over at that moment.
             Ok(result) => result,
             Err(_) => Err(timed_out(
@@ -478,7 +481,7 @@ fn run_nowhere(
 
 /// True if another attempt may do, once a leader or the schema is known.
 fn is_recoverable(error: &Error) -> bool {
-    error.is_retry(SCHEMA_CHANGED) || is_routing(error)
+    error.is_retry(sqlstate::SCHEMA_CHANGED) || is_routing(error)
 }
 
 /// On the event loop nobody takes locks one by one, so nobody could stop waiting for one.
@@ -491,12 +494,13 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
         .downcast::<CachedPlan>()
         .map_err(|_| match crate::admin::steps::step_of(bound) {
             Some(_) => Error::new(
-                "25001",
+                sqlstate::ACTIVE_SQL_TRANSACTION,
                 "a step of a backup or purge cannot run inside a transaction",
             ),
-            None if crate::admin::repartition::is_statement(bound) => {
-                Error::new("25001", "REPARTITION cannot run inside a transaction")
-            }
+            None if crate::admin::repartition::is_statement(bound) => Error::new(
+                sqlstate::ACTIVE_SQL_TRANSACTION,
+                "REPARTITION cannot run inside a transaction",
+            ),
             None => Error::internal("a statement of another backend"),
         })
 }
@@ -534,7 +538,7 @@ pub(super) fn failed(error: Error) -> Failed {
 /// Its answer would show effects of what its client sent after it.
 fn overtaken() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "the partition's leader changed, and later pipelined statements may have run already",
     )
     .hint("this statement had no effect: send it again")
@@ -544,7 +548,7 @@ fn overtaken() -> Error {
 /// a statement only if a function has been replaced since the statement was prepared.
 fn began_to_write() -> Error {
     let message = "cannot run a statement that now may write in a read-only transaction";
-    Error::new("25006", message)
+    Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message)
         .hint("the schema changed since the statement was prepared: prepare it again")
 }
 
@@ -554,5 +558,8 @@ fn timed_out(writes: bool) -> Error {
             "canceling statement due to statement timeout; its outcome is unknown",
         );
     }
-    Error::new("57014", "canceling statement due to statement timeout")
+    Error::new(
+        sqlstate::QUERY_CANCELED,
+        "canceling statement due to statement timeout",
+    )
 }

@@ -41,7 +41,7 @@ pub fn open_file(config: &NodeConfig) -> Result<Option<File>> {
 
 fn unwritable(config: &NodeConfig, error: &std::io::Error) -> Error {
     Error::new(
-        "58030",
+        sqlstate::IO_ERROR,
         format!("cannot write {}: {error}", config.log_file.display()),
     )
 }

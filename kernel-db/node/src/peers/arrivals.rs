@@ -130,7 +130,7 @@ impl Arrivals {
         };
         tokio::select! {
             biased;
-            () = over => Err(Error::retry("DB004", "checkpoint transfer cancelled: the leader or the replica changed")),
+            () = over => Err(Error::retry(sqlstate::CHECKPOINT_GONE, "checkpoint transfer cancelled: the leader or the replica changed")),
             done = work => Ok(done),
         }
     }
@@ -238,11 +238,12 @@ impl Arrivals {
                 Ok(Ok(Ok(answer::Body::Reply(bytes)))) => return Ok(bytes),
                 Ok(Ok(Err(error))) => error,
                 _ => Error::retry(
-                    "08006",
+                    sqlstate::CONNECTION_FAILURE,
                     format!("timed out waiting for checkpoint data from node {from}"),
                 ),
             };
-            let final_word = error.class() != Class::Retry || error.sqlstate() == "DB004";
+            let final_word =
+                error.class() != Class::Retry || error.sqlstate() == sqlstate::CHECKPOINT_GONE;
             if final_word || Instant::now() > until {
                 return Err(error);
             }

@@ -33,7 +33,7 @@ impl Disks {
         let known: Option<_> = text.lines().map(line).collect();
         let known = known.ok_or_else(|| {
             let text = format!("{} is damaged", path.display());
-            Error::new("XX001", text).hint("if every other node still has its original data directory, remove this file and start the node again")
+            Error::new(sqlstate::DATA_CORRUPTED, text).hint("if every other node still has its original data directory, remove this file and start the node again")
         })?;
         Ok(Self {
             path,

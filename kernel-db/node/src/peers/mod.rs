@@ -312,7 +312,7 @@ impl Peers {
         let (sender, receiver) = oneshot::channel();
         let Some(link) = self.link(node).filter(|l| l.connected.get()) else {
             let _ = sender.send(Err(Error::retry(
-                "57P03",
+                sqlstate::CANNOT_CONNECT_NOW,
                 format!("node {node} is not reachable"),
             )));
             return (PING_ID, receiver);
@@ -446,7 +446,7 @@ impl Link {
         };
         result
             .err()
-            .unwrap_or_else(|| Error::retry("08006", "closed by the peer"))
+            .unwrap_or_else(|| Error::retry(sqlstate::CONNECTION_FAILURE, "closed by the peer"))
     }
 
     fn ping(&self) {
@@ -464,7 +464,7 @@ impl Link {
             let silence = self.heard.get().elapsed();
             if silence > SILENCE_MAX {
                 return Err(Error::retry(
-                    "08006",
+                    sqlstate::CONNECTION_FAILURE,
                     format!("nothing heard for {} ms", silence.as_millis()),
                 ));
             }
@@ -494,7 +494,7 @@ impl Link {
             self.connected.set(true);
             let frame::Body::Answer(Answer { id, seen, body }) = body else {
                 return Err(Error::retry(
-                    "08P01",
+                    sqlstate::PROTOCOL_VIOLATION,
                     "the peer sent a frame that is not a response",
                 ));
             };
@@ -570,7 +570,7 @@ impl Waiting {
 
     fn lose(self, message: &str) {
         let _ = self.sender.send(Err(match self.on_loss {
-            OnLoss::Retry => Error::retry("08006", message),
+            OnLoss::Retry => Error::retry(sqlstate::CONNECTION_FAILURE, message),
             OnLoss::Unknown => Error::unknown(message),
         }));
     }

@@ -113,7 +113,7 @@ impl PeerServer {
         let mut frames = FrameReader::new(&mut stream);
         let Some(frame::Body::Hello(hello)) = frames.next().await? else {
             return Err(Error::retry(
-                "08P01",
+                sqlstate::PROTOCOL_VIOLATION,
                 "the peer did not begin with a handshake",
             ));
         };
@@ -130,7 +130,12 @@ impl PeerServer {
         if index == self.event_loop.index() {
             return self.serve(from, stream, buffered).await;
         }
-        let not_moved = |e| Error::retry("08006", format!("cannot move it to its event loop: {e}"));
+        let not_moved = |e| {
+            Error::retry(
+                sqlstate::CONNECTION_FAILURE,
+                format!("cannot move it to its event loop: {e}"),
+            )
+        };
         let stream = stream.into_std().map_err(not_moved)?;
         let served = loops.ask(index, move |running| {
             let server = Rc::clone(&running.server);
@@ -157,7 +162,7 @@ impl PeerServer {
         versions.admit(hello.from, hello.protocol, hello.floor)?;
         if hello.cluster[..] != self.cluster.to_be_bytes() || hello.to != self.own {
             return Err(Error::new(
-                "08004",
+                sqlstate::SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION,
                 format!(
                     "node {} belongs to another cluster, or wrongly expects node {} at this address",
                     hello.from, hello.to
@@ -181,7 +186,12 @@ impl PeerServer {
             match body {
                 frame::Body::Raft(batch) => self.raft(batch)?,
                 frame::Body::Call(call) => self.start(from, call, answers),
-                _ => return Err(Error::retry("08P01", "unexpected frame from a peer")),
+                _ => {
+                    return Err(Error::retry(
+                        sqlstate::PROTOCOL_VIOLATION,
+                        "unexpected frame from a peer",
+                    ));
+                }
             }
         }
         Ok(())
@@ -192,8 +202,13 @@ impl PeerServer {
         let batch = super::next_version::decode(batch);
         let frame: usize = batch.messages.iter().map(|m| m.message.len()).sum();
         for message in batch.messages {
-            let mut decoded = Message::parse_from_carllerche_bytes(&message.message)
-                .map_err(|e| Error::retry("08P01", format!("cannot decode a Raft message: {e}")))?;
+            let mut decoded =
+                Message::parse_from_carllerche_bytes(&message.message).map_err(|e| {
+                    Error::retry(
+                        sqlstate::PROTOCOL_VIOLATION,
+                        format!("cannot decode a Raft message: {e}"),
+                    )
+                })?;
             for entry in decoded.mut_entries().iter_mut() {
                 if entry.data.len() < SHARED_BYTES_MIN.max(frame / 4) {
                     entry.data = Bytes::copy_from_slice(&entry.data);
@@ -237,7 +252,10 @@ impl PeerServer {
     /// A piece of a checkpoint that is offered here.
     fn piece(&self, from: u64, ask: FetchPiece) -> LocalBoxFuture<'static, Result<answer::Body>> {
         let Some(store) = self.event_loop.store(ask.group) else {
-            let error = Error::retry("DB004", "this node has no replica of the partition");
+            let error = Error::retry(
+                sqlstate::CHECKPOINT_GONE,
+                "this node has no replica of the partition",
+            );
             return std::future::ready(Err(error)).boxed_local();
         };
         self.event_loop

@@ -22,7 +22,12 @@ const DRAIN_BYTES_MAX: u64 = 64 << 10;
 /// Secures an accepted connection. It succeeds only for a node.
 pub async fn accept(certificates: &Certificates, tcp: TcpStream, guest: Guest) -> Result<Socket> {
     let accepted = guest.run(HANDSHAKE_TIMEOUT, identify(certificates, tcp));
-    let late = || Err(Error::retry("08006", "the TLS handshake took too long"));
+    let late = || {
+        Err(Error::retry(
+            sqlstate::CONNECTION_FAILURE,
+            "the TLS handshake took too long",
+        ))
+    };
     accepted.await.unwrap_or_else(late)
 }
 
@@ -37,7 +42,7 @@ pub async fn accept_local(tcp: TcpStream, guest: Guest) -> Result<Socket> {
     };
     let late = || {
         Err(Error::retry(
-            "08006",
+            sqlstate::CONNECTION_FAILURE,
             "the check of the Unix user took too long",
         ))
     };
@@ -48,12 +53,20 @@ pub async fn accept_local(tcp: TcpStream, guest: Guest) -> Result<Socket> {
 }
 
 async fn identify(certificates: &Certificates, tcp: TcpStream) -> Result<Socket> {
-    let failed = |error| Error::retry("08006", format!("the TLS handshake failed: {error}"));
+    let failed = |error| {
+        Error::retry(
+            sqlstate::CONNECTION_FAILURE,
+            format!("the TLS handshake failed: {error}"),
+        )
+    };
     let mut first = [0];
     tcp.peek(&mut first).await.map_err(failed)?;
     if first != [HANDSHAKE_RECORD] {
-        let error =
-            Error::new("28000", "the node requires TLS on its peer port").hint(HANDSHAKE_HINT);
+        let error = Error::new(
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+            "the node requires TLS on its peer port",
+        )
+        .hint(HANDSHAKE_HINT);
         return Err(refuse(Socket::Tcp(tcp), error).await);
     }
     let (stream, identity) = certificates.acceptor().accept(tcp).await.map_err(failed)?;
@@ -63,8 +76,11 @@ async fn identify(certificates: &Certificates, tcp: TcpStream) -> Result<Socket>
         Identity::User(_) => "belongs to a user, not to a node".to_owned(),
         Identity::Invalid(cause) => cause,
     };
-    let error =
-        Error::new("28000", format!("the caller's certificate {cause}")).hint(HANDSHAKE_HINT);
+    let error = Error::new(
+        sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+        format!("the caller's certificate {cause}"),
+    )
+    .hint(HANDSHAKE_HINT);
     Err(refuse(Socket::Tls(stream), error).await)
 }
 

@@ -39,7 +39,7 @@ impl Reader {
         }
         if self.read_only() {
             let message = "cannot execute COPY FROM in a read-only transaction";
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         let held = self.remembered.hold(0)?;
         let mut load = Load::new(table.to_vec(), columns, Rc::clone(options), held);
@@ -118,7 +118,10 @@ impl Reader {
             match self.insert_rows(load, rows, values).await {
                 Ok(()) => next += rows,
                 // A row may refer to a later row of the same COPY.
-                Err(error) if error.sqlstate() == "23503" && !load.defers_checks => {
+                Err(error)
+                    if error.sqlstate() == sqlstate::FOREIGN_KEY_VIOLATION
+                        && !load.defers_checks =>
+                {
                     load.defers_checks = true;
                     self.set_mode(load, "self_references DEFERRED").await?;
                 }

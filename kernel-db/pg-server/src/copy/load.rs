@@ -215,8 +215,11 @@ impl Load {
 
     /// The client gave up with CopyFail.
     pub fn aborted(&self, reason: &str) -> Error {
-        Error::new("57014", format!("COPY from stdin failed: {reason}"))
-            .context(self.context(self.records.line))
+        Error::new(
+            sqlstate::QUERY_CANCELED,
+            format!("COPY from stdin failed: {reason}"),
+        )
+        .context(self.context(self.records.line))
     }
 }
 

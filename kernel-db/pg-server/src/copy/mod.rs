@@ -22,5 +22,5 @@ const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
 
 /// Data that does not have the format that the statement names.
 fn bad_format(message: impl Into<String>) -> kernel_base::Error {
-    kernel_base::Error::new("22P04", message)
+    kernel_base::Error::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }

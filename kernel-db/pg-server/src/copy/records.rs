@@ -101,7 +101,8 @@ impl Records {
         }
         if self.pending.starts_with(b"\xff\xfe") || self.pending.starts_with(b"\xfe\xff") {
             let message = "invalid byte sequence for encoding \"UTF8\": the data is UTF-16";
-            return Err(Error::new("22021", message).hint("save the file as UTF-8"));
+            return Err(Error::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message)
+                .hint("save the file as UTF-8"));
         }
         // In the text format the mark may be the start of a value that COPY TO wrote.
         if self.options.format == Format::Csv && self.pending.starts_with(BYTE_ORDER_MARK) {
@@ -220,7 +221,8 @@ fn tuple_length(data: &[u8]) -> Result<Option<usize>> {
 
 fn too_long() -> Error {
     let message = format!("a record of COPY exceeds {RECORD_BYTES_MAX} bytes");
-    Error::new("54000", message).hint("check for a quote that is never closed")
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .hint("check for a quote that is never closed")
 }
 
 fn stray_line_end(is_csv: bool, is_return: bool) -> Error {

@@ -50,8 +50,11 @@ impl OpenCursor {
         };
         let is_on_row = (1..=count).contains(&from);
         if self.forward_only && (to < from || to == from && is_on_row) {
-            return Err(Error::new("55000", "cursor can only scan forward")
-                .hint("Declare it with SCROLL option to enable backward scan."));
+            return Err(Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "cursor can only scan forward",
+            )
+            .hint("Declare it with SCROLL option to enable backward scan."));
         }
         let to = to.clamp(0, count + 1);
         self.position = to;
@@ -112,14 +115,19 @@ impl Reader {
         let name = &declare.name;
         if !declare.with_hold && !self.in_transaction() {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
-            return Err(Error::new("25P01", message));
+            return Err(Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message));
         }
         if self.cursors.get(name).is_some() || self.portals.get_mut(name).is_some() {
             let message = format!("cursor \"{name}\" already exists");
-            return Err(Error::new("42P03", message));
+            return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
         let columns = query.statement.columns.as_deref().map(Rc::from);
-        let columns = columns.ok_or_else(|| Error::new("42P11", "a cursor needs a query"))?;
+        let columns = columns.ok_or_else(|| {
+            Error::new(
+                sqlstate::INVALID_CURSOR_DEFINITION,
+                "a cursor needs a query",
+            )
+        })?;
         self.enter_transaction().await?;
         let outcome = self
             .run_in_explicit(query, declare.query.trim().into())
@@ -264,5 +272,8 @@ impl Reader {
 }
 
 fn no_cursor(name: &str) -> Error {
-    Error::new("34000", format!("cursor \"{name}\" does not exist"))
+    Error::new(
+        sqlstate::INVALID_CURSOR_NAME,
+        format!("cursor \"{name}\" does not exist"),
+    )
 }

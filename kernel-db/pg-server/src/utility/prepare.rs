@@ -52,7 +52,7 @@ impl Reader {
         if expected != given && expected > 0 {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             let detail = format!("Expected {expected} parameters but got {given}.");
-            return Err(Error::new("42601", message).detail(detail));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message).detail(detail));
         }
         let arguments = &execute.arguments[..expected];
         let bound = Bound {
@@ -85,7 +85,10 @@ impl Reader {
         let query = format!("SELECT {}", list.join(", "));
         let statement = Rc::new(self.plan_generated(&query).await?);
         if !statement.params.is_empty() {
-            return Err(Error::new("42P02", "there is no parameter $1"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                "there is no parameter $1",
+            ));
         }
         for (&n, column) in computed.iter().zip(statement.columns.iter().flatten()) {
             if !cast::can_cast(column.data_type, types[n], CastContext::Assignment) {
@@ -96,7 +99,7 @@ impl Reader {
         let rows = self.evaluate(Bound { statement, params }, &query).await?;
         let [row] = rows.as_slice() else {
             let message = "set-returning functions are not allowed in EXECUTE parameters";
-            return Err(Error::new("0A000", message));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };
         for (&n, value) in computed.iter().zip(row) {
             values[n] = cast::cast(value, types[n], CastContext::Assignment)?;
@@ -123,5 +126,6 @@ fn mismatch(index: usize, given: DataType, expected: DataType) -> Error {
         "parameter ${} of type {given} cannot be coerced to the expected type {expected}",
         index + 1
     );
-    Error::new("42804", message).hint("You will need to rewrite or cast the expression.")
+    Error::new(sqlstate::DATATYPE_MISMATCH, message)
+        .hint("You will need to rewrite or cast the expression.")
 }

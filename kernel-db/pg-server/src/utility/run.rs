@@ -58,19 +58,22 @@ impl Reader {
         if let (Some(table), Some(column)) = (&copy.table, generated.first()) {
             if copy.query != copy::select(table, &[])? {
                 let message = format!("column \"{}\" is a generated column", column.name);
-                return Err(Error::new("42P10", message));
+                return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
             }
             let names: Vec<String> = stored.iter().map(|column| column.name.clone()).collect();
             query = self.plan_generated(&copy::select(table, &names)?).await?;
         }
         let Some(columns) = &query.columns else {
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "COPY query must have a RETURNING clause",
             ));
         };
         if !query.params.is_empty() {
-            return Err(Error::new("42P02", "there is no parameter $1"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                "there is no parameter $1",
+            ));
         }
         let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
         copy.options.check_columns(&names)?;
@@ -124,7 +127,7 @@ impl Reader {
         let columns = self.result_columns(&planned.utility);
         if columns.is_some() && columns != planned.columns {
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cached plan must not change result type",
             ));
         }
@@ -163,7 +166,7 @@ impl Reader {
     async fn maintain(&mut self, maintenance: &Maintenance) -> Result<Outcome> {
         if maintenance.is_vacuum && self.in_transaction() {
             let message = "VACUUM cannot run inside a transaction block";
-            return Err(Error::new("25001", message));
+            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         for query in &maintenance.queries {
             self.plan_generated(query).await?;

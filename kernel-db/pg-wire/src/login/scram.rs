@@ -192,8 +192,11 @@ fn malformed(which: &str) -> Error {
 }
 
 fn binding_failed() -> Error {
-    Error::new("28000", "SCRAM channel binding check failed")
-        .hint("connect directly, without a proxy that ends TLS")
+    Error::new(
+        sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+        "SCRAM channel binding check failed",
+    )
+    .hint("connect directly, without a proxy that ends TLS")
 }
 
 /// The example of RFC 7677, whose password is `pencil`.

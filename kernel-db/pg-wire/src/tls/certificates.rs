@@ -212,8 +212,11 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>>
 }
 
 fn invalid(path: &Path, cause: impl std::fmt::Display) -> Error {
-    Error::new("F0000", format!("{} {cause}", path.display()))
-        .hint("tls_dir needs ca.crt, and node.pem with a node's certificate and its key")
+    Error::new(
+        sqlstate::CONFIG_FILE_ERROR,
+        format!("{} {cause}", path.display()),
+    )
+    .hint("tls_dir needs ca.crt, and node.pem with a node's certificate and its key")
 }
 
 #[cfg(test)]

@@ -347,7 +347,7 @@ impl<S: StateStore> Executor<S> {
     ) -> bool {
         let id = request.id;
         if request.has_nobody() {
-            let error = Error::new("57014", "canceled on user request");
+            let error = Error::new(sqlstate::QUERY_CANCELED, "canceled on user request");
             self.hold(id, Err(error), Rests::Overlay);
             return true;
         }
@@ -585,7 +585,7 @@ fn refusal(id: u64, error: Error) -> Output {
 fn log_full_error(bound: u64) -> Error {
     Error::with_class(
         Class::Retry,
-        "53100",
+        sqlstate::DISK_FULL,
         format!("busy: the log holds {bound} bytes (log_bytes_max) that are not flushed to the state yet"),
     )
     .hint("wait for the leader's disk; lower flush_log_bytes, or raise log_bytes_max")

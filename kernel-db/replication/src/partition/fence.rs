@@ -56,5 +56,5 @@ pub fn late(version: u64, known: u64) -> Error {
     let text = format!(
         "the membership change is for topology version {version}, but the partition is at version {known}"
     );
-    Error::retry("40001", text)
+    Error::retry(sqlstate::SERIALIZATION_FAILURE, text)
 }

@@ -145,7 +145,8 @@ impl Journal {
     fn rewrite(&mut self, rewrite: Rewrite) -> Result<()> {
         if rewrite.earlier_rewrites != self.control.rewrites {
             let message = "another erasure has changed the provenance events";
-            return Err(Error::new("40001", message).hint("run the statement again"));
+            return Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+                .hint("run the statement again"));
         }
         self.control.rewrites += 1;
         self.rewritten.extend(rewrite.pages);

@@ -114,7 +114,10 @@ impl<S: StateStore> Sessions<S> {
                 "request id {number} of this session was used for another statement or other parameters"
             );
             let hint = "give each new request a new id, and each client its own dbos.session";
-            return (key, Seen::Refused(Error::new("22023", message).hint(hint)));
+            return (
+                key,
+                Seen::Refused(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).hint(hint)),
+            );
         }
         (key, seen)
     }
@@ -159,7 +162,7 @@ impl<S: StateStore> Sessions<S> {
             return match self.is_evicted(id) {
                 Ok(false) => Seen::New,
                 Ok(true) => Seen::Refused(
-                    Error::new("08P01", "the session was evicted: too many newer sessions").hint(
+                    Error::new(sqlstate::PROTOCOL_VIOLATION, "the session was evicted: too many newer sessions").hint(
                         "open a new session; requests that got no reply may or may not have been executed",
                     ),
                 ),
@@ -171,7 +174,7 @@ impl<S: StateStore> Sessions<S> {
         if number.saturating_add(WINDOW) <= session.newest {
             return Seen::Refused(
                 Error::new(
-                    "08P01",
+                    sqlstate::PROTOCOL_VIOLATION,
                     format!(
                         "request {number} is too old: the session is at {}",
                         session.newest
@@ -187,7 +190,7 @@ impl<S: StateStore> Sessions<S> {
                 Some(outcome) => Seen::Done(outcome.clone()),
                 None => self.stored(id, number).unwrap_or_else(|| {
                     Seen::Refused(Error::retry(
-                        "57P03",
+                        sqlstate::CANNOT_CONNECT_NOW,
                         "the outcome of this request is being written",
                     ))
                 }),

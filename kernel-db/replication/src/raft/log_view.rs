@@ -441,7 +441,7 @@ pub fn decode_members(bytes: &[u8]) -> Result<Option<ConfState>> {
     let decoded = <ConfState as protobuf::Message>::parse_from_bytes(bytes);
     decoded.map(Some).map_err(|error| {
         Error::new(
-            "XX001",
+            sqlstate::DATA_CORRUPTED,
             format!("the group's members do not decode: {error}"),
         )
         .hint(kernel_base::error::REPLACE_NODE_HINT)

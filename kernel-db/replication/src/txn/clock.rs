@@ -34,7 +34,7 @@ impl HybridClock {
     pub fn observe(&mut self, ts: u64, wall_us: i64) -> Result<()> {
         if ts > self.last.max(wall(wall_us)) + OFFSET_MAX_US {
             return Err(Error::retry(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("timestamp {ts} is too far ahead of this node's clock"),
             )
             .hint("compare the clocks of the nodes"));

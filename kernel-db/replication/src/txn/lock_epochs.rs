@@ -100,7 +100,7 @@ pub fn still_there(answer: Result<Answer>) -> Result<()> {
 /// Another leader came, which does not know the locks, or their owner was silent for too long.
 pub fn lost() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: locks were lost because a leader changed, or the transaction did not renew them in time",
     )
     .hint("run the transaction again")

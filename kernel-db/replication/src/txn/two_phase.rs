@@ -223,7 +223,7 @@ impl TwoPhase {
 
 fn given_up() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: a partition's response was lost, and the transaction was aborted",
     )
     .hint("run the transaction again")

@@ -14,9 +14,6 @@ use crate::txn::messages::{
 use kernel_base::error::{Class, Result};
 use kernel_base::transaction::RowLock;
 
-/// A leader's response while another transaction is altering the sequence.
-const LOCKED: &str = "55P03";
-
 /// One step on a counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CounterRequest {
@@ -47,7 +44,7 @@ impl TxnManager {
         let work = counter(holds, key, request.op);
         let counted = loop {
             match self.count_once(group, work.clone(), bounds).await {
-                Err(error) if error.is_retry(LOCKED) => {
+                Err(error) if error.is_retry(sqlstate::LOCK_NOT_AVAILABLE) => {
                     let (mode, wait) = (LockMode::KeyShare, WaitPolicy::Wait);
                     let lock = Lock {
                         keys: vec![key.clone()],
@@ -70,7 +67,7 @@ impl TxnManager {
             match self.env.call(group, work.clone()).await {
                 Ok(Answer::Counted(counted)) => return Ok(counted),
                 Ok(_) => return Err(unexpected(group)),
-                Err(error) if error.is_retry(LOCKED) => return Err(error),
+                Err(error) if error.is_retry(sqlstate::LOCK_NOT_AVAILABLE) => return Err(error),
                 Err(error) if error.class() == Class::Request || self.is_over(bounds) => {
                     return Err(error);
                 }

@@ -92,8 +92,8 @@ impl Explicit {
                 return Err(error);
             }
             match error.sqlstate() {
-                "40001" if self.snapshot.is_none() => {}
-                "40P01" if self.holds.requester.restartable => {
+                sqlstate::SERIALIZATION_FAILURE if self.snapshot.is_none() => {}
+                sqlstate::DEADLOCK_DETECTED if self.holds.requester.restartable => {
                     manager.reopen(&mut self.holds);
                     self.work.known.forget_locked();
                 }

@@ -31,7 +31,10 @@ const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
 
 /// READ COMMITTED looks again, now that it has the lock.
 fn changed_since() -> Error {
-    Error::retry("40001", "a row changed after the statement's snapshot")
+    Error::retry(
+        sqlstate::SERIALIZATION_FAILURE,
+        "a row changed after the statement's snapshot",
+    )
 }
 
 /// A request that may be in a leader's queue. Dropping it withdraws the request, because a wait
@@ -85,7 +88,9 @@ impl TxnManager {
     ) -> Result<Vec<Got>> {
         // A lock that is not waited for any longer is a result: the body may catch the error.
         let or_refused = |got: Result<Got>| match got {
-            Err(error) if error.sqlstate() == "55P03" => Ok(Got::Refused(error)),
+            Err(error) if error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => {
+                Ok(Got::Refused(error))
+            }
             got => got,
         };
         if let [_, _, ..] = needs

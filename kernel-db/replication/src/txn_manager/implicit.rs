@@ -161,7 +161,7 @@ impl TxnManager {
             let sequences = std::mem::take(&mut work.known.sequences);
             work = self.new_work();
             work.known.sequences = sequences;
-            if error.sqlstate() == "40001" {
+            if error.sqlstate() == sqlstate::SERIALIZATION_FAILURE {
                 let failures = strategy.snapshot_failures + strategy.lock_failures;
                 let most = (500 << failures.min(5)).min(PAUSE_US_MAX);
                 (self.sleep(Duration::from_micros(self.env.random() % most))).await;
@@ -182,12 +182,12 @@ impl TxnManager {
             true => self.drive_on_snapshot(holds, work, job).await,
             false => self.drive(holds, work, job, strategy.locking()).await,
         };
+        // The body has met a row that its snapshot lacks.
+        let is_stale =
+            |error: &Error| strategy.on_snapshot && error.is_retry(sqlstate::SERIALIZATION_FAILURE);
         let ran = match ran {
             Ok(output) => Ok(output),
-            // The body has met a row that its snapshot lacks.
-            Err(Failure::Body(error)) if strategy.on_snapshot && error.is_retry("40001") => {
-                return Err(Failed::Conflict(error));
-            }
+            Err(Failure::Body(error)) if is_stale(&error) => return Err(Failed::Conflict(error)),
             Err(Failure::Body(error)) => Err(error),
             Err(Failure::Fetch(error)) => return Err(error.into()),
         };
@@ -218,10 +218,8 @@ impl TxnManager {
             Err(error) => {
                 // The error is true only if what the body has read was consistent.
                 self.still_locked(holds).await?;
-                return self
-                    .refused(txn, error, &guards)
-                    .await
-                    .map_err(Failed::Final);
+                let refused = self.refused(txn, error, &guards).await;
+                return refused.map_err(Failed::Final);
             }
         };
         let record = txn.request.map(|request| Recorded {
@@ -257,7 +255,9 @@ impl TxnManager {
             work.known.forget_reads();
             match self.drive(holds, work, job, View::Snapshot(snapshot)).await {
                 Err(Failure::Fetch(error))
-                    if error.is_retry("40001") && !holds.lost.get() && !work.lost => {}
+                    if error.is_retry(sqlstate::SERIALIZATION_FAILURE)
+                        && !holds.lost.get()
+                        && !work.lost => {}
                 result => return result,
             }
         }

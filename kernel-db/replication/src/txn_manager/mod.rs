@@ -152,7 +152,13 @@ impl TxnManager {
 /// True if nothing happened, and another node or the same one a little later may do the work.
 pub fn is_routing(error: &Error) -> bool {
     error.class() == Class::Retry
-        && matches!(error.sqlstate(), "DB002" | "57P03" | "08006" | "08P01")
+        && matches!(
+            error.sqlstate(),
+            sqlstate::NOT_LEADER
+                | sqlstate::CANNOT_CONNECT_NOW
+                | sqlstate::CONNECTION_FAILURE
+                | sqlstate::PROTOCOL_VIOLATION
+        )
 }
 
 /// True if a later attempt may succeed, and an earlier one that arrived does no harm.
@@ -162,18 +168,25 @@ fn may_ask_again(error: &Error, work: &Work) -> bool {
 
 /// True for a conflict that another attempt of the transaction may not meet.
 pub fn may_pass(error: &Error) -> bool {
-    error.class() == Class::Retry && matches!(error.sqlstate(), "40001" | "40P01")
+    error.class() == Class::Retry
+        && matches!(
+            error.sqlstate(),
+            sqlstate::SERIALIZATION_FAILURE | sqlstate::DEADLOCK_DETECTED
+        )
 }
 
 pub fn cancelled() -> Error {
     Error::new(
-        "57014",
+        sqlstate::QUERY_CANCELED,
         "canceling statement due to user request or timeout",
     )
 }
 
 pub fn lock_timeout() -> Error {
-    Error::retry("55P03", "canceling statement due to lock timeout")
+    Error::retry(
+        sqlstate::LOCK_NOT_AVAILABLE,
+        "canceling statement due to lock timeout",
+    )
 }
 
 /// The event loop has dropped a request.

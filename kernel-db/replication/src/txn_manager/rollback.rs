@@ -133,7 +133,7 @@ impl TxnManager {
             let rows = self.lock_in(&holds, &[plan.coordinator], required).await?;
             if rows.iter().skip(1).any(|row| row.value.is_none()) {
                 let message = "snapshot too old: the rows of a dropped table were just removed";
-                return Err(Error::new("72000", message));
+                return Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message));
             }
             self.lock_in(&holds, &groups, version).await?;
         }
@@ -230,9 +230,9 @@ impl TxnManager {
             .iter()
             .map(|g| self.lock(holds, *g, request.clone(), &bounds));
         match try_join_all(locked).await {
-            Err(error) if error.sqlstate() == "55P03" => {
+            Err(error) if error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => {
                 let message = format!("open transactions did not end within {LOCK_WITHIN:?}");
-                Err(Error::retry("55P03", message)
+                Err(Error::retry(sqlstate::LOCK_NOT_AVAILABLE, message)
                     .hint("end open transaction blocks, then run the rollback again"))
             }
             result => Ok(result?.into_iter().flat_map(|(rows, _)| rows).collect()),

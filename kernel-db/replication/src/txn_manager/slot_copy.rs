@@ -127,7 +127,10 @@ impl TxnManager {
         let mut txn = self.begin(0);
         let cursor = txn.lock_cursor(group, bounds).await?;
         let Some(mut cursor) = cursor.filter(|cursor| cursor.ranges == copy.ranges()) else {
-            return Err(Error::retry("55P03", "the slot move has ended"));
+            return Err(Error::retry(
+                sqlstate::LOCK_NOT_AVAILABLE,
+                "the slot move has ended",
+            ));
         };
         if !std::mem::replace(&mut cursor.started, true) {
             txn.write_cursor(group, &cursor);

@@ -187,7 +187,7 @@ impl<'a> TxnStore<'a> {
     fn check_writes(&self) -> Result<()> {
         let message = "cannot write in a read-only transaction";
         match self.read_only {
-            true => Err(Error::new("25006", message)),
+            true => Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message)),
             false => Ok(()),
         }
     }
@@ -437,7 +437,7 @@ impl LockStore for TxnStore<'_> {
         // FOR UPDATE and the like are writes as far as READ ONLY is concerned.
         if self.read_only && !rows.is_empty() {
             return Err(Error::new(
-                "25006",
+                sqlstate::READ_ONLY_SQL_TRANSACTION,
                 "cannot lock rows in a read-only transaction",
             ));
         }

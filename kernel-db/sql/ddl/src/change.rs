@@ -152,7 +152,10 @@ impl Change<'_> {
             0 => "run inside a transaction block",
             _ => "be executed from a function",
         };
-        Err(Error::new("25001", format!("{what} cannot {place}")))
+        Err(Error::new(
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            format!("{what} cannot {place}"),
+        ))
     }
 
     /// Excludes all other writers of the table until the transaction ends. From here on the store
@@ -295,7 +298,7 @@ impl Change<'_> {
         }
         if self.access.read_only {
             let message = format!("cannot execute {tag} in a read-only transaction");
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         if tag != super::restore::TAG
             && let Some(restore) = before.unfinished_restore()

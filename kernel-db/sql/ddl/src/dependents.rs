@@ -98,14 +98,17 @@ impl Change<'_> {
                 .map(|own| format!("{own} depends on {what}"))
                 .collect();
             let message = format!("cannot drop {what} because other objects depend on it");
-            return Err(Error::new("2BP01", message)
+            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
                 .detail(lines.join("\n"))
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
         for dependent in dependents {
             // An earlier one may have taken it along.
             if let Some(shown) = self.describe(&dependent) {
-                self.tell("00000", format!("drop cascades to {shown}"));
+                self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("drop cascades to {shown}"),
+                );
                 stacker::maybe_grow(256 << 10, 2 << 20, || {
                     self.remove_dependent(&dependent, &shown)
                 })?;

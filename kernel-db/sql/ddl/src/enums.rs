@@ -40,7 +40,7 @@ impl DdlStatement for Statement {
 fn existing_label(def: &EnumDef, label: &str) -> Result<usize> {
     def.position(label).ok_or_else(|| {
         Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("\"{label}\" is not an existing enum label"),
         )
     })
@@ -61,7 +61,7 @@ impl Change<'_> {
             || self.catalog.view(within, &name).is_some()
         {
             return Err(Error::new(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("type \"{name}\" already exists"),
             ));
         }
@@ -76,7 +76,7 @@ impl Change<'_> {
             // PostgreSQL finds a repeated label through a unique index of its catalogue.
             def.insert(at, label)
                 .map_err(|error| match error.sqlstate() {
-                    "42710" => error.recode("23505"),
+                    sqlstate::DUPLICATE_OBJECT => error.recode(sqlstate::UNIQUE_VIOLATION),
                     _ => error,
                 })?;
         }
@@ -87,7 +87,12 @@ impl Change<'_> {
     fn named_enum(&self, name: &ObjectName) -> Result<EnumDef> {
         let (schema, plain) = object_name(name)?;
         let found = self.catalog.enum_type(schema.as_deref(), &plain);
-        let missing = || Error::new("42704", format!("type \"{plain}\" does not exist"));
+        let missing = || {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type \"{plain}\" does not exist"),
+            )
+        };
         found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
     }
 
@@ -102,7 +107,7 @@ impl Change<'_> {
         self.catalog.require_owner(def.secured())?;
         if if_not_exists && def.position(label).is_some() {
             self.tell(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("enum label \"{label}\" already exists, skipping"),
             );
             return Ok(());
@@ -168,8 +173,11 @@ impl Change<'_> {
 
     fn drop_enum(&mut self, name: &ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
         let def = match self.named_enum(name) {
-            Err(error) if if_exists && error.sqlstate() == "42704" => {
-                self.tell("00000", format!("{}, skipping", error.message()));
+            Err(error) if if_exists && error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
+                self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("{}, skipping", error.message()),
+                );
                 return Ok(());
             }
             found => found?,

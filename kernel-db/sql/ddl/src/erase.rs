@@ -18,7 +18,7 @@ impl DdlStatement for EraseSubject {
         change.catalog.require_superuser("erase a subject")?;
         if change.is_read_only() {
             let message = "cannot execute ERASE in a read-only transaction";
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         let marked = change.catalog.tables().filter(|t| t.personal.is_some());
         let mut tables: Vec<Arc<Table>> = marked.cloned().collect();

@@ -28,7 +28,7 @@ impl Change<'_> {
         if self.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
             let name = &def.name;
             let message = format!("function \"{name}\" is built in, skipping");
-            self.tell("00000", message);
+            self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
             return Ok(());
         }
         let schema = self.catalog.schema_name(&def.meta);
@@ -37,7 +37,7 @@ impl Change<'_> {
             if !create.or_replace {
                 let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
                 return Err(Error::new(
-                    "42723",
+                    sqlstate::DUPLICATE_FUNCTION,
                     format!(
                         "function \"{}({})\" already exists with same argument types",
                         def.name,
@@ -49,10 +49,11 @@ impl Change<'_> {
             if existing.returns != def.returns
                 || existing.options.is_trigger != def.options.is_trigger
             {
-                return Err(
-                    Error::new("42P13", "cannot change return type of existing function")
-                        .hint(format!("Use DROP FUNCTION {} first.", def.name)),
-                );
+                return Err(Error::new(
+                    sqlstate::INVALID_FUNCTION_DEFINITION,
+                    "cannot change return type of existing function",
+                )
+                .hint(format!("Use DROP FUNCTION {} first.", def.name)));
             }
             def.options.is_recorded = existing.options.is_recorded;
             let depends = std::mem::take(&mut def.meta.depends);
@@ -88,7 +89,7 @@ impl Change<'_> {
     fn function_def(&mut self, create: &ast::CreateFunction, text: &str) -> Result<FunctionDef> {
         if create.temporary || create.if_not_exists {
             let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         let (schema, name) = object_name(&create.name)?;
         let schema = match name.as_str() {
@@ -153,12 +154,17 @@ impl Change<'_> {
         match def.compiled(&catalog) {
             Err(e)
                 if def.language == Language::Plpgsql
-                    && matches!(e.sqlstate(), "42P01" | "42883" | "42703") =>
+                    && matches!(
+                        e.sqlstate(),
+                        sqlstate::UNDEFINED_TABLE
+                            | sqlstate::UNDEFINED_FUNCTION
+                            | sqlstate::UNDEFINED_COLUMN
+                    ) =>
             {
                 Ok(())
             }
             // Privileges count when the function is called.
-            Err(e) if e.sqlstate() == "42501" => Ok(()),
+            Err(e) if e.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE => Ok(()),
             Err(e) => Err(parser::position_in(text, &def.body, e)),
             Ok(_) => Ok(()),
         }
@@ -197,7 +203,7 @@ impl Change<'_> {
         let (sql, set) = match declared {
             None if outs.is_empty() => {
                 return Err(Error::new(
-                    "42P13",
+                    sqlstate::INVALID_FUNCTION_DEFINITION,
                     "function result type must be specified",
                 ));
             }
@@ -282,18 +288,19 @@ impl Change<'_> {
                     self.release(*id, &what, cascade)?;
                     self.catalog.remove(*id);
                 }
-                [] if drop.if_exists => {
-                    self.tell("00000", format!("function {name} does not exist, skipping"))
-                }
+                [] if drop.if_exists => self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("function {name} does not exist, skipping"),
+                ),
                 [] => {
                     return Err(Error::new(
-                        "42883",
+                        sqlstate::UNDEFINED_FUNCTION,
                         format!("function {name} does not exist"),
                     ));
                 }
                 _ => {
                     return Err(Error::new(
-                        "42725",
+                        sqlstate::AMBIGUOUS_FUNCTION,
                         format!("function name \"{name}\" is not unique"),
                     )
                     .hint("Specify the argument list to select the function unambiguously."));
@@ -338,9 +345,12 @@ fn is_variadic(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> 
     match from_variadic.count() {
         0 => Ok(false),
         1 if is_array => Ok(true),
-        1 => Err(Error::new("42P13", "VARIADIC parameter must be an array")),
+        1 => Err(Error::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "VARIADIC parameter must be an array",
+        )),
         _ => Err(Error::new(
-            "42P13",
+            sqlstate::INVALID_FUNCTION_DEFINITION,
             "VARIADIC parameter must be the last input parameter",
         )),
     }
@@ -363,7 +373,7 @@ fn is_trigger(create: &ast::CreateFunction, def: &FunctionDef) -> Result<bool> {
         },
         _ => return Ok(false),
     };
-    Err(Error::new("42P13", problem))
+    Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, problem))
 }
 
 fn language(create: &ast::CreateFunction) -> Result<Language> {
@@ -374,11 +384,15 @@ fn language(create: &ast::CreateFunction) -> Result<Language> {
         None if matches!(create.function_body, Some(CreateFunctionBody::Return(_))) => {
             Ok(Language::Sql)
         }
-        None => Err(Error::new("42P13", "no language specified")),
-        Some(other) => Err(
-            Error::new("42704", format!("language \"{other}\" does not exist"))
-                .hint("use plpgsql or sql"),
-        ),
+        None => Err(Error::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "no language specified",
+        )),
+        Some(other) => Err(Error::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("language \"{other}\" does not exist"),
+        )
+        .hint("use plpgsql or sql")),
     }
 }
 
@@ -392,7 +406,12 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
         Some(_) => {
             return Err(Error::unsupported("this form of function body").hint("write AS $$ ... $$"));
         }
-        None => return Err(Error::new("42P13", "no function body specified")),
+        None => {
+            return Err(Error::new(
+                sqlstate::INVALID_FUNCTION_DEFINITION,
+                "no function body specified",
+            ));
+        }
     };
     match e {
         ast::Expr::Value(v) => match &v.value {
@@ -401,12 +420,12 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
                 Ok(s.clone())
             }
             other => Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("a function body is a string, not {other}"),
             )),
         },
         other => Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             format!("a function body is a string, not {other}"),
         )),
     }

@@ -44,7 +44,7 @@ impl Change<'_> {
                 Err(Error::unsupported(format!("DROP {object_type}")))
             }
             other => Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("{other} does not change the catalogue"),
             )),
         };

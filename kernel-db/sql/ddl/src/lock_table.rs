@@ -26,7 +26,7 @@ impl DdlStatement for LockTable {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         if change.is_alone() {
             let message = "LOCK TABLE can only be used in transaction blocks";
-            return Err(Error::new("25P01", message));
+            return Err(Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message));
         }
         let (mode, privileges) = lock_of(self.mode);
         let mut locks = Vec::with_capacity(self.names.len());
@@ -46,11 +46,11 @@ impl DdlStatement for LockTable {
                 }
                 Some(_) => {
                     let message = format!("cannot lock relation \"{name}\"");
-                    return Err(Error::new("42809", message));
+                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
                 }
                 None => {
                     let message = format!("relation \"{name}\" does not exist");
-                    return Err(Error::new("42P01", message));
+                    return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
                 }
             }
         }

@@ -58,7 +58,7 @@ impl DdlStatement for Begin {
         change.exclude_other_ddl()?;
         if change.catalog.version != self.version {
             let message = "the schema changed at the start of the restore";
-            return Err(Error::new("55P03", message));
+            return Err(Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
         }
         change.record_restore(self.restore.clone())?;
         Ok(TAG.to_string())
@@ -70,7 +70,10 @@ impl DdlStatement for Finish {
         change.exclude_other_ddl()?;
         let restore = change.catalog.restore().cloned();
         let Some(restore) = restore.filter(|restore| restore.backup == self.backup) else {
-            return Err(Error::new("55000", "this backup is not being restored"));
+            return Err(Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "this backup is not being restored",
+            ));
         };
         if restore.finished {
             return Ok(TAG.to_string());

@@ -82,7 +82,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
     let one = match args {
         [] if kind == AggregateKind::Count => {
             let message = "count(*) must be used to call a parameterless aggregate function";
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         [one] if kind != AggregateKind::StringAgg => *one,
         [text, separator] if kind == AggregateKind::StringAgg => {
@@ -99,7 +99,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         (AggregateKind::Sum | AggregateKind::Avg, Float4 | Float8) => (Float8, Float8),
         (AggregateKind::Sum | AggregateKind::Avg, Interval | Time) => (Interval, Interval),
         (AggregateKind::Sum | AggregateKind::Avg | AggregateKind::ArrayAgg, Unknown) => {
-            return Err(Error::new("42725", format!("function {name}(unknown) is not unique"))
+            return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, format!("function {name}(unknown) is not unique"))
                 .hint("Could not choose a best candidate function. You might need to add explicit type casts."));
         }
         (AggregateKind::ArrayAgg, element) => (element, element.array()?),
@@ -230,7 +230,7 @@ impl Aggregate {
                 .sum::<usize>();
             if *bytes > array::BYTES_MAX {
                 let message = format!("an aggregate's inputs exceed {} bytes", array::BYTES_MAX);
-                return Err(Error::new("54000", message));
+                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             rows.extend_from_slice(args);
             return Ok(());
@@ -263,8 +263,9 @@ impl Aggregate {
             | State::Interval { count: 0, .. }
             | State::Numeric { count: 0, .. } => Value::Null,
             State::Int { sum, .. } if self.ret == DataType::Int8 => {
-                let sum =
-                    i64::try_from(sum).map_err(|_| Error::new("22003", "bigint out of range"))?;
+                let sum = i64::try_from(sum).map_err(|_| {
+                    Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range")
+                })?;
                 Value::Int8(sum)
             }
             State::Int { sum, count } => average_of(BigDecimal::from(sum), count, average)?,
@@ -341,7 +342,10 @@ impl State {
                 *sum += number;
                 *count += 1;
                 if finite && sum.is_infinite() {
-                    return Err(Error::new("22003", "value out of range: overflow"));
+                    return Err(Error::new(
+                        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                        "value out of range: overflow",
+                    ));
                 }
             }
             (State::NonFinite(sum), Value::NonFinite(number)) => *sum += number,

@@ -495,7 +495,7 @@ impl Prepared {
         }
         let name = &table.name;
         let message = format!("cannot change \"{name}\" because an active query is writing it");
-        Err(Error::new("55006", message))
+        Err(Error::new(sqlstate::OBJECT_IN_USE, message))
     }
 }
 

@@ -19,9 +19,6 @@ use kernel_base::fingerprint::Fingerprint;
 use kernel_base::schema_version::{is_unaffected, version_of};
 use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
 
-/// SQLSTATE of "the schema has changed since the statement was planned" (class Retry).
-pub const SCHEMA_CHANGED: &str = "DB001";
-
 /// The key of every group's version row (`kernel_base::schema_version`).
 pub fn schema_version_key() -> Bytes {
     // Every transaction reads it: its bytes are made once.
@@ -213,7 +210,7 @@ fn check_version(
 
 pub fn schema_changed(planned: u64, version: u64) -> Error {
     let message = format!("schema changed: planned for version {planned}, found version {version}");
-    Error::retry(SCHEMA_CHANGED, message)
+    Error::retry(sqlstate::SCHEMA_CHANGED, message)
 }
 
 /// Replies of a transaction's statements, in order.

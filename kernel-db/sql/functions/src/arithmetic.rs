@@ -10,11 +10,14 @@ use kernel_sql_types::cast::{CastContext, cast, to_float};
 use kernel_sql_types::{DataType, Value, numeric};
 
 pub(super) fn out_of_range(data_type: DataType) -> Error {
-    Error::new("22003", format!("{data_type} out of range"))
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        format!("{data_type} out of range"),
+    )
 }
 
 pub(super) fn division_by_zero() -> Error {
-    Error::new("22012", "division by zero")
+    Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
 }
 
 macro_rules! int_operators {
@@ -89,10 +92,16 @@ pub(super) fn checked_float(
     may_be_zero: bool,
 ) -> Result<Value> {
     if result.is_infinite() && !inputs_infinite {
-        return Err(Error::new("22003", "value out of range: overflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: overflow",
+        ));
     }
     if result == 0.0 && !may_be_zero {
-        return Err(Error::new("22003", "value out of range: underflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: underflow",
+        ));
     }
     Ok(Value::Float8(result))
 }

@@ -98,7 +98,10 @@ fn list_from(lower: i32, items: Vec<Value>, context: &FnCtx<'_>) -> Result<Value
 }
 
 fn not_a_list() -> Error {
-    Error::new("22000", "argument must be empty or one-dimensional array")
+    Error::new(
+        sqlstate::DATA_EXCEPTION,
+        "argument must be empty or one-dimensional array",
+    )
 }
 
 /// NULL counts as an empty array.
@@ -126,7 +129,7 @@ fn concat(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         (other, [_, inner @ ..]) if inner == other => (b.clone(), 1),
         _ => {
             return Err(Error::new(
-                "2202E",
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
                 "cannot concatenate incompatible arrays",
             ));
         }
@@ -146,7 +149,7 @@ fn check_equality(list: &Value) -> Result<()> {
         return Ok(());
     }
     let message = format!("could not identify an equality operator for type {element}");
-    Err(Error::new("42883", message))
+    Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
 }
 
 /// Tests whether a value that is not NULL is in the array. Long arrays are hashed.
@@ -174,7 +177,9 @@ fn overlaps(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 /// The subscripts at which the second argument stands in the first.
 fn subscripts(args: &[Value]) -> Result<impl Iterator<Item = i32>> {
     let message = "searching for elements in multidimensional arrays is not supported";
-    let lower = lower_bound(&args[0], || Error::new("0A000", message))?;
+    let lower = lower_bound(&args[0], || {
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    })?;
     check_equality(&args[0])?;
     let numbered = items(&args[0]).iter().zip(lower..);
     Ok(numbered
@@ -186,7 +191,12 @@ fn position(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let start = match args.get(2) {
         None => i64::MIN,
         Some(_) if args[0].is_null() => return Ok(Value::Null),
-        Some(Value::Null) => return Err(Error::new("22004", "initial position must not be null")),
+        Some(Value::Null) => {
+            return Err(Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "initial position must not be null",
+            ));
+        }
         Some(_) => args.int(2)?,
     };
     Ok(subscripts(args)?
@@ -206,7 +216,9 @@ fn remove(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         return Ok(Value::Null);
     }
     let message = "removing elements from multidimensional arrays is not supported";
-    let lower = lower_bound(&args[0], || Error::new("0A000", message))?;
+    let lower = lower_bound(&args[0], || {
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    })?;
     check_equality(&args[0])?;
     let kept = items(&args[0])
         .iter()
@@ -233,11 +245,21 @@ fn replace(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 fn fill(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     if args[0].data_type().element().is_some() {
         let message = format!("could not find array type for data type {}", context.ret);
-        return Err(Error::new("42704", message));
+        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     }
     let numbers = |list: &Value| -> Result<Vec<i32>> {
-        let wrong = || Error::new("2202E", "wrong number of array subscripts");
-        let null = || Error::new("22004", "dimension values cannot be null");
+        let wrong = || {
+            Error::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "wrong number of array subscripts",
+            )
+        };
+        let null = || {
+            Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "dimension values cannot be null",
+            )
+        };
         lower_bound(list, wrong)?;
         let all = array::items(list).ok_or_else(null)?.iter();
         all.map(|item| item.as_int().map(|n| n as i32).ok_or_else(null))
@@ -248,7 +270,10 @@ fn fill(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         .get(2)
         .map_or_else(|| Ok(vec![1; lengths.len()]), numbers)?;
     if lowers.len() != lengths.len() {
-        return Err(Error::new("2202E", "wrong number of array subscripts"));
+        return Err(Error::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "wrong number of array subscripts",
+        ));
     }
     let dimension = |(length, lower)| Dimension { length, lower };
     let dimensions: Vec<_> = lengths.into_iter().zip(lowers).map(dimension).collect();
@@ -262,7 +287,7 @@ fn trim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let (length, count) = (dimensions.first().map_or(0, |d| d.length), args.int(1)?);
     if !(0..=i64::from(length)).contains(&count) {
         let message = format!("number of elements to trim must be between 0 and {length}");
-        return Err(Error::new("2202E", message));
+        return Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
     }
     dimensions
         .iter_mut()
@@ -277,10 +302,16 @@ fn trim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 /// `array_agg` of arrays, which adds a dimension.
 fn stack(parts: &[Value]) -> Result<Value> {
     if parts.iter().any(Value::is_null) {
-        return Err(Error::new("22004", "cannot accumulate null arrays"));
+        return Err(Error::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "cannot accumulate null arrays",
+        ));
     }
     if items(&parts[0]).is_empty() {
-        return Err(Error::new("2202E", "cannot accumulate empty arrays"));
+        return Err(Error::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "cannot accumulate empty arrays",
+        ));
     }
     array::construct(parts[0].data_type().scalar().array_of(), parts.to_vec())
 }

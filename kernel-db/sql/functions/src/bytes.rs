@@ -51,7 +51,7 @@ fn index(args: &[Value], length: usize) -> Result<usize> {
         .ok_or_else(|| {
             let last = length as i64 - 1;
             Error::new(
-                "2202E",
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
                 format!("index {index} out of valid range, 0..{last}"),
             )
         })
@@ -82,7 +82,12 @@ fn set_bit(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args.int(2)? {
         0 => bytes[index / 8] &= !(1 << (index % 8)),
         1 => bytes[index / 8] |= 1 << (index % 8),
-        _ => return Err(Error::new("22023", "new bit must be 0 or 1")),
+        _ => {
+            return Err(Error::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "new bit must be 0 or 1",
+            ));
+        }
     }
     Ok(bytes.into())
 }
@@ -153,15 +158,22 @@ fn decode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let bytes = match format.to_ascii_lowercase().as_str() {
         "hex" => text::parse_hex(data)?,
         "base64" => parse_base64(data)?,
-        "escape" => text::parse_escaped(data)
-            .ok_or_else(|| Error::new("22P02", "invalid input syntax for type bytea"))?,
+        "escape" => text::parse_escaped(data).ok_or_else(|| {
+            Error::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                "invalid input syntax for type bytea",
+            )
+        })?,
         _ => return Err(unknown_encoding(format)),
     };
     Ok(Value::bytea(bytes))
 }
 
 fn unknown_encoding(format: &str) -> Error {
-    Error::new("22023", format!("unrecognized encoding: \"{format}\""))
+    Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("unrecognized encoding: \"{format}\""),
+    )
 }
 
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -189,8 +201,11 @@ fn write_base64(bytes: &[u8], out: &mut String) {
 
 fn parse_base64(data: &str) -> Result<Vec<u8>> {
     let invalid_end = || {
-        Error::new("22023", "invalid base64 end sequence")
-            .hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
+        Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "invalid base64 end sequence",
+        )
+        .hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
     };
     let mut out = Vec::with_capacity(data.len() / 4 * 3);
     let (mut bits, mut places, mut padding) = (0_u32, 0, 0);
@@ -204,11 +219,11 @@ fn parse_base64(data: &str) -> Result<Vec<u8>> {
                 "invalid symbol \"{}\" found while decoding base64 sequence",
                 char::from(c)
             );
-            Error::new("22023", message)
+            Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
         })?;
         if padding > 0 {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "unexpected \"=\" while decoding base64 sequence",
             ));
         }

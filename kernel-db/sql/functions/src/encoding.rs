@@ -44,7 +44,7 @@ impl Encoding {
                     .hint("use UTF8, LATIN1 or WIN1252"))
             }
             _ => Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("invalid encoding name \"{name}\""),
             )),
         }
@@ -65,7 +65,7 @@ impl Encoding {
 fn decode(bytes: &[u8], name: &str) -> Result<String> {
     let invalid = |byte: u8| {
         Error::new(
-            "22021",
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
             format!("invalid byte sequence for encoding \"{name}\": 0x{byte:02x}"),
         )
     };
@@ -73,7 +73,7 @@ fn decode(bytes: &[u8], name: &str) -> Result<String> {
         let message = format!(
             "byte 0x{byte:02x} in encoding \"{name}\" has no equivalent in encoding \"UTF8\""
         );
-        Error::new("22P05", message)
+        Error::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
     };
     match Encoding::named(name)? {
         _ if bytes.contains(&0) => Err(invalid(0)),
@@ -99,7 +99,7 @@ fn encode(text: &str, name: &str) -> Result<Value> {
             .find(|byte| encoding.character(*byte) == Some(c))
             .ok_or_else(|| {
                 Error::new(
-                    "22P05",
+                    sqlstate::UNTRANSLATABLE_CHARACTER,
                     format!("character \"{c}\" has no equivalent in encoding \"{name}\""),
                 )
             })
@@ -120,7 +120,7 @@ fn convert(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// Replaces `\XXXX`, `\+XXXXXX`, `\uXXXX` and `\UXXXXXXXX`. Surrogates must come in pairs.
 fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let invalid = || Error::new("42601", "invalid Unicode escape");
+    let invalid = || Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape");
     let (mut units, mut rest) = (Vec::<u16>::new(), args.text(0)?);
     while let Some((before, after)) = rest.split_once('\\') {
         units.extend(before.encode_utf16());
@@ -140,7 +140,7 @@ fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             (Err(_), Some(c)) => units.extend_from_slice(c.encode_utf16(&mut [0; 2])),
             _ => {
                 return Err(Error::new(
-                    "22023",
+                    sqlstate::INVALID_PARAMETER_VALUE,
                     format!("invalid Unicode code point: {code:04X}"),
                 ));
             }
@@ -150,5 +150,5 @@ fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     units.extend(rest.encode_utf16());
     let text = String::from_utf16(&units);
     text.map(Value::from)
-        .map_err(|_| Error::new("42601", "invalid Unicode surrogate pair"))
+        .map_err(|_| Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"))
 }

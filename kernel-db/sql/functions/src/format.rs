@@ -69,8 +69,11 @@ fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         next = position.unwrap_or(next);
         super::check_size(width.saturating_add(out.len()))?;
         let kind = chars.next().ok_or_else(|| {
-            Error::new("22023", "unterminated format() type specifier")
-                .hint("For a single \"%\" use \"%%\".")
+            Error::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "unterminated format() type specifier",
+            )
+            .hint("For a single \"%\" use \"%%\".")
         })?;
         let shown = convert(kind, args.get(next))?;
         next += 1;
@@ -90,7 +93,8 @@ fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
     if !matches!(kind, 's' | 'I' | 'L') {
         let message = format!("unrecognized format() type specifier \"{kind}\"");
-        return Err(Error::new("22023", message).hint("For a single \"%\" use \"%%\"."));
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            .hint("For a single \"%\" use \"%%\"."));
     }
     let argument = argument.ok_or_else(too_few)?;
     match (kind, text::to_text(argument)) {
@@ -98,7 +102,7 @@ fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
         ('L', None) => Ok("NULL".to_string()),
         ('L', Some(shown)) => Ok(quoted_literal(&shown)),
         (_, None) => Err(Error::new(
-            "22004",
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
             "null values cannot be formatted as an SQL identifier",
         )),
         (_, Some(shown)) => Ok(quoted_identifier(&shown)),
@@ -106,7 +110,10 @@ fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
 }
 
 fn too_few() -> Error {
-    Error::new("22023", "too few arguments for format()")
+    Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        "too few arguments for format()",
+    )
 }
 
 /// The width that an argument gives. NULL means no padding.
@@ -116,7 +123,10 @@ fn width_of(argument: &Value) -> Result<i64> {
         .map(|shown| text::from_text(&shown, Int4))
         .transpose()?;
     match width.and_then(|width| width.as_int()).unwrap_or(0) {
-        width if width == i64::from(i32::MIN) => Err(Error::new("22003", "number is out of range")),
+        width if width == i64::from(i32::MIN) => Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "number is out of range",
+        )),
         width => Ok(width),
     }
 }
@@ -129,7 +139,7 @@ fn take_position(chars: &mut Template<'_>) -> Result<Option<usize>> {
     let position = take_number(&mut ahead)?.filter(|_| ahead.next() == Some('$'));
     if position == Some(0) {
         let message = "format specifies argument 0, but arguments are numbered from 1";
-        return Err(Error::new("22023", message));
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     if position.is_some() {
         *chars = ahead;
@@ -146,7 +156,12 @@ fn take_number(chars: &mut Template<'_>) -> Result<Option<usize>> {
             .checked_mul(10)
             .and_then(|n| n.checked_add(digit as usize));
         let fits = grown.filter(|n| *n <= i32::MAX as usize);
-        number = Some(fits.ok_or_else(|| Error::new("22003", "number is out of range"))?);
+        number = Some(fits.ok_or_else(|| {
+            Error::new(
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                "number is out of range",
+            )
+        })?);
     }
     Ok(number)
 }

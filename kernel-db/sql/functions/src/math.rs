@@ -147,7 +147,7 @@ fn sign(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 pub(super) fn sqrt(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let float = |a: f64| match a < 0.0 {
         true => Err(Error::new(
-            "2201F",
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "cannot take square root of a negative number",
         )),
         false => Ok(a.sqrt().into()),
@@ -172,13 +172,16 @@ fn as_float(args: &[Value], index: usize) -> Result<f64> {
 fn float_power(a: f64, b: f64) -> Result<Value> {
     if a == 0.0 && b < 0.0 {
         return Err(Error::new(
-            "2201F",
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "zero raised to a negative power is undefined",
         ));
     }
     if a < 0.0 && b.is_finite() && b.fract() != 0.0 {
         let message = "a negative number raised to a non-integer power yields a complex result";
-        return Err(Error::new("2201F", message));
+        return Err(Error::new(
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+            message,
+        ));
     }
     let infinite = a.is_infinite() || b.is_infinite();
     checked_float(a.powf(b), infinite, a == 0.0 || infinite)
@@ -200,7 +203,7 @@ fn logarithm(a: f64, function: fn(f64) -> f64) -> Result<f64> {
             "a negative number"
         };
         return Err(Error::new(
-            "2201E",
+            sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
             format!("cannot take logarithm of {what}"),
         ));
     }
@@ -270,7 +273,7 @@ fn divisors(
     let (a, b, scale) = numeric::aligned(&a, &b);
     if a.bits().min(b.bits()) > GCD_BITS_MAX {
         let message = format!("gcd or lcm of two numbers of more than {GCD_BITS_MAX} bits");
-        return Err(Error::new("54000", message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let result = Value::numeric(numeric::make(apply(a, b), scale)?);
     cast(&result, context.ret, CastContext::Explicit)
@@ -279,14 +282,17 @@ fn divisors(
 fn factorial(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args.int(0)? {
         ..0 => Err(Error::new(
-            "22003",
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             "factorial of a negative number is undefined",
         )),
         n @ 0..=FACTORIAL_MAX => {
             let product = (2..=n).fold(BigInt::one(), |product, factor| product * factor);
             Ok(Value::numeric(product.into()))
         }
-        _ => Err(Error::new("22003", "value overflows numeric format")),
+        _ => Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value overflows numeric format",
+        )),
     }
 }
 
@@ -307,7 +313,12 @@ fn trim_scale(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// `width_bucket(value, from, to, count)`: 0 before `from`, and `count + 1` from `to` on.
 fn width_bucket(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let invalid = |message: &str| Err(Error::new("2201G", message));
+    let invalid = |message: &str| {
+        Err(Error::new(
+            sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION,
+            message,
+        ))
+    };
     let [value, from, to, Value::Int4(count)] = args else {
         return Err(mismatch(args));
     };
@@ -353,13 +364,13 @@ fn threshold_bucket(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let thresholds = array::items(&args[1]).ok_or_else(|| mismatch(args))?;
     if array::dimensions(&args[1]).len() > 1 {
         return Err(Error::new(
-            "2202E",
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
             "thresholds must be one-dimensional array",
         ));
     }
     if thresholds.iter().any(Value::is_null) {
         return Err(Error::new(
-            "22004",
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
             "thresholds array must not contain NULLs",
         ));
     }

@@ -63,7 +63,7 @@ fn wait_in_line(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         [Value::Text(name), _, wake_at] if name.len() <= LINE_BYTES_MAX => (name, wake_at),
         _ => {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "a line needs a name of at most 1024 bytes",
             ));
         }

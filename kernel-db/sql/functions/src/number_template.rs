@@ -92,7 +92,7 @@ impl Template {
     }
 
     fn add(&mut self, word: &str, upper: bool) -> Result<()> {
-        let wrong = |message: &str| Err(Error::new("42601", message));
+        let wrong = |message: &str| Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         match word {
             _ if self.scientific => return wrong("\"EEEE\" must be the last pattern used"),
             "9" | "0" if self.brackets => return wrong("digits must be ahead of \"PR\""),
@@ -153,11 +153,11 @@ impl Template {
             _ if self.scientific && has_modifier => "\"EEEE\" is incompatible with other formats",
             _ if self.before + self.after + self.shift.unwrap_or(0) > DIGITS_MAX => {
                 let message = format!("a number format with more than {DIGITS_MAX} digits");
-                return Err(Error::new("54000", message));
+                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             _ => return Ok(()),
         };
-        Err(Error::new("42601", problem))
+        Err(Error::new(sqlstate::SYNTAX_ERROR, problem))
     }
 
     /// Whether MI, PL or SG gives the sign a fixed place.
@@ -453,7 +453,7 @@ fn to_number(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             .any(|item| matches!(item, Item::Roman { .. }))
     {
         return Err(Error::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             "\"EEEE\" and \"RN\" are not supported for input",
         ));
     }
@@ -474,7 +474,10 @@ fn to_number(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         .next()
         .map_or(0, str::len);
     if whole_digits > template.before + shift {
-        return Err(Error::new("22003", "numeric field overflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "numeric field overflow",
+        ));
     }
     if template.shift.is_none() {
         return Ok(number.into());

@@ -133,15 +133,19 @@ fn resolve(symbol: &str, args: &[DataType], shown: impl Fn() -> String) -> Resul
         Choice::None if registry::named(symbol).is_empty() => {
             Err(Error::unsupported(format!("operator {symbol}")))
         }
-        Choice::None => Err(
-            Error::new("42883", format!("operator does not exist: {}", shown())).hint(format!(
-                "No operator matches the given name and argument types. {CASTS}"
-            )),
-        ),
-        Choice::Several => Err(
-            Error::new("42725", format!("operator is not unique: {}", shown())).hint(format!(
-                "Could not choose a best candidate operator. {CASTS}"
-            )),
-        ),
+        Choice::None => Err(Error::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("operator does not exist: {}", shown()),
+        )
+        .hint(format!(
+            "No operator matches the given name and argument types. {CASTS}"
+        ))),
+        Choice::Several => Err(Error::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("operator is not unique: {}", shown()),
+        )
+        .hint(format!(
+            "Could not choose a best candidate operator. {CASTS}"
+        ))),
     }
 }

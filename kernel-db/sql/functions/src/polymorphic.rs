@@ -51,7 +51,10 @@ impl Binding {
             return Ok(declared);
         };
         let message = "could not determine polymorphic type because input has type unknown";
-        let element = || self.element.ok_or_else(|| Error::new("42804", message));
+        let element = || {
+            self.element
+                .ok_or_else(|| Error::new(sqlstate::DATATYPE_MISMATCH, message))
+        };
         match kind {
             Polymorphic::Compatible => Ok(self.compatible),
             Polymorphic::CompatibleArray => self.compatible.array(),

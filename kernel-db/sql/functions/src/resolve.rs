@@ -32,7 +32,7 @@ impl Resolved {
         } = *self.overload;
         let Body::Scalar(eval) = body else {
             return Err(Error::new(
-                "42803",
+                sqlstate::GROUPING_ERROR,
                 "aggregate functions are not allowed here",
             ));
         };
@@ -122,14 +122,14 @@ pub(super) fn select(name: &str, args: &[DataType]) -> Result<Choice> {
 
 /// 42883 for a call that fits no function, in PostgreSQL's words.
 pub fn does_not_exist(name: &str, args: &[DataType]) -> Error {
-    Error::new("42883", format!("function {} does not exist", signature(name, args))).hint(
+    Error::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", signature(name, args))).hint(
         "No function matches the given name and argument types. You might need to add explicit type casts.",
     )
 }
 
 fn not_unique(name: &str, args: &[DataType]) -> Error {
     let message = format!("function {} is not unique", signature(name, args));
-    Error::new("42725", message).hint(
+    Error::new(sqlstate::AMBIGUOUS_FUNCTION, message).hint(
         "Could not choose a best candidate function. You might need to add explicit type casts.",
     )
 }

@@ -45,7 +45,7 @@ fn parse_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = args.text(0)?;
     let invalid = || {
         Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("string is not a valid identifier: \"{text}\""),
         )
     };

@@ -147,7 +147,10 @@ fn add_floats(state: &mut Vec<Value>, args: &[Value]) -> Result<()> {
     let new = [n, sum_x, sum_y, xx, yy, xy];
     if new.iter().any(|sum| sum.is_infinite()) && [old.x, old.y, x, y].iter().all(|v| v.is_finite())
     {
-        return Err(Error::new("22003", "value out of range: overflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: overflow",
+        ));
     }
     state.clear();
     state.extend(new.map(Value::Float8));
@@ -265,7 +268,7 @@ fn percentiles(rows: &[Value], pick: fn(&[&Value], f64) -> Result<Value>) -> Res
     let one = |fraction: &Value| match fraction {
         Value::Float8(fraction) if !(0.0..=1.0).contains(fraction) => {
             let message = format!("percentile value {fraction} is not between 0 and 1");
-            Err(Error::new("22003", message))
+            Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message))
         }
         Value::Float8(fraction) if !sorted.is_empty() => pick(&sorted, *fraction),
         _ => Ok(Value::Null),

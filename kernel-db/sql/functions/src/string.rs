@@ -113,7 +113,10 @@ pub(super) fn window(start: i64, length: Option<i64>) -> Result<(usize, usize)> 
     let end = match length {
         None => i64::MAX,
         Some(length) if length < 0 => {
-            return Err(Error::new("22011", "negative substring length not allowed"));
+            return Err(Error::new(
+                sqlstate::SUBSTRING_ERROR,
+                "negative substring length not allowed",
+            ));
         }
         Some(length) => start.saturating_add(length),
     };
@@ -322,7 +325,10 @@ fn concat_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn split_part(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, separator, n) = (args.text(0)?, args.text(1)?, args.int(2)?);
     if n == 0 {
-        return Err(Error::new("22023", "field position must not be zero"));
+        return Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "field position must not be zero",
+        ));
     }
     if separator.is_empty() {
         return Ok(if n == 1 || n == -1 {
@@ -367,17 +373,23 @@ fn ascii(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn chr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let code = args.int(0)?;
     if code == 0 {
-        return Err(Error::new("54000", "null character not permitted"));
+        return Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            "null character not permitted",
+        ));
     }
     if code < 0 {
-        return Err(Error::new("54000", "character number must be positive"));
+        return Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            "character number must be positive",
+        ));
     }
     let c = u32::try_from(code)
         .ok()
         .and_then(char::from_u32)
         .ok_or_else(|| {
             Error::new(
-                "54000",
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!("requested character too large for encoding: {code}"),
             )
         })?;

@@ -51,7 +51,12 @@ pub fn name_byte() -> Function {
 pub fn array_with_element(ret: DataType) -> Function {
     let eval: Eval = |args, context| {
         let subscripts: Option<Vec<i64>> = args[2..].iter().map(Value::as_int).collect();
-        let null = || Error::new("22004", "array subscript in assignment must not be null");
+        let null = || {
+            Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "array subscript in assignment must not be null",
+            )
+        };
         array::with_element(
             &args[0],
             context.ret.scalar(),

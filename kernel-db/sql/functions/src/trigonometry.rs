@@ -44,7 +44,10 @@ pub(super) static FUNCTIONS: &[Overload] = &[
 ];
 
 fn out_of_range() -> Error {
-    Error::new("22003", "input is out of range")
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        "input is out of range",
+    )
 }
 
 /// Applies a function that is defined from `-limit` to `limit`.

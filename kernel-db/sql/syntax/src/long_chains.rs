@@ -67,14 +67,15 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<()> {
         }
         if level.query_weight > QUERY_WEIGHT_MAX {
             let message = "stack depth limit exceeded: subqueries are nested too deeply";
-            return Err(Error::new("54001", message).hint("name the inner queries with WITH"));
+            return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+                .hint("name the inner queries with WITH"));
         }
         level.tokens += 1;
         if level.tokens > TOKENS_MAX || level.set_operations > SET_OPERATIONS_MAX {
             let hint =
                 "split the statement, write lists as IN (...), or give the values as an array";
             return Err(Error::new(
-                "54001",
+                sqlstate::STATEMENT_TOO_COMPLEX,
                 format!("stack depth limit exceeded: more than {TOKENS_MAX} words without a comma, or {SET_OPERATIONS_MAX} set operations"),
             )
             .hint(hint));

@@ -21,13 +21,16 @@ pub fn object_name(name: &ast::ObjectName) -> Result<(Option<String>, String)> {
         match part {
             ast::ObjectNamePart::Identifier(i) => parts.push(ident(i)),
             ast::ObjectNamePart::Function(_) => {
-                return Err(Error::new("42601", format!("invalid name {name}")));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    format!("invalid name {name}"),
+                ));
             }
         }
     }
     let last = parts
         .pop()
-        .ok_or_else(|| Error::new("42601", "a name is missing"))?;
+        .ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "a name is missing"))?;
     let schema = parts.pop();
     Ok((schema, last))
 }
@@ -44,7 +47,7 @@ pub fn name_span(name: &ast::ObjectName) -> Span {
 pub fn named_operator(path: &[String]) -> Result<BinaryOperator> {
     let unknown = || {
         Error::new(
-            "42883",
+            sqlstate::UNDEFINED_FUNCTION,
             format!("operator does not exist: {}", path.join(".")),
         )
     };

@@ -125,7 +125,9 @@ fn check_numbers(text: &str, tokens: &[TokenWithSpan]) -> Result<()> {
         let mut parts = rest.split(|c: char| !c.is_alphanumeric() && !"_.$".contains(c));
         let junk = parts.next().unwrap_or(rest);
         let message = format!("trailing junk after {what} at or near \"{junk}\"");
-        return Err(Error::new("42601", message).at(position(text, token.span.start)));
+        return Err(
+            Error::new(sqlstate::SYNTAX_ERROR, message).at(position(text, token.span.start))
+        );
     }
     Ok(())
 }
@@ -218,7 +220,7 @@ fn parse_one(parser: &mut Parser<'_>) -> std::result::Result<Syntax, ParserError
 fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
     if text.len() > TEXT_BYTES_MAX {
         let message = format!("statement text is longer than {TEXT_BYTES_MAX} bytes");
-        return Err(Error::new("54000", message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let mut tokens = Vec::new();
     if let Err(error) = Tokenizer::new(&DIALECT, text).tokenize_with_location_into_buf(&mut tokens)
@@ -227,7 +229,11 @@ fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
         let start = tokens
             .last()
             .map_or(1, |last| position(text, last.span.end));
-        return Err(Error::new("42601", format!("syntax error: {}", error.message)).at(start));
+        return Err(Error::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("syntax error: {}", error.message),
+        )
+        .at(start));
     }
     super::long_chains::check(&tokens)?;
     Ok(crate::rewrite::array_types::rewrite(strings_joined(tokens)))
@@ -303,7 +309,7 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
     let message = match error {
         ParserError::RecursionLimitExceeded => {
             return Error::new(
-                "54001",
+                sqlstate::STATEMENT_TOO_COMPLEX,
                 "stack depth limit exceeded: the statement is nested too deeply",
             );
         }
@@ -315,7 +321,9 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
         .map(|(_, rest)| rest.split(" at Line:").next().unwrap_or(rest));
     match found {
         Some("EOF") => near(text, "EOF", None),
-        None if location.is_none() => Error::new("42601", format!("syntax error: {message}")),
+        None if location.is_none() => {
+            Error::new(sqlstate::SYNTAX_ERROR, format!("syntax error: {message}"))
+        }
         Some(token) => near(text, token, location),
         None => near(
             text,
@@ -328,9 +336,13 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
 fn near(text: &str, token: &str, location: Option<Location>) -> Error {
     if token == "EOF" {
         let end = u32::try_from(text.chars().count()).unwrap_or(u32::MAX);
-        return Error::new("42601", "syntax error at end of input").at(end.saturating_add(1));
+        return Error::new(sqlstate::SYNTAX_ERROR, "syntax error at end of input")
+            .at(end.saturating_add(1));
     }
-    let error = Error::new("42601", format!("syntax error at or near \"{token}\""));
+    let error = Error::new(
+        sqlstate::SYNTAX_ERROR,
+        format!("syntax error at or near \"{token}\""),
+    );
     match location {
         Some(location) => error.at(position(text, location)),
         None => error,

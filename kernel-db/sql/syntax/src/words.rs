@@ -231,9 +231,12 @@ pub fn quote(names: &[String], separator: &str) -> String {
 }
 
 pub(crate) fn syntax(near: &str) -> Error {
-    Error::new("42601", format!("syntax error at or near \"{near}\""))
+    Error::new(
+        sqlstate::SYNTAX_ERROR,
+        format!("syntax error at or near \"{near}\""),
+    )
 }
 
 pub(crate) fn end() -> Error {
-    Error::new("42601", "syntax error at end of input")
+    Error::new(sqlstate::SYNTAX_ERROR, "syntax error at end of input")
 }

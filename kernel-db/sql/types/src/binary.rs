@@ -166,7 +166,12 @@ pub(crate) fn uuid(bytes: &[u8], _: DataType) -> Result<Value> {
 
 /// For types whose binary form is their text.
 pub(crate) fn as_text(bytes: &[u8], data_type: DataType) -> Result<Value> {
-    let invalid = |_| Error::new("22021", "invalid byte sequence for encoding \"UTF8\"");
+    let invalid = |_| {
+        Error::new(
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\"",
+        )
+    };
     text::from_text(std::str::from_utf8(bytes).map_err(invalid)?, data_type)
 }
 
@@ -175,7 +180,10 @@ pub(crate) fn no_input(_: &[u8], data_type: DataType) -> Result<Value> {
 }
 
 pub(crate) fn malformed() -> Error {
-    Error::new("22P03", "incorrect binary data format")
+    Error::new(
+        sqlstate::INVALID_BINARY_REPRESENTATION,
+        "incorrect binary data format",
+    )
 }
 
 pub(crate) fn fixed<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {

@@ -116,7 +116,10 @@ impl LikePattern {
 }
 
 fn dangling() -> Error {
-    Error::new("22025", "LIKE pattern must not end with escape character")
+    Error::new(
+        sqlstate::INVALID_ESCAPE_SEQUENCE,
+        "LIKE pattern must not end with escape character",
+    )
 }
 
 /// Letters of ASCII only, as in PostgreSQL's locale C.

@@ -221,20 +221,20 @@ pub(crate) fn void(_: &str, _: DataType) -> Result<Value> {
 
 pub(crate) fn no_input(_: &str, _: DataType) -> Result<Value> {
     let message = "input of anonymous composite types is not implemented";
-    Err(Error::new("0A000", message))
+    Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
 
 fn without_nul(text: &str) -> Result<&str> {
     if text.as_bytes().contains(&0) {
         let message = "invalid byte sequence for encoding \"UTF8\": 0x00";
-        return Err(Error::new("22021", message));
+        return Err(Error::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message));
     }
     Ok(text)
 }
 
 fn invalid(text: &str, to: DataType) -> Error {
     Error::new(
-        "22P02",
+        sqlstate::INVALID_TEXT_REPRESENTATION,
         format!("invalid input syntax for type {to}: \"{text}\""),
     )
 }
@@ -256,7 +256,7 @@ fn parse_int<T: TryFrom<i128>>(text: &str, to: DataType) -> Result<T> {
         .and_then(|number| T::try_from(number).ok())
         .ok_or_else(|| {
             Error::new(
-                "22003",
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 format!("value \"{text}\" is out of range for type {to}"),
             )
         })
@@ -273,7 +273,7 @@ fn parse_float<T: std::str::FromStr + Copy + Into<f64>>(text: &str, to: DataType
     };
     if (number.is_infinite() && !names_infinity) || (number == 0.0 && has_digits()) {
         let message = format!("\"{text}\" is out of range for type {to}");
-        return Err(Error::new("22003", message));
+        return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
     }
     Ok(parsed)
 }
@@ -301,13 +301,16 @@ pub fn parse_hex(text: &str) -> Result<Vec<u8>> {
         let mut byte = 0;
         for digit in pair {
             let value = digit.to_digit(16).ok_or_else(|| {
-                Error::new("22023", format!("invalid hexadecimal digit: \"{digit}\""))
+                Error::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("invalid hexadecimal digit: \"{digit}\""),
+                )
             })?;
             byte = byte << 4 | value as u8;
         }
         if pair.len() == 1 {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "invalid hexadecimal data: odd number of digits",
             ));
         }
@@ -321,7 +324,12 @@ fn parse_bytea(text: &str) -> Result<Vec<u8>> {
     if let Some(digits) = text.strip_prefix("\\x") {
         return parse_hex(digits);
     }
-    parse_escaped(text).ok_or_else(|| Error::new("22P02", "invalid input syntax for type bytea"))
+    parse_escaped(text).ok_or_else(|| {
+        Error::new(
+            sqlstate::INVALID_TEXT_REPRESENTATION,
+            "invalid input syntax for type bytea",
+        )
+    })
 }
 
 /// bytea's escape form; `None` if a backslash is followed by neither itself nor three octal digits.

@@ -155,7 +155,10 @@ impl<F: FileSystem> EngineLog<F> {
         drop(appends);
 
         if replaced.iter().any(|(queue, last)| oldest(*queue) <= *last) {
-            return Err(Error::retry("55006", "an old log file is still in use"));
+            return Err(Error::retry(
+                sqlstate::OBJECT_IN_USE,
+                "an old log file is still in use",
+            ));
         }
         sync_dir(&shrink.dir)
     }

@@ -236,7 +236,7 @@ fn holes_in_the_log_are_refused_by_both() {
         hole.entries[0].index += 1;
         assert_eq!(
             log.append(vec![hole], true).unwrap_err().sqlstate(),
-            "XX000"
+            sqlstate::INTERNAL_ERROR
         );
         log.append(Vec::new(), true).unwrap();
         assert_eq!(log.load(1).unwrap().1, 2);
@@ -270,7 +270,7 @@ fn a_store_open_elsewhere_is_refused() {
     let Err(error) = RocksState::open(dir.path(), &shared, IDENTITY) else {
         panic!("opened twice");
     };
-    assert_eq!(error.sqlstate(), "55006", "{error}");
+    assert_eq!(error.sqlstate(), sqlstate::OBJECT_IN_USE, "{error}");
     let other = Identity {
         cluster: 43,
         number: 1,
@@ -280,6 +280,6 @@ fn a_store_open_elsewhere_is_refused() {
             .err()
             .unwrap()
             .sqlstate(),
-        "F0000"
+        sqlstate::CONFIG_FILE_ERROR
     );
 }

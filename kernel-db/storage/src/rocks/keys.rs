@@ -117,7 +117,11 @@ pub(crate) fn be_u128(bytes: &[u8], at: usize) -> Result<u128> {
 }
 
 pub(crate) fn corrupt() -> Error {
-    Error::new("XX001", "corrupt state store: a record is truncated").hint(REPLACE_NODE_HINT)
+    Error::new(
+        sqlstate::DATA_CORRUPTED,
+        "corrupt state store: a record is truncated",
+    )
+    .hint(REPLACE_NODE_HINT)
 }
 
 pub(crate) fn rocks_error(error: rocksdb::Error) -> Error {

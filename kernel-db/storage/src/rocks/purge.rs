@@ -39,7 +39,7 @@ impl RocksState {
             return snapshot_too_old(ts, self.history_start());
         }
         let message = format!("snapshot too old: the history before stamp {purged} was purged");
-        Err(Error::new("72000", message).hint(
+        Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message).hint(
             "`dbos forget` erases all earlier history; use a later time or a new transaction",
         ))
     }
@@ -111,7 +111,7 @@ impl RocksState {
             if Instant::now() >= deadline || self.reclaim.is_cancelled() {
                 let path = files.first().unwrap_or(&self.path).display();
                 let message = format!("{path} is still in use after a compaction");
-                return Err(Error::retry("55006", message));
+                return Err(Error::retry(sqlstate::OBJECT_IN_USE, message));
             }
             std::thread::sleep(RELEASE_POLL);
         }

@@ -30,7 +30,6 @@ pub use login::TaskLogin;
 use session::Session;
 
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
-const INVALID_ARGUMENT: &str = "22023";
 
 /// What a worker offers: the argument of `sched.join`.
 #[derive(Clone, Debug, Serialize)]
@@ -110,7 +109,7 @@ async fn join(jobs: &Jobs, options: &Options, machine: Option<&str>) -> Result<i
     let spec = spec.to_string();
     match jobs.call::<i32>(sql, &[&spec]).await {
         // A service that has not been migrated yet refuses the last two keys.
-        Err(error) if error.sqlstate() == Some(INVALID_ARGUMENT) => {
+        Err(error) if error.sqlstate() == Some(sqlstate::INVALID_PARAMETER_VALUE) => {
             jobs.call(sql, &[&older_spec]).await
         }
         joined => joined,

@@ -44,7 +44,7 @@ impl Actor {
         let files = FileSystem::new(client.clone());
         let created = files.create_user(NewUser::named(&self.user)).await;
         created.map_err(|error| match error.sqlstate() {
-            Some("42501") if self.is_restricted() => {
+            Some(sqlstate::INSUFFICIENT_PRIVILEGE) if self.is_restricted() => {
                 let user = escape::line(&self.user);
                 Failure::new(format!("permission denied to create user {user} (42501)"))
                     .hint("a role creates only the user that has its name; leave out --user")
@@ -58,7 +58,10 @@ impl Actor {
     pub async fn open(&self, client: &Client, needed: Right) -> Result<Volume> {
         let files = FileSystem::new(client.clone());
         let tree = match files.tree(&self.user).await {
-            Err(error) if error.sqlstate() == Some("58P01") && self.role() == Some(&self.user) => {
+            Err(error)
+                if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE)
+                    && self.role() == Some(&self.user) =>
+            {
                 self.create_user(client).await?;
                 files.tree(&self.user).await
             }

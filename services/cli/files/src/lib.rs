@@ -178,7 +178,7 @@ async fn upgrade(client: &Client) -> Result<()> {
                  FROM pg_proc WHERE proname IN ('dbfs_delete', 'write_buffered') \
                  AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
     let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
-        Err(error) if error.sqlstate() == Some("42703") => true,
+        Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => true,
         rows => rows.and_then(|rows| first_field(&rows)).map_err(failure)?,
     };
     if is_outdated {

@@ -28,7 +28,12 @@ pub async fn mkdir(volume: &Volume, path: &str, parents: bool) -> Result<()> {
     let ends = path.match_indices('/').skip(1).map(|(end, _)| end);
     for prefix in ends.chain([path.len()]).map(|end| &path[..end]) {
         match volume.tree().mkdir(prefix).await {
-            Err(error) if matches!(error.sqlstate(), Some("58P02" | "23505")) => {
+            Err(error)
+                if matches!(
+                    error.sqlstate(),
+                    Some(sqlstate::DUPLICATE_FILE | sqlstate::UNIQUE_VIOLATION)
+                ) =>
+            {
                 if !volume
                     .resolve(prefix)
                     .await
@@ -79,7 +84,7 @@ async fn give(tree: &Tree, from: &str, other: &Tree, to: &str) -> Result<()> {
     let given = tree.give(from, other, to).await;
     given.map_err(|error| match error.sqlstate() {
         // A localized file takes its blocks along.
-        Some("54000") => failure(error).hint(format!(
+        Some(sqlstate::PROGRAM_LIMIT_EXCEEDED) => failure(error).hint(format!(
             "the file is too large to move between users; copy it: `dbos fs cat {from} | dbos fs put --user NAME - {to}`"
         )),
         _ => failure(error),
@@ -87,7 +92,7 @@ async fn give(tree: &Tree, from: &str, other: &Tree, to: &str) -> Result<()> {
 }
 
 pub async fn remove(volume: &Volume, path: &str, recursive: bool) -> Result<()> {
-    const NOT_EMPTY: Option<&str> = Some("55000");
+    const NOT_EMPTY: Option<&str> = Some(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE);
     let tree = volume.tree();
     let spinner = late_spinner("deleting");
     let mut deleted = tree.delete(path).await;
@@ -125,7 +130,7 @@ async fn empty(volume: &Volume, top: Inode) -> dbos_client::Result<()> {
             .await
         {
             // Another client was first.
-            Err(error) if error.sqlstate() == Some("58P01") => Ok(()),
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => Ok(()),
             result => result,
         }
     };

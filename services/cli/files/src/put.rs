@@ -44,7 +44,7 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
             return Err(Failure::new(format!("{path} exists already"))
                 .hint("give the full path of a new file, or use --force to replace a file"));
         }
-        Err(error) if error.sqlstate() == Some("58P01") => {}
+        Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => {}
         Err(error) => return Err(failure(error)),
     }
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
@@ -113,7 +113,7 @@ pub async fn remove_abandoned(volume: &Volume, folder: &str) -> Result<()> {
             }
             match tree.delete(&path).await {
                 // Another `put` was first.
-                Err(error) if error.sqlstate() == Some("58P01") => {}
+                Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => {}
                 result => result.map_err(failure)?,
             }
         }

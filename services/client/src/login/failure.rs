@@ -8,7 +8,7 @@ use crate::error::{Error, LOGIN_REFUSED};
 use crate::retry::classify;
 
 /// The SQLSTATE for a server with which the client cannot set up TLS as it was told to.
-pub const TLS_FAILED: &str = "08001";
+pub const TLS_FAILED: &str = sqlstate::SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION;
 
 pub fn refused(message: impl Into<String>) -> Error {
     Error::request(message).sqlstate_is(LOGIN_REFUSED)

@@ -199,7 +199,10 @@ impl Login {
     async fn connect_attributed(&self) -> Result<(Client, Driver)> {
         match self.connect_as(&self.attributed()).await {
             // A node without provenance refuses the attribution's settings.
-            Err(error) if !self.attribution.is_empty() && error.sqlstate() == Some("42704") => {
+            Err(error)
+                if !self.attribution.is_empty()
+                    && error.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT) =>
+            {
                 self.connect_as(&self.config).await
             }
             connected => connected,

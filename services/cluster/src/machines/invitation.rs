@@ -158,10 +158,14 @@ fn not_admitted(addresses: &[SocketAddr], error: &Error) -> Failure {
             "the join token has been revoked, or has expired by the cluster's clock: {cause}"
         ))
         .hint(NEW_TOKEN),
-        Some("08001") if cause.contains("authority") => Failure::new(format!(
-            "the join token belongs to another cluster than the one at {addresses}"
-        ))
-        .hint(NEW_TOKEN),
+        Some(sqlstate::SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION)
+            if cause.contains("authority") =>
+        {
+            Failure::new(format!(
+                "the join token belongs to another cluster than the one at {addresses}"
+            ))
+            .hint(NEW_TOKEN)
+        }
         _ => Failure::new(format!("cannot connect to {addresses}: {cause}"))
             .hint("pass the address that `dbos cluster init` or `dbos cluster token` printed"),
     }

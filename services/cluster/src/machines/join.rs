@@ -177,7 +177,14 @@ async fn take_id(client: &Client, machine: &Machine) -> Result<u16> {
     let highest = highest.map_err(|error| db::failure(&error))?;
     let is_conflict = |error: &tokio_postgres::Error| {
         let code = error.code().map(|code| code.code());
-        matches!(code, Some("23505" | "40001" | "40P01"))
+        matches!(
+            code,
+            Some(
+                sqlstate::UNIQUE_VIOLATION
+                    | sqlstate::SERIALIZATION_FAILURE
+                    | sqlstate::DEADLOCK_DETECTED
+            )
+        )
     };
     let mut attempts = 0;
     loop {

@@ -95,11 +95,11 @@ impl Session<'_> {
                 return lost();
             };
             let code = match error.code().code() {
-                "57P01" | "57014" => return lost(),
-                "42P01" | "42883" => {
+                sqlstate::ADMIN_SHUTDOWN | sqlstate::QUERY_CANCELED => return lost(),
+                sqlstate::UNDEFINED_TABLE | sqlstate::UNDEFINED_FUNCTION => {
                     return Failure::new("the server cannot restart nodes over SQL");
                 }
-                "42704" => return Failure::not_found(error.message()),
+                sqlstate::UNDEFINED_OBJECT => return Failure::not_found(error.message()),
                 code => dbos_operation::code_of(code),
             };
             Failure {

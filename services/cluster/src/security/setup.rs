@@ -7,7 +7,7 @@ use dbos_operation::service::failure;
 
 const HAS_MAINTENANCE_DATABASE: &str = "SELECT 1 FROM pg_database WHERE datname = 'postgres'";
 /// A role, and a database, that exist already.
-const DUPLICATES: [&str; 2] = ["42710", "42P04"];
+const DUPLICATES: [&str; 2] = [sqlstate::DUPLICATE_OBJECT, sqlstate::DUPLICATE_DATABASE];
 
 /// Creates the workers' role, which needs the scheduler's access rules, and the database `postgres`.
 ///

@@ -43,7 +43,8 @@ pub fn identity(config: &NodeConfig) -> Result<Value> {
 /// Fails unless the installed program accepts the file `config` and finds `identity` in it.
 pub fn run(config: &Path, identity: &Value) -> Result<()> {
     let refused = |cause: String| {
-        Error::new("55000", cause).hint("the node keeps running: correct this on its machine")
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, cause)
+            .hint("the node keeps running: correct this on its machine")
     };
     let program = program::path().map_err(|error| refused(error.to_string()))?;
     let shown = program.display();

@@ -86,7 +86,10 @@ impl Backups {
             let prepared = prepare(&self.schema.catalog(), &statement, &[])?;
             self.sql.run(prepared, None, deadline).await?;
         }
-        Err(Error::retry("55P03", "the join tokens are being revoked"))
+        Err(Error::retry(
+            sqlstate::LOCK_NOT_AVAILABLE,
+            "the join tokens are being revoked",
+        ))
     }
 
     async fn check_no_garbage(&self, deadline: Instant) -> Result<()> {
@@ -99,7 +102,7 @@ impl Backups {
                     .work(SYSTEM, SchemaWork::ExpireGarbage, deadline))
                 .await?;
                 let message = "the rows of dropped or truncated tables are not removed yet";
-                Err(Error::retry("55P03", message))
+                Err(Error::retry(sqlstate::LOCK_NOT_AVAILABLE, message))
             }
             false => Ok(()),
         }
@@ -113,7 +116,10 @@ impl Backups {
     ) -> Result<()> {
         let catalog = self.schema.catalog();
         let Some(restore) = catalog.unfinished_restore().filter(|r| r.backup == backup) else {
-            return Err(Error::new("55000", "this backup is not being restored"));
+            return Err(Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "this backup is not being restored",
+            ));
         };
         let groups = self.cluster.placement.partition_groups();
         let group_of = |slot| self.cluster.placement.group_of(slot);
@@ -149,7 +155,7 @@ impl Backups {
 
 fn not_empty(cause: &str) -> Error {
     let message = format!("cannot restore into a cluster that is not empty: {cause}");
-    Error::new("55000", message).hint(
+    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint(
         "restore into a new cluster from `dbos cluster up --name NAME` or `dbos cluster init`",
     )
 }

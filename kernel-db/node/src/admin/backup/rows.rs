@@ -48,7 +48,10 @@ impl Backups {
         if ts > self.cluster.event_loop.clock().seen() {
             let wall_us = crate::clock::wall_us().cast_unsigned();
             if ts > wall_us.max(self.snapshots.newest_of(&[group], deadline).await?) {
-                return Err(Error::retry("40001", "the backup's stamp is in the future"));
+                return Err(Error::retry(
+                    sqlstate::SERIALIZATION_FAILURE,
+                    "the backup's stamp is in the future",
+                ));
             }
         }
         let replaced = step == Step::ReplacedRows;

@@ -41,7 +41,7 @@ impl Backups {
         let (catalogue, sequences) = on_thread(move || {
             if store.schemas(&groups)?.1 > catalog.version {
                 let message = "the schema changed at the start of the backup";
-                return Err(Error::retry("40001", message));
+                return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
             }
             let exported = backup::exported(&catalog, next_id);
             let sequences = backup::sequence_records(&catalog, &exported, &mut store, &mut env)?;
@@ -115,5 +115,6 @@ fn encoded(exported: &Catalog) -> Result<Vec<u8>> {
          {OBJECTS_MAX} in {CATALOGUE_BYTES_MAX}",
         bytes.len()
     );
-    Err(Error::new("54000", message).hint("stop the cluster and copy its directory instead"))
+    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .hint("stop the cluster and copy its directory instead"))
 }

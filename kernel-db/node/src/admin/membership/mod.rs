@@ -73,7 +73,7 @@ impl Transaction for WriteTopology {
         // Somebody else has changed it.
         if before + 1 != self.0.version {
             return Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 format!(
                     "the topology has version {before}, which does not directly precede version {}",
                     self.0.version
@@ -168,7 +168,9 @@ impl Membership {
         loop {
             let next = change(&self.read_topology().await?)?;
             match self.write_topology(next).await {
-                Err(error) if error.sqlstate() == "40001" && Instant::now() < deadline => {}
+                Err(error)
+                    if error.sqlstate() == sqlstate::SERIALIZATION_FAILURE
+                        && Instant::now() < deadline => {}
                 written => return written,
             }
         }
@@ -341,8 +343,12 @@ impl Membership {
     /// Adds a node. 22023 if this cluster does not allow one of its addresses.
     pub async fn add(&self, add: AddNode) -> Result<()> {
         let address = |text: &str| -> Result<SocketAddr> {
-            text.parse()
-                .map_err(|_| Error::new("22023", format!("{text:?} is not a valid address")))
+            text.parse().map_err(|_| {
+                Error::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("{text:?} is not a valid address"),
+                )
+            })
         };
         let node = NodeAddress {
             id: add.id,
@@ -351,7 +357,7 @@ impl Membership {
         };
         for address in [node.sql, node.peer] {
             let allowed = self.cluster.config.validate_address(address);
-            allowed.map_err(|error| error.recode("22023"))?;
+            allowed.map_err(|error| error.recode(sqlstate::INVALID_PARAMETER_VALUE))?;
         }
         self.change_topology(|now| now.add(node.clone())).await
     }

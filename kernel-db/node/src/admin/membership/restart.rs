@@ -31,15 +31,21 @@ impl Membership {
             .into_iter()
             .map(|known| known.id);
         let Some(node) = nodes.find(|id| u64::try_from(node) == Ok(*id)) else {
-            return Err(Error::new("42704", format!("there is no node {node}"))
-                .hint("`SELECT * FROM dbos.nodes` shows the nodes"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("there is no node {node}"),
+            )
+            .hint("`SELECT * FROM dbos.nodes` shows the nodes"));
         };
         if node == self.cluster.config.node_id {
             return self.restart_here(only_check).await;
         }
         let unreachable = || {
-            Error::new("08006", format!("node {node} does not respond"))
-                .hint("if it is stopped, start it on its own machine")
+            Error::new(
+                sqlstate::CONNECTION_FAILURE,
+                format!("node {node} does not respond"),
+            )
+            .hint("if it is stopped, start it on its own machine")
         };
         if !self.cluster.peers.connected(node) {
             return Err(unreachable());
@@ -52,7 +58,9 @@ impl Membership {
             (self.cluster.peers).call(node, call::Body::Admin(Admin { work }), OnLoss::Unknown);
         match tokio::time::timeout(RESPONSE_TIMEOUT, response).await {
             Ok(Ok(Ok(answer::Body::Reply(_)))) => Ok(()),
-            Ok(Ok(Err(error))) if error.sqlstate() != "08007" => Err(error),
+            Ok(Ok(Err(error))) if error.sqlstate() != sqlstate::TRANSACTION_RESOLUTION_UNKNOWN => {
+                Err(error)
+            }
             _ if only_check => Err(unreachable()),
             _ => Err(Error::unknown(format!(
                 "node {node} has not responded, and may be restarting"
@@ -88,7 +96,9 @@ impl Membership {
             .map(Arc::clone)
         else {
             let message = "it runs inside another program, and not as `dbos node`";
-            return Err(Error::new("0A000", message).hint("restart that program"));
+            return Err(
+                Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message).hint("restart that program")
+            );
         };
         let checked = tokio::task::spawn_blocking(move || preflight()).await;
         checked.unwrap_or_else(|_| Err(gone()))
@@ -105,8 +115,11 @@ impl Membership {
             .iter()
             .find_map(|h| Some((h.node, h.problem.as_ref()?)));
         if let Some((other, problem)) = problem {
-            return Err(Error::new("55P03", format!("node {other} {problem}"))
-                .hint("try again when dbos.node_health shows no problem on the other nodes"));
+            return Err(Error::new(
+                sqlstate::LOCK_NOT_AVAILABLE,
+                format!("node {other} {problem}"),
+            )
+            .hint("try again when dbos.node_health shows no problem on the other nodes"));
         }
         claim.accept();
         tracing::info!("restarting at a superuser's request");

@@ -87,7 +87,10 @@ impl Purges {
     pub fn begin(self: &Rc<Self>) -> Result<i64> {
         if self.cluster.event_loop.loops().versions.get().active < PROTOCOL {
             let message = "cannot purge during an upgrade";
-            return Err(Error::new("55000", message).hint("upgrade all nodes first"));
+            return Err(
+                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .hint("upgrade all nodes first"),
+            );
         }
         let (id, report) = (rand::random_range(1..i64::MAX), Rc::default());
         let task = tokio::task::spawn_local(driver::run(Rc::clone(self), Rc::clone(&report)));
@@ -105,8 +108,11 @@ impl Purges {
     pub fn status(&self, id: i64) -> Result<String> {
         let driven = self.driven.borrow();
         let Some(purge) = driven.iter().find(|purge| purge.id == id) else {
-            return Err(Error::new("42704", format!("purge {id} does not exist"))
-                .hint("ask on the connection that began it, or begin a new one"));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("purge {id} does not exist"),
+            )
+            .hint("ask on the connection that began it, or begin a new one"));
         };
         serde_json::to_string(&*purge.report.borrow()).map_err(|e| Error::internal(e.to_string()))
     }

@@ -127,7 +127,7 @@ impl Mover<'_> {
         let topology = self.job.cluster.placement.topology();
         if !topology.has_replicas_of(self.layout.partitions + 1..=self.growth.partitions) {
             let message = "the new partitions do not have all their replicas yet";
-            return Err(Error::retry("57P03", message));
+            return Err(Error::retry(sqlstate::CANNOT_CONNECT_NOW, message));
         }
         let began = Instant::now();
         let steps = stream::iter(1..=self.copy.sources).map(|group| self.step(group));
@@ -237,7 +237,10 @@ impl Mover<'_> {
         let check = || match job.schema.catalog().unfinished_indexes().is_empty() {
             _ if job.layout() != self.layout => Err(ended()),
             true => Ok(()),
-            false => Err(Error::retry("55P03", "an index is being built")),
+            false => Err(Error::retry(
+                sqlstate::LOCK_NOT_AVAILABLE,
+                "an index is being built",
+            )),
         };
         check()?;
         let locked = async {
@@ -246,7 +249,10 @@ impl Mover<'_> {
             txn.lock_version(bounds).await
         };
         let version_row = locked.await.map_err(|error| match error.sqlstate() {
-            "55P03" | "40P01" => Error::retry("55P03", "open transactions hold locks on tables"),
+            sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED => Error::retry(
+                sqlstate::LOCK_NOT_AVAILABLE,
+                "open transactions hold locks on tables",
+            ),
             _ => error,
         })?;
 
@@ -285,5 +291,5 @@ impl Mover<'_> {
 }
 
 fn ended() -> Error {
-    Error::retry("55P03", "the repartitioning has ended")
+    Error::retry(sqlstate::LOCK_NOT_AVAILABLE, "the repartitioning has ended")
 }

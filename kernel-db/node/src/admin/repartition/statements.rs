@@ -95,7 +95,7 @@ impl Repartitioning {
         catalog.require_superuser("repartition the cluster")?;
         if statement != Repartition::Status && info.access.get() != Access::ReadWrite {
             let message = "cannot repartition the cluster in a read-only transaction";
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         match statement {
             Repartition::Begin => {
@@ -137,7 +137,7 @@ impl Repartitioning {
             _ if partitions < layout.partitions => {
                 let now = layout.partitions;
                 let message = format!("the cluster has {now} partitions, and cannot have fewer");
-                Err(Error::new("22023", message)
+                Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                     .hint("restore a backup into a new cluster with fewer partitions"))
             }
             Some(growth) if growth.partitions != partitions => Err(under_way(growth)),
@@ -226,7 +226,7 @@ pub fn check_not_growing(catalog: &Catalog) -> Result<()> {
 fn under_way(growth: Growth) -> Error {
     let goal = growth.partitions;
     let message = format!("the cluster is being repartitioned to {goal} partitions");
-    Error::new("55006", message).hint(format!(
+    Error::new(sqlstate::OBJECT_IN_USE, message).hint(format!(
         "wait with `dbos cluster repartition {goal}`, or run `dbos cluster repartition --cancel`"
     ))
 }
@@ -234,6 +234,11 @@ fn under_way(growth: Growth) -> Error {
 fn within(value: Option<&Value>, what: &str, max: u32) -> Result<u32> {
     let number = value.and_then(Value::as_int);
     let number = number.and_then(|number| u32::try_from(number).ok());
-    let invalid = || Error::new("22023", format!("the {what} must be from 1 to {max}"));
+    let invalid = || {
+        Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("the {what} must be from 1 to {max}"),
+        )
+    };
     number.filter(|n| (1..=max).contains(n)).ok_or_else(invalid)
 }

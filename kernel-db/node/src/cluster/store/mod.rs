@@ -74,7 +74,7 @@ impl Quota {
             return Ok(());
         }
         let message = format!("the statement reads more than {} rows", self.rows_max);
-        Err(Error::new("54000", message)
+        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
             .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
     }
 }
@@ -424,7 +424,7 @@ impl ClusterStore {
         let table = key.first_chunk().copied().map(u32::from_be_bytes);
         if table.is_some_and(|table| self.without.contains(&table)) {
             let message = "AS OF SYSTEM TIME is earlier than the start of a table's history";
-            return Err(Error::new("0A000", message)
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
                 .hint("the table was created, truncated or repartitioned after that time: read at a later time"));
         }
         Ok(())
@@ -433,7 +433,7 @@ impl ClusterStore {
     fn check_cancel(&self) -> Result<()> {
         if self.cancel.load(Ordering::Relaxed) {
             return Err(Error::new(
-                "57014",
+                sqlstate::QUERY_CANCELED,
                 "canceling statement due to user request or timeout",
             ));
         }

@@ -260,8 +260,12 @@ fn spawn(
         }
     };
     let thread = std::thread::Builder::new().name(name.to_string());
-    (thread.spawn(guarded))
-        .map_err(|e| Error::new("58000", format!("cannot start thread {name}: {e}")))
+    (thread.spawn(guarded)).map_err(|e| {
+        Error::new(
+            sqlstate::SYSTEM_ERROR,
+            format!("cannot start thread {name}: {e}"),
+        )
+    })
 }
 
 fn join(thread: Option<JoinHandle<()>>) {
@@ -271,7 +275,10 @@ fn join(thread: Option<JoinHandle<()>>) {
 }
 
 pub fn panicked(name: &str, panic: &(dyn Any + Send)) -> Error {
-    Error::new("58030", format!("thread {name}: {}", panic_text(panic)))
+    Error::new(
+        sqlstate::IO_ERROR,
+        format!("thread {name}: {}", panic_text(panic)),
+    )
 }
 
 /// What is to be appended, and the report that it is.

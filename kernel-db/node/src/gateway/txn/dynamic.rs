@@ -210,7 +210,8 @@ impl Gateway {
     /// Stores an error as the response to the request, unless the request has one (I11).
     async fn refuse_dynamic(&self, dynamic: &Dynamic, error: Error) -> Result<Vec<Outcome>> {
         let error = self.peers.unsent.told(error);
-        let is_lasting = error.class() == Class::Request && error.sqlstate() != "57014";
+        let is_lasting =
+            error.class() == Class::Request && error.sqlstate() != sqlstate::QUERY_CANCELED;
         let request = dynamic.request.filter(|_| is_lasting);
         let outcome = encode_outcome_for(&Err(error.clone()), dynamic.fingerprint);
         let Some((request, outcome)) = request.zip(outcome) else {

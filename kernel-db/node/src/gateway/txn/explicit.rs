@@ -25,7 +25,7 @@ use kernel_replication::txn_manager::{self, Bounds, Recorded, cancelled, may_pas
 use kernel_sql::Value;
 use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
-use kernel_sql::transaction::{Outcomes, SCHEMA_CHANGED};
+use kernel_sql::transaction::Outcomes;
 
 /// An explicit transaction of one connection.
 pub(super) struct GatewayTxn {
@@ -111,7 +111,10 @@ impl Gateway {
         };
         let mut outcome = loop {
             match self.run_in(open, &request).await {
-                Err(error) if error.sqlstate() == "0A000" && described.is_some() => {
+                Err(error)
+                    if error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED
+                        && described.is_some() =>
+                {
                     let catalog = open.catalog(&self.schema.catalog());
                     let next = self.current_shape(&request.plan, &catalog, &described)?;
                     if next.prepared.columns == request.plan.prepared.columns {
@@ -174,12 +177,12 @@ impl Gateway {
             Access::Past(ts) => self.read_as_of(ts, &past),
             Access::ReadOnly | Access::ReadWrite => self.read(scope.to_vec(), &past),
         };
-        let mut done = read
-            .await
-            .map_err(|error| match error.is_retry(SCHEMA_CHANGED) {
-                true => schema_changed(),
-                false => error,
-            })?;
+        let mut done =
+            read.await
+                .map_err(|error| match error.is_retry(sqlstate::SCHEMA_CHANGED) {
+                    true => schema_changed(),
+                    false => error,
+                })?;
         done.pop()
             .ok_or_else(|| Error::internal("a statement without an outcome"))
     }
@@ -337,12 +340,12 @@ fn refuse_write(kind: &Kind) -> Result<()> {
         _ => return Ok(()),
     };
     let message = format!("cannot execute {verb} in a read-only transaction");
-    Err(Error::new("25006", message))
+    Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
 }
 
 fn schema_changed() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: the schema changed during the transaction",
     )
     .hint("run the transaction again")
@@ -351,7 +354,7 @@ fn schema_changed() -> Error {
 /// The state went with a statement that was given up.
 fn over() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: the transaction was aborted when its statement was canceled",
     )
 }

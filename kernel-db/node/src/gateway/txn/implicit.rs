@@ -160,8 +160,8 @@ impl Gateway {
             self.run_implicit(&implicit, check_schema)
                 .await
                 .map_err(|error| match error.sqlstate() {
-                    "57014" => Error::retry(
-                        "55P03",
+                    sqlstate::QUERY_CANCELED => Error::retry(
+                        sqlstate::LOCK_NOT_AVAILABLE,
                         "rows to be indexed are locked by other transactions",
                     ),
                     _ => error,

@@ -173,7 +173,8 @@ impl OpenTxn {
             Some(table) => {
                 let name = &table.name;
                 let message = format!("could not serialize access: table \"{name}\" was changed");
-                Err(Error::retry("40001", message).hint("run the transaction again"))
+                Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
+                    .hint("run the transaction again"))
             }
         }
     }
@@ -185,7 +186,8 @@ impl OpenTxn {
         let is_bound = self.snapshot_version.is_some() || self.state.schema.is_some();
         if self.env.partitions != partitions && is_bound {
             let message = "could not serialize access: the cluster was repartitioned";
-            return Err(Error::retry("40001", message).hint("run the transaction again"));
+            return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
+                .hint("run the transaction again"));
         }
         self.env.partitions = partitions;
         Ok(())
@@ -458,7 +460,8 @@ fn check_ids(catalog: &Catalog, access: &SchemaAccess) -> Result<()> {
     match taken.any(|ids| ids.start < catalog.id_floor()) {
         true => {
             let message = "could not serialize access: a backup was restored meanwhile";
-            Err(Error::retry("40001", message).hint("run the transaction again"))
+            Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
+                .hint("run the transaction again"))
         }
         false => Ok(()),
     }
@@ -474,5 +477,11 @@ fn take_report(report: &Report) -> (SchemaAccess, Dependencies) {
 
 /// True for a cancellation, a conflict or a lock timeout. Another run of the statement does not help.
 fn is_final(error: &Error) -> bool {
-    matches!(error.sqlstate(), "57014" | "40001" | "40P01" | "55P03")
+    matches!(
+        error.sqlstate(),
+        sqlstate::QUERY_CANCELED
+            | sqlstate::SERIALIZATION_FAILURE
+            | sqlstate::DEADLOCK_DETECTED
+            | sqlstate::LOCK_NOT_AVAILABLE
+    )
 }

@@ -128,8 +128,12 @@ impl Gateway {
         bounds: &Bounds,
     ) -> Result<()> {
         let connection = self.connections.get(pid);
-        let connection =
-            connection.ok_or_else(|| Error::new("08003", "the connection has ended"))?;
+        let connection = connection.ok_or_else(|| {
+            Error::new(
+                sqlstate::CONNECTION_DOES_NOT_EXIST,
+                "the connection has ended",
+            )
+        })?;
         if calls.borrow().count > used + UNUSED_MAX {
             let what =
                 "a session's advisory lock on a key that changes when its statement is repeated";
@@ -137,7 +141,7 @@ impl Gateway {
         } else if calls.borrow().count >= CALLS_MAX {
             let message =
                 format!("a statement may lock and unlock for its session {CALLS_MAX} times");
-            return Err(Error::new("54000", message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let answer = match &call {
             SessionCall::Lock { key, shared, waits } => {
@@ -188,11 +192,14 @@ impl Gateway {
                 .unwrap_or_else(|| Rc::new(self.txns.begin(connection.info.pid)));
             match self.request_lock(&holder, key, shared, wait, bounds).await {
                 Ok(()) => break holder,
-                Err(error) if !waits && error.sqlstate() == "55P03" => return Ok(false),
+                Err(error) if !waits && error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => {
+                    return Ok(false);
+                }
                 // The leader changed during the wait. No lock was held, so none is lost.
                 Err(error)
                     if is_new
-                        && (is_routing(&error) || error.sqlstate() == "40001")
+                        && (is_routing(&error)
+                            || error.sqlstate() == sqlstate::SERIALIZATION_FAILURE)
                         && Instant::now() < bounds.end() =>
                 {
                     tokio::time::sleep(CHECK_INTERVAL / 10).await;
@@ -252,7 +259,8 @@ async fn watch_lock(connection: Weak<Connection>, holder: Weak<Explicit>) {
             && Rc::strong_count(&holder) > 1
         {
             let message = "terminating connection: it has lost an advisory lock";
-            let reason = Error::new("57P01", message).detail(error.message().to_owned());
+            let reason =
+                Error::new(sqlstate::ADMIN_SHUTDOWN, message).detail(error.message().to_owned());
             return connection.info.activity.terminate_with(reason);
         }
     }

@@ -94,7 +94,7 @@ impl StoredVersions {
             "node {from} uses peer protocol version {newest}, with floor {floor}, but its peer uses version {}, with floor {}",
             own.newest, own.floor
         );
-        Err(Error::new("08P01", message).hint(
+        Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message).hint(
             "install the newer dbos on all nodes; only adjacent versions run together, and only until every node has the newer one",
         ))
     }
@@ -109,7 +109,7 @@ pub fn check(data_dir: &Path) -> Result<()> {
             "the cluster is at protocol version {floor}, but this dbos runs only beside version {PROTOCOL_OLDEST} or later"
         );
         let hint = "upgrade one version at a time, or stop all nodes first";
-        return Err(Error::new("F0000", message).hint(hint));
+        return Err(Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(hint));
     }
     Ok(())
 }
@@ -119,7 +119,11 @@ fn read(data_dir: &Path) -> Result<(u32, u32)> {
     let path = data_dir.join(FILE);
     let (floor, active) = match std::fs::read_to_string(&path) {
         Ok(text) => parse(&text).ok_or_else(|| {
-            Error::new("XX001", format!("{} is damaged", path.display())).hint(REPLACE_NODE_HINT)
+            Error::new(
+                sqlstate::DATA_CORRUPTED,
+                format!("{} is damaged", path.display()),
+            )
+            .hint(REPLACE_NODE_HINT)
         })?,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => (0, 0),
         Err(error) => return Err(io_error("read", &path, &error)),
@@ -130,7 +134,7 @@ fn read(data_dir: &Path) -> Result<(u32, u32)> {
             data_dir.display()
         );
         let hint = "the cluster was upgraded: run the newer version of dbos";
-        return Err(Error::new("F0000", message).hint(hint));
+        return Err(Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(hint));
     }
     Ok((floor, active))
 }

@@ -248,7 +248,7 @@ impl<S: StateStore> Executor<S> {
     pub(super) fn look_up(&mut self, ask: &LookUp) -> Result<Step> {
         let Some((session, number)) = session_of(&ask.session, ask.number)? else {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "a request to look up a result must name a session",
             ));
         };
@@ -282,14 +282,14 @@ impl<S: StateStore> Executor<S> {
         let now = wall.max(self.clock.last());
         if now > deadline_ts {
             return Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "the transaction's commit arrived after its deadline",
             )
             .hint("run the transaction again"));
         }
         if deadline_ts > now + ahead_max {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "the transaction's deadline is too far ahead",
             ));
         }
@@ -309,7 +309,7 @@ impl<S: StateStore> Executor<S> {
         let is_other = |term| term != self.term || epoch == 0 || ![0, epoch].contains(&part.epoch);
         if part.term.is_some_and(is_other) {
             return Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "the transaction lost its locks: the leader changed, or the transaction did not renew them in time",
             )
             .hint("run the transaction again"));
@@ -330,7 +330,7 @@ impl<S: StateStore> Executor<S> {
             let row = self.overlay.begin().get(&guard.key, None)?;
             if version_of(row.as_deref()) > version_of(guard.value.as_deref()) {
                 return Err(Error::retry(
-                    "DB001",
+                    sqlstate::SCHEMA_CHANGED,
                     "schema changed since the transaction began",
                 ));
             }
@@ -356,7 +356,7 @@ impl<S: StateStore> Executor<S> {
         for span in &part.reads {
             let Some(since) = part.since else {
                 return Err(Error::new(
-                    "22023",
+                    sqlstate::INVALID_PARAMETER_VALUE,
                     "the transaction's read set has no read timestamp",
                 ));
             };
@@ -443,7 +443,7 @@ fn refuse(conflict: bool) -> Result<()> {
         return Ok(());
     }
     Err(Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: another transaction has locked a row",
     )
     .hint("run the transaction again"))
@@ -489,7 +489,7 @@ fn session_outcome(recorded: &Bytes) -> Result<sessions::StoredResponse> {
 
 fn owner_silent() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "the transaction's gateway stopped responding while it waited for a lock",
     )
     .hint("run the transaction again")
@@ -497,7 +497,7 @@ fn owner_silent() -> Error {
 
 fn decided_against() -> Error {
     Error::retry(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "the transaction was aborted: a partition timed out waiting for the commit decision",
     )
     .hint("run the transaction again")

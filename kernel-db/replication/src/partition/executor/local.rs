@@ -45,7 +45,8 @@ impl<S: StateStore> Executor<S> {
         }
         let message =
             "could not serialize access: a partition's replicas changed during the commit";
-        Err(Error::retry("40001", message).hint("run the transaction again"))
+        Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
+            .hint("run the transaction again"))
     }
 
     /// Called when `out` holds the log writes of all proposed entries.

@@ -236,7 +236,7 @@ fn yielded() -> Error {
 }
 
 fn deadlock() -> Error {
-    Error::retry("40P01", "deadlock detected")
+    Error::retry(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
         .detail("The transaction waited for a lock in a cycle of transactions that wait for each other.")
         .hint("run the transaction again; taking locks in the same order everywhere avoids deadlocks")
 }

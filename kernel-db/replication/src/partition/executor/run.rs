@@ -152,7 +152,7 @@ impl<S: StateStore> Executor<S> {
         }
         (!self.waits.has_room()).then(|| {
             Error::retry(
-                "53200",
+                sqlstate::OUT_OF_MEMORY,
                 "busy: wait_for_change calls on this partition already watch too many keys",
             )
             .hint("try again later, or wait for a change of fewer rows")
@@ -250,7 +250,7 @@ fn still_waiting() -> Error {
 
 fn reads_too_much() -> Error {
     Error::new(
-        "54000",
+        sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!("the transaction reads more than {WATCHED_MAX} keys and ranges, and then waits for a change"),
     )
     .hint("read less before wait_for_change")

@@ -127,7 +127,7 @@ impl<S: StateStore> Executor<S> {
         let prepared = self.doubt.prepared(txn);
         let Some(prepared) = prepared.filter(|p| p.record.staged && p.settled_to.is_none()) else {
             return Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "the rollback to an earlier time was aborted on this partition",
             )
             .hint("run the rollback again"));
@@ -155,7 +155,10 @@ impl<S: StateStore> Executor<S> {
             .iter()
             .any(|w| is_among(&stage.unchanged, &w.0))
         {
-            return Err(Error::new("2BP01", "a table that must stay has changed"));
+            return Err(Error::new(
+                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                "a table that must stay has changed",
+            ));
         }
         let answer = Answer::Staged(Staged {
             next: found.next.clone(),
@@ -371,7 +374,7 @@ fn place_of(after: &Bytes) -> Result<(u64, Bytes)> {
     let mut rest = after.clone();
     if rest.len() < 8 {
         return Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "invalid history position in a rollback request",
         ));
     }

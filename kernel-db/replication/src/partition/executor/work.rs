@@ -415,12 +415,12 @@ impl<S: StateStore> Executor<S> {
         match self.changed(span, since) {
             Changed::No => Ok(()),
             Changed::Yes => Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "could not serialize access due to concurrent update",
             )
             .hint("run the transaction again")),
             Changed::TooOld => Err(Error::retry(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "could not serialize access: the transaction began too long ago, or under another leader",
             )
             .hint("run the transaction again; changes_bytes_max limits how long changes are retained")),
@@ -432,7 +432,7 @@ impl<S: StateStore> Executor<S> {
         let over = self.doubt.prepared(txn).is_some() || self.doubt.verdict(txn).is_some();
         if over {
             return Err(Error::new(
-                "25000",
+                sqlstate::INVALID_TRANSACTION_STATE,
                 "the transaction is prepared or decided already",
             ));
         }
@@ -444,10 +444,11 @@ impl<S: StateStore> Executor<S> {
             return Err(too_many_locks(config.locks_max));
         }
         if self.locks.len() - self.leases.len() + more > config.locks_max {
-            return Err(
-                Error::retry("53200", "busy: too many locks at this partition")
-                    .hint("lock fewer rows in one transaction, or raise locks_max"),
-            );
+            return Err(Error::retry(
+                sqlstate::OUT_OF_MEMORY,
+                "busy: too many locks at this partition",
+            )
+            .hint("lock fewer rows in one transaction, or raise locks_max"));
         }
         Ok(())
     }
@@ -493,5 +494,5 @@ impl<S: StateStore> Executor<S> {
 
 /// 57014: whoever waited was told to stop.
 pub(super) fn cancelled() -> Error {
-    Error::new("57014", "canceled while waiting")
+    Error::new(sqlstate::QUERY_CANCELED, "canceled while waiting")
 }

@@ -101,7 +101,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     fn block<T>(&mut self, by: Blocked) -> Result<T> {
         self.blocked.get_or_insert(by);
         Err(Error::retry(
-            "40001",
+            sqlstate::SERIALIZATION_FAILURE,
             "the transaction waits for another one and is run again",
         ))
     }
@@ -528,7 +528,7 @@ pub(crate) fn span_read(scan: &Scan<'_>, rows: &[(Bytes, Bytes)]) -> Span {
 
 /// 55P03, as PostgreSQL words it; the same statement may succeed later.
 pub(crate) fn lock_not_available() -> Error {
-    Error::retry("55P03", "could not obtain lock on row")
+    Error::retry(sqlstate::LOCK_NOT_AVAILABLE, "could not obtain lock on row")
         .hint("another transaction holds it; try again later, or leave NOWAIT out")
 }
 
@@ -588,6 +588,6 @@ fn merge<'t>(
 }
 
 pub(crate) fn write_set_too_large(max: usize) -> Error {
-    Error::new("54000", format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
         .hint("split the work into smaller transactions, or raise write_set_bytes_max in the node's configuration")
 }

@@ -52,7 +52,7 @@ impl<S: StateStore> Replica<S> {
         }
         let under_way = || {
             Error::retry(
-                "55006",
+                sqlstate::OBJECT_IN_USE,
                 "a membership change of this partition is already in progress",
             )
             .hint("try again when it has finished")
@@ -115,12 +115,15 @@ fn conf_change(change: &MemberChange, conf: &ConfState, next: u64) -> Result<Opt
         }
         MemberChange::SetVoters(voters) => {
             if voters.is_empty() {
-                return Err(Error::new("22023", "a partition needs at least one voter"));
+                return Err(Error::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    "a partition needs at least one voter",
+                ));
             }
             for node in voters.iter().filter(|n| !is_at(&conf.voters, **n)) {
                 let Some(learner) = conf.learners.iter().find(|m| node_of(**m) == *node) else {
                     return Err(Error::new(
-                        "55000",
+                        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                         format!("node {node} is not a learner of this partition yet"),
                     ));
                 };

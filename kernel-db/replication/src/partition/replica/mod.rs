@@ -505,7 +505,7 @@ impl<S: StateStore> Replica<S> {
     /// DB002: nothing was executed. The detail is the leader's node number, if it is known.
     fn not_leader(&self) -> Error {
         let view = self.driver.view();
-        let error = Error::retry("DB002", "not leader");
+        let error = Error::retry(sqlstate::NOT_LEADER, "not leader");
         match view.leader {
             Some(leader) => error.detail(leader.to_string()),
             None => error,

@@ -118,7 +118,7 @@ impl Driver {
             "this node's data is older than the cluster knows: it has acknowledged entry \
              {acknowledged} of group {group}, but its log ends at entry {last}"
         );
-        Err(Error::new("XX001", message)
+        Err(Error::new(sqlstate::DATA_CORRUPTED, message)
             .detail("The data directory may be an older copy, or its disk has lost synced writes.")
             .hint(REPLACE_NODE_HINT))
     }

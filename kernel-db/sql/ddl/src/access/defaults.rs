@@ -11,7 +11,7 @@ impl DdlStatement for DefaultPrivileges {
         let kind = acl_kind(self.kind);
         if kind == AclKind::Schema && !self.schemas.is_empty() {
             let message = "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS";
-            return Err(Error::new("0LP01", message));
+            return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message));
         }
         let privileges = named_privileges(&self.terms, kind.all())?;
         let grantees = change.grantees(&self.terms.grantees)?;

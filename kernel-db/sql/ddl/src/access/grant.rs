@@ -32,11 +32,11 @@ pub(super) fn named_privileges(terms: &Terms, valid: Privileges) -> Result<Privi
         Some(_) => {
             let word = word.to_uppercase();
             let message = format!("invalid privilege type {word} for this kind of object");
-            Err(Error::new("0LP01", message))
+            Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message))
         }
         None => {
             let message = format!("unrecognized privilege type \"{word}\"");
-            Err(Error::new("42601", message))
+            Err(Error::new(sqlstate::SYNTAX_ERROR, message))
         }
     };
     words.iter().try_fold(Privileges::NONE, add)
@@ -60,7 +60,7 @@ pub(super) fn edit_acl(
             acl.revoke(entry);
         } else if terms.grant_option && grantee == PUBLIC_ROLE {
             let message = "grant options can only be granted to roles";
-            return Err(Error::new("0LP01", message));
+            return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message));
         } else {
             acl.grant(entry);
         }
@@ -74,7 +74,10 @@ impl DdlStatement for GrantStatement {
         if let Some(spec) = &terms.granted_by
             && change.role_oid(spec)? != change.catalog.current_role()
         {
-            return Err(Error::new("0A000", "grantor must be current user"));
+            return Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "grantor must be current user",
+            ));
         }
         let oids = change.granted_objects(self)?;
         let grantees = change.grantees(&terms.grantees)?;
@@ -143,8 +146,8 @@ impl Change<'_> {
         if allowed.is_empty() || allowed != wanted && terms.words.is_some() {
             let amount = if allowed.is_empty() { "no" } else { "not all" };
             let (sqlstate, verb) = match terms.is_grant {
-                true => ("01007", "were granted"),
-                false => ("01006", "could be revoked"),
+                true => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
+                false => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
             };
             let message = format!("{amount} privileges {verb} for \"{}\"", secured.name);
             self.warn(sqlstate, message);
@@ -179,7 +182,10 @@ impl Change<'_> {
         let mut lost = unsupported_grants(&self.catalog, object, acl);
         lost.retain(|grant| !before.contains(grant));
         if !lost.is_empty() && !cascade {
-            let error = Error::new("2BP01", "dependent privileges exist");
+            let error = Error::new(
+                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                "dependent privileges exist",
+            );
             return Err(error.hint("Use CASCADE to revoke them too."));
         }
         lost.into_iter().for_each(|grant| acl.revoke(grant));

@@ -43,12 +43,12 @@ impl Change<'_> {
         let mut member = self.changeable_role(member)?;
         if role == DATABASE_OWNER_ROLE {
             let message = format!("role \"{name}\" cannot have explicit members");
-            return Err(Error::new("0LP01", message));
+            return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message));
         }
         let above = self.catalog.memberships(role, false);
         if above.contains(&member.meta.oid) {
             let message = format!("role \"{name}\" is a member of role \"{}\"", member.name);
-            return Err(Error::new("0LP01", message));
+            return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message));
         }
         // A member of a superuser's role can become that superuser.
         if above.iter().any(|own| self.catalog.is_superuser_role(*own)) {
@@ -58,7 +58,7 @@ impl Change<'_> {
             Some(&has_option) if has_option || !admin => {
                 let own = &member.name;
                 let message = format!("role \"{own}\" is already a member of role \"{name}\"");
-                self.tell("00000", message);
+                self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
             }
             _ => {
                 member.member_of.insert(role, admin);
@@ -74,7 +74,7 @@ impl Change<'_> {
         if member.member_of.remove(&role).is_none() {
             let (own, name) = (&member.name, self.role_name(role));
             let message = format!("role \"{own}\" is not a member of role \"{name}\"");
-            self.warn("01000", message);
+            self.warn(sqlstate::WARNING, message);
             return Ok(());
         }
         if only_option {

@@ -46,7 +46,10 @@ impl Change<'_> {
                 if name == self.env.user() {
                     return Ok(Some(BOOTSTRAP_ROLE));
                 }
-                self.warn("42704", format!("role \"{name}\" does not exist, skipping"));
+                self.warn(
+                    sqlstate::UNDEFINED_OBJECT,
+                    format!("role \"{name}\" does not exist, skipping"),
+                );
                 Ok(None)
             }
             (found, _) => found.map(Some),

@@ -47,7 +47,8 @@ impl Change<'_> {
         }
         if object.as_sequence().is_some_and(|own| own.owner.is_some()) {
             let message = format!("cannot change owner of sequence \"{}\"", object.name());
-            return Err(Error::new("0A000", message).detail("The sequence is linked to a table."));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .detail("The sequence is linked to a table."));
         }
         self.require_member(new)?;
         // The new owner must have been able to create the object.
@@ -99,7 +100,7 @@ impl Change<'_> {
             if oid == BOOTSTRAP_ROLE || role.is_some_and(|role| role.is_predefined()) {
                 let name = self.role_name(oid);
                 let message = format!("the system requires the objects of role {name}");
-                return Err(Error::new("2BP01", message));
+                return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
             }
             Ok(oid)
         };
@@ -124,7 +125,7 @@ impl Change<'_> {
             if let Some(other) = dependents.find(|other| !is_owned(other)) {
                 let [what, other] = [object, other].map(|own| describe(&self.catalog, own));
                 let message = format!("cannot drop {what} because other objects depend on it");
-                return Err(Error::new("2BP01", message)
+                return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
                     .detail(format!("{other} depends on {what}"))
                     .hint("Use DROP ... CASCADE to drop the dependent objects too."));
             }

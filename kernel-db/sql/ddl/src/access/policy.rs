@@ -23,8 +23,14 @@ impl DdlStatement for PolicyStatement {
             PolicyAction::Drop { if_exists } => ("DROP", if_exists),
         };
         match change.change_policy(self) {
-            Err(error) if if_exists && (is_missing(&error) || error.sqlstate() == "42704") => {
-                change.tell("00000", format!("{}, skipping", error.message()));
+            Err(error)
+                if if_exists
+                    && (is_missing(&error) || error.sqlstate() == sqlstate::UNDEFINED_OBJECT) =>
+            {
+                change.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("{}, skipping", error.message()),
+                );
             }
             done => done?,
         }
@@ -36,7 +42,7 @@ impl Change<'_> {
     fn change_policy(&mut self, statement: &PolicyStatement) -> Result<()> {
         let Object::Table(table) = self.find_target(&statement.table)? else {
             let message = format!("\"{}\" is not a table", statement.table.name());
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         };
         self.catalog.require_owner(table.secured())?;
         let mut policies = table.row_security.policies.clone();
@@ -44,7 +50,8 @@ impl Change<'_> {
         let mut take = || {
             let mut old = policies.extract_if(.., |own| own.name == statement.name);
             let missing = || format!("{} does not exist", named(&statement.name));
-            old.next().ok_or_else(|| Error::new("42704", missing()))
+            old.next()
+                .ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, missing()))
         };
         let new = match &statement.action {
             PolicyAction::Create {
@@ -72,7 +79,7 @@ impl Change<'_> {
         if let Some(new) = new {
             let Err(at) = policies.binary_search_by(|own| own.name.cmp(&new.name)) else {
                 let message = format!("{} already exists", named(&new.name));
-                return Err(Error::new("42710", message));
+                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
             };
             policies.insert(at, new);
         }
@@ -84,11 +91,11 @@ impl Change<'_> {
         use PolicyCommand::{Delete, Insert, Select};
         if clauses.check.is_some() && matches!(policy.command, Select | Delete) {
             let message = "WITH CHECK cannot be applied to SELECT or DELETE";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         if clauses.using.is_some() && policy.command == Insert {
             let message = "only WITH CHECK expression allowed for INSERT";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         if let Some(specs) = &clauses.roles {
             let role = |spec: &RoleSpec| match spec {
@@ -148,7 +155,8 @@ impl Change<'_> {
     ) -> Result<()> {
         let in_use = |what: String| {
             let message = format!("cannot drop {what} because other objects depend on it");
-            let error = Error::new("2BP01", message).detail(format!("{user} depends on {what}"));
+            let error = Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .detail(format!("{user} depends on {what}"));
             Err(error.hint("Drop the policy first."))
         };
         let Some(new) = self.catalog.object(old.oid()) else {

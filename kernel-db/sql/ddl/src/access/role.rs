@@ -54,7 +54,12 @@ impl Change<'_> {
 
     /// A copy of a role that statements may change.
     pub(super) fn changeable_role(&self, oid: u32) -> Result<Role> {
-        let missing = || Error::new("42704", format!("role {oid} does not exist"));
+        let missing = || {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("role {oid} does not exist"),
+            )
+        };
         let role = self.catalog.role_by_oid(oid).ok_or_else(missing)?;
         match role.is_predefined() {
             true => Err(reserved(&role.name)),
@@ -68,12 +73,12 @@ impl Change<'_> {
         }
         if name.len() > NAME_BYTES_MAX {
             let message = format!("a role name is longer than {NAME_BYTES_MAX} bytes");
-            return Err(Error::new("42622", message));
+            return Err(Error::new(sqlstate::NAME_TOO_LONG, message));
         }
         match self.catalog.role(name) {
             None => Ok(()),
             Some(_) => Err(Error::new(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("role \"{name}\" already exists"),
             )),
         }
@@ -130,13 +135,16 @@ impl Change<'_> {
             matches!(option, InRoles(_) | Members(_) | Admins(_))
         };
         if options.iter().any(is_membership) {
-            let error = Error::new("42601", "ALTER ROLE cannot change memberships");
+            let error = Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "ALTER ROLE cannot change memberships",
+            );
             return Err(error.hint("use GRANT role TO member"));
         }
         self.set_attributes(&mut role, options)?;
         if role.meta.oid == BOOTSTRAP_ROLE && !(role.superuser && role.login) {
             let message = "the role \"dbos\" must keep SUPERUSER and LOGIN";
-            return Err(Error::new("0A000", message));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         self.catalog.put(role);
         Ok(())
@@ -145,7 +153,10 @@ impl Change<'_> {
     fn set_attributes(&mut self, role: &mut Role, options: &[RoleOption]) -> Result<()> {
         for (at, option) in options.iter().enumerate() {
             if options[..at].iter().any(|earlier| earlier.repeats(option)) {
-                return Err(Error::new("42601", "conflicting or redundant options"));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "conflicting or redundant options",
+                ));
             }
             match option {
                 RoleOption::Attribute(Attribute::Superuser, on) => role.superuser = *on,
@@ -157,7 +168,7 @@ impl Change<'_> {
                 RoleOption::Password(None) => role.password = None,
                 RoleOption::Password(Some(password)) if password.is_empty() => {
                     let message = "empty string is not a valid password, clearing password";
-                    self.tell("00000", message.to_string());
+                    self.tell(sqlstate::SUCCESSFUL_COMPLETION, message.to_string());
                     role.password = None;
                 }
                 RoleOption::Password(Some(password)) => role.password = Some(verifier(password)?),
@@ -185,7 +196,7 @@ impl Change<'_> {
         let mut role = self.changeable_role(self.role_oid(spec)?)?;
         if role.meta.oid == BOOTSTRAP_ROLE || self.is_in_use(role.meta.oid) {
             let message = format!("role \"{}\" is in use and cannot be renamed", role.name);
-            return Err(Error::new("0A000", message));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         self.check_role_name(name)?;
         self.require_role_manager(&role, "rename")?;
@@ -206,19 +217,25 @@ impl Change<'_> {
         self.require_role_manager(&Role::default(), "drop")?;
         let role = match self.catalog.existing_role(name) {
             Err(error) if if_exists => {
-                self.tell("00000", format!("{}, skipping", error.message()));
+                self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("{}, skipping", error.message()),
+                );
                 return Ok(());
             }
             found => Role::clone(found?),
         };
         let oid = role.meta.oid;
         if self.is_in_use(oid) {
-            return Err(Error::new("55006", "current user cannot be dropped"));
+            return Err(Error::new(
+                sqlstate::OBJECT_IN_USE,
+                "current user cannot be dropped",
+            ));
         }
         self.require_role_manager(&role, "drop")?;
         if oid == BOOTSTRAP_ROLE || role.is_predefined() {
             let message = format!("cannot drop role {name} because the system requires it");
-            return Err(Error::new("2BP01", message));
+            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
         }
         self.check_role_is_unused(&role)?;
         let members = self.catalog.roles();
@@ -241,7 +258,7 @@ impl Change<'_> {
         let name = &role.name;
         let message =
             format!("role \"{name}\" cannot be dropped because some objects depend on it");
-        Err(Error::new("2BP01", message)
+        Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
             .detail(uses.join("\n"))
             .hint("Run REASSIGN OWNED and DROP OWNED in each database first."))
     }
@@ -271,14 +288,17 @@ pub fn role_uses(catalog: &Catalog, oid: u32) -> impl Iterator<Item = String> {
 }
 
 fn reserved(name: &str) -> Error {
-    Error::new("42939", format!("role name \"{name}\" is reserved"))
+    Error::new(
+        sqlstate::RESERVED_NAME,
+        format!("role name \"{name}\" is reserved"),
+    )
 }
 
 /// What is stored for a password. psql's `\password` and dumps send the verifier itself.
 fn verifier(password: &str) -> Result<String> {
     if password.len() > PASSWORD_BYTES_MAX {
         let message = format!("a password is longer than {PASSWORD_BYTES_MAX} bytes");
-        return Err(Error::new("54000", message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let digits = password.strip_prefix("md5").unwrap_or_default();
     if digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {

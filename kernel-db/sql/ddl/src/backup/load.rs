@@ -41,7 +41,7 @@ impl Load {
                 slot @ ..SLOTS if is_restorable => routed.push((group_of(slot), record)),
                 _ => {
                     let message = "a backup record has an invalid key or slot";
-                    return Err(Error::new("22P03", message));
+                    return Err(Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message));
                 }
             }
         }
@@ -66,7 +66,10 @@ impl Transaction for Load {
         };
         // The end of the restore changes the version, so a late load cannot overwrite a user's write.
         if stored_version(store)? != u64::from_be_bytes(*version) {
-            return Err(Error::retry("40001", "the restore has ended meanwhile"));
+            return Err(Error::retry(
+                sqlstate::SERIALIZATION_FAILURE,
+                "the restore has ended meanwhile",
+            ));
         }
         store.put(restored_key(), Bytes::new())?;
         for record in Records(records) {

@@ -73,7 +73,7 @@ impl Selection {
         }
         let slot = slot_of(table, *stored, record).ok_or_else(|| {
             let message = format!("a stored key of table \"{}\" is damaged", table.name);
-            Error::new("XX001", message)
+            Error::new(sqlstate::DATA_CORRUPTED, message)
         })?;
         Ok(Some(Record { slot, ..record }))
     }

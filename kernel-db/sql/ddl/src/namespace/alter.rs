@@ -35,14 +35,20 @@ impl Change<'_> {
             .unwrap_or(self.catalog.current_role());
         self.require_member(owner)?;
         match self.check_schema_name(&name) {
-            Err(error) if if_not_exists && error.sqlstate() == "42P06" => {
-                self.tell("42P06", format!("{}, skipping", error.message()));
+            Err(error) if if_not_exists && error.sqlstate() == sqlstate::DUPLICATE_SCHEMA => {
+                self.tell(
+                    sqlstate::DUPLICATE_SCHEMA,
+                    format!("{}, skipping", error.message()),
+                );
                 return Ok(());
             }
             checked => checked?,
         }
         let Some(database) = self.catalog.current_database().map(|found| found.meta.oid) else {
-            return Err(Error::new("3D000", "the current database was dropped"));
+            return Err(Error::new(
+                sqlstate::INVALID_CATALOG_NAME,
+                "the current database was dropped",
+            ));
         };
         let oid = self.catalog.take_id();
         let meta = self
@@ -55,15 +61,16 @@ impl Change<'_> {
     /// The kernel's schema counts as free until it is stored, so that a program can create it.
     fn check_schema_name(&self, name: &str) -> Result<()> {
         if name.starts_with("pg_") {
-            return Err(
-                Error::new("42939", format!("unacceptable schema name \"{name}\""))
-                    .detail("The prefix \"pg_\" is reserved for system schemas."),
-            );
+            return Err(Error::new(
+                sqlstate::RESERVED_NAME,
+                format!("unacceptable schema name \"{name}\""),
+            )
+            .detail("The prefix \"pg_\" is reserved for system schemas."));
         }
         let is_built_in = is_built_in_schema(name) && name != KERNEL_SCHEMA;
         match is_built_in || self.catalog.schema(name).is_some() {
             true => Err(Error::new(
-                "42P06",
+                sqlstate::DUPLICATE_SCHEMA,
                 format!("schema \"{name}\" already exists"),
             )),
             false => Ok(()),
@@ -80,7 +87,7 @@ impl Change<'_> {
             Err(error) if if_exists && is_missing(&error) => {
                 let name = target.name();
                 self.tell(
-                    "00000",
+                    sqlstate::SUCCESSFUL_COMPLETION,
                     format!("relation \"{name}\" does not exist, skipping"),
                 );
                 return Ok(());
@@ -105,7 +112,12 @@ impl Change<'_> {
                 let text = settings::joined(name, values);
                 let value =
                     kernel_sql_types::text::boolean(&text, kernel_sql_types::DataType::Bool)
-                        .map_err(|_| Error::new("22023", format!("{RECORD} must be on or off")))?;
+                        .map_err(|_| {
+                            Error::new(
+                                sqlstate::INVALID_PARAMETER_VALUE,
+                                format!("{RECORD} must be on or off"),
+                            )
+                        })?;
                 self.set_recorded(def, value == kernel_sql_types::Value::Bool(true))
             }
             (Action::Reset(Some(name)), Object::Function(def))
@@ -240,7 +252,7 @@ impl Change<'_> {
         let old = self.catalog.schema_name(object.meta());
         if [old, schema].iter().any(|name| name.starts_with(PG_TEMP)) {
             let message = "cannot move objects into or out of temporary schemas";
-            return Err(Error::new("0A000", message));
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let parent = self.catalog.creation_schema(Some(schema))?.meta.oid;
         if parent == object.meta().parent {
@@ -261,16 +273,16 @@ impl Change<'_> {
             Object::Function(def) => {
                 let overloads = self.catalog.functions_in(schema, name);
                 let is_taken = overloads.iter().any(|f| f.arg_types() == def.arg_types());
-                (is_taken, "42723", "function")
+                (is_taken, sqlstate::DUPLICATE_FUNCTION, "function")
             }
             Object::Enum(_) => (
                 self.catalog.enum_type(schema, name).is_some(),
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 "type",
             ),
             _ => (
                 self.catalog.relation(schema, name).is_some(),
-                "42P07",
+                sqlstate::DUPLICATE_TABLE,
                 "relation",
             ),
         };

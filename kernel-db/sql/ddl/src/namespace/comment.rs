@@ -34,9 +34,9 @@ impl Change<'_> {
         };
         let Some(slot) = slot else {
             let sqlstate = if target.kind == Kind::Column {
-                "42703"
+                sqlstate::UNDEFINED_COLUMN
             } else {
-                "42704"
+                sqlstate::UNDEFINED_OBJECT
             };
             let kind = target.kind.name();
             let message = format!("{kind} \"{name}\" of relation \"{relation}\" does not exist");

@@ -61,7 +61,7 @@ impl Change<'_> {
                 let is_bytewise = |v: &str| v == "C" || v == "POSIX" || v.starts_with("C.");
                 if let Some(locale) = value.filter(|v| option != "lc_ctype" && !is_bytewise(v)) {
                     let message = format!("locale \"{locale}\" is ignored: text sorts as in C");
-                    self.warn("01000", message);
+                    self.warn(sqlstate::WARNING, message);
                 }
                 return Ok(());
             }
@@ -75,7 +75,7 @@ impl Change<'_> {
             "oid" => &[],
             _ => {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("option \"{option}\" not recognized"),
                 ));
             }
@@ -84,7 +84,7 @@ impl Change<'_> {
             None => Ok(()),
             Some(value) if option == "template" && self.catalog.database(value).is_none() => {
                 let message = format!("template database \"{value}\" does not exist");
-                Err(Error::new("3D000", message))
+                Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message))
             }
             Some(value) => {
                 let option = option.to_uppercase();
@@ -102,7 +102,7 @@ impl Change<'_> {
             || entry.as_ref().is_some_and(|entry| !entry.dropped)
         {
             return Err(Error::new(
-                "42P04",
+                sqlstate::DUPLICATE_DATABASE,
                 format!("database \"{name}\" already exists"),
             ));
         }
@@ -119,7 +119,7 @@ impl Change<'_> {
                 return Err(no_database(name));
             }
             self.tell(
-                "00000",
+                sqlstate::SUCCESSFUL_COMPLETION,
                 format!("database \"{name}\" does not exist, skipping"),
             );
             return Ok(());
@@ -128,12 +128,15 @@ impl Change<'_> {
         let oid = database.meta.oid;
         if oid == self.catalog.scope().database {
             return Err(Error::new(
-                "55006",
+                sqlstate::OBJECT_IN_USE,
                 "cannot drop the currently open database",
             ));
         }
         if oid == DEFAULT_DATABASE {
-            return Err(Error::new("42809", "cannot drop the default database"));
+            return Err(Error::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                "cannot drop the default database",
+            ));
         }
         self.vacate(oid, name, force)?;
         let schemas = self.catalog.children(oid).map(|schema| schema.oid());
@@ -144,7 +147,10 @@ impl Change<'_> {
 
     pub(super) fn rename_database(&mut self, old: &Database, name: &str) -> Result<()> {
         if old.meta.oid == self.catalog.scope().database {
-            return Err(Error::new("0A000", "current database cannot be renamed"));
+            return Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "current database cannot be renamed",
+            ));
         }
         if old.meta.oid == DEFAULT_DATABASE {
             return Err(Error::unsupported("renaming the default database"));
@@ -179,7 +185,8 @@ impl Change<'_> {
                 std::thread::sleep(VACATE_INTERVAL);
             }
             let message = format!("database \"{name}\" is being accessed by other users");
-            Err(Error::new("55006", message).hint("end their connections, or use WITH (FORCE)"))
+            Err(Error::new(sqlstate::OBJECT_IN_USE, message)
+                .hint("end their connections, or use WITH (FORCE)"))
         })
     }
 

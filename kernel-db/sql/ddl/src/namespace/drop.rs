@@ -34,7 +34,10 @@ impl Change<'_> {
                     roots.push(object);
                 }
                 Err(error) if if_exists && is_missing(&error) => {
-                    self.tell("00000", format!("{}, skipping", error.message()));
+                    self.tell(
+                        sqlstate::SUCCESSFUL_COMPLETION,
+                        format!("{}, skipping", error.message()),
+                    );
                 }
                 Err(error) => return Err(error),
             }
@@ -112,8 +115,9 @@ impl Change<'_> {
         let mut without = Catalog::clone(&self.shared());
         without.put(keyless.clone());
         let without = Arc::new(without);
-        let is_ungrouped =
-            |view: &View| check(&without, view).is_err_and(|e| e.sqlstate() == "42803");
+        let is_ungrouped = |view: &View| {
+            check(&without, view).is_err_and(|e| e.sqlstate() == sqlstate::GROUPING_ERROR)
+        };
         let users = self.catalog.dependents(keyless.meta.oid);
         let views = users.filter(|user| user.as_view().is_some_and(|view| is_ungrouped(view)));
         let dependents = views.map(|view| (view.clone(), what.to_string())).collect();
@@ -172,14 +176,14 @@ impl Change<'_> {
             0 => {}
             _ if !cascade => {
                 let message = format!("cannot drop {what} because other objects depend on it");
-                return Err(Error::new("2BP01", message)
+                return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
                     .detail(lines)
                     .hint("Use DROP ... CASCADE to drop the dependent objects too."));
             }
-            1 => self.tell("00000", lines),
+            1 => self.tell(sqlstate::SUCCESSFUL_COMPLETION, lines),
             count => self.notify(Notice {
                 severity: "NOTICE".to_string(),
-                sqlstate: "00000".to_string(),
+                sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_string(),
                 message: format!("drop cascades to {count} other objects"),
                 detail: Some(lines),
                 hint: None,

@@ -166,7 +166,7 @@ pub(crate) fn column_pairs<'a>(
 
 fn type_in_use(column: &str, user: &str) -> Error {
     Error::new(
-        "0A000",
+        sqlstate::FEATURE_NOT_SUPPORTED,
         "cannot alter type of a column used by a view or rule",
     )
     .detail(format!("{user} depends on column \"{column}\""))
@@ -174,7 +174,7 @@ fn type_in_use(column: &str, user: &str) -> Error {
 
 fn in_use(what: &str, user: &str) -> Error {
     Error::new(
-        "2BP01",
+        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
         format!("cannot drop {what} because other objects depend on it"),
     )
     .detail(format!("{user} depends on {what}"))

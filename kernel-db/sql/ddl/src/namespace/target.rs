@@ -13,11 +13,17 @@ use kernel_sql_types::quote::quoted_identifier;
 
 /// True for the errors that IF EXISTS turns into a notice.
 pub(crate) fn is_missing(error: &Error) -> bool {
-    matches!(error.sqlstate(), "3F000" | "42P01")
+    matches!(
+        error.sqlstate(),
+        sqlstate::INVALID_SCHEMA_NAME | sqlstate::UNDEFINED_TABLE
+    )
 }
 
 pub(super) fn no_database(name: &str) -> Error {
-    Error::new("3D000", format!("database \"{name}\" does not exist"))
+    Error::new(
+        sqlstate::INVALID_CATALOG_NAME,
+        format!("database \"{name}\" does not exist"),
+    )
 }
 
 impl Change<'_> {
@@ -25,7 +31,12 @@ impl Change<'_> {
     pub(crate) fn find_target(&mut self, target: &Target) -> Result<Object> {
         let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
         let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
-            [] => return Err(Error::new("42601", "column name must be qualified")),
+            [] => {
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "column name must be qualified",
+                ));
+            }
             [name] => (None, name.as_str()),
             [schema, name] => (Some(schema.as_str()), name.as_str()),
             [.., database, schema, name] => {
@@ -53,7 +64,12 @@ impl Change<'_> {
             }
             Kind::Type => {
                 let found = self.catalog.enum_type(schema, name).cloned();
-                let missing = || Error::new("42704", format!("type \"{name}\" does not exist"));
+                let missing = || {
+                    Error::new(
+                        sqlstate::UNDEFINED_OBJECT,
+                        format!("type \"{name}\" does not exist"),
+                    )
+                };
                 found.map(Object::Enum).ok_or_else(missing)
             }
             Kind::Function => self.find_overload(schema, name, target.args.as_deref()),
@@ -85,13 +101,14 @@ impl Change<'_> {
         match overloads.as_slice() {
             [only] => Ok(Object::Function(only.clone())),
             [] => Err(Error::new(
-                "42883",
+                sqlstate::UNDEFINED_FUNCTION,
                 format!("function {name} does not exist"),
             )),
-            _ => Err(
-                Error::new("42725", format!("function name \"{name}\" is not unique"))
-                    .hint("Specify the argument list to select the function unambiguously."),
-            ),
+            _ => Err(Error::new(
+                sqlstate::AMBIGUOUS_FUNCTION,
+                format!("function name \"{name}\" is not unique"),
+            )
+            .hint("Specify the argument list to select the function unambiguously.")),
         }
     }
 }
@@ -109,7 +126,7 @@ fn find_relation(
             "relation"
         };
         return Err(Error::new(
-            "42P01",
+            sqlstate::UNDEFINED_TABLE,
             format!("{what} \"{name}\" does not exist"),
         ));
     };
@@ -135,12 +152,15 @@ pub(super) fn wrong_kind(name: &str, kind: Kind) -> Error {
         Kind::Sequence => "a sequence",
         _ => "a table",
     };
-    Error::new("42809", format!("\"{name}\" is not {what}"))
+    Error::new(
+        sqlstate::WRONG_OBJECT_TYPE,
+        format!("\"{name}\" is not {what}"),
+    )
 }
 
 fn system_object(name: &str) -> Error {
     let message = format!("permission denied: \"{name}\" belongs to the system");
-    Error::new("42501", message)
+    Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
 }
 
 /// `view app.v`: an object's kind and name, with its schema unless that is on the search path.

@@ -34,13 +34,16 @@ impl Change<'_> {
             .filter_map(|&oid| self.catalog.object(oid));
         let uses_temporary = used.any(|o| self.catalog.schema_name(o.meta()).starts_with(PG_TEMP));
         if uses_temporary && !create.temporary {
-            self.tell("00000", format!("view \"{name}\" will be a temporary view"));
+            self.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("view \"{name}\" will be a temporary view"),
+            );
         }
         let schema = match (create.temporary || uses_temporary, schema.as_deref()) {
             (true, None) => Some(PG_TEMP),
             (true, Some(other)) if !other.starts_with(PG_TEMP) => {
                 let message = "cannot create temporary relation in non-temporary schema";
-                return Err(Error::new("42P16", message));
+                return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
             }
             (_, given) => given,
         };
@@ -76,7 +79,7 @@ impl Change<'_> {
             None => self.put_under_free_name(view.clone().into())?,
         }
         check(&self.shared(), &view).map_err(|error| match error.sqlstate() {
-            "54001" => error,
+            sqlstate::STATEMENT_TOO_COMPLEX => error,
             _ => Error::unsupported("this query in a view").detail(error.message()),
         })
     }
@@ -87,7 +90,7 @@ impl Change<'_> {
         while let Some(oid) = queue.pop() {
             if oid == view.meta.oid {
                 let message = format!("infinite recursion detected in view \"{}\"", view.name);
-                return Err(Error::new("42P17", message));
+                return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
             let used = self.catalog.object(oid).and_then(|object| object.as_view());
             if let Some(used) = used.filter(|_| seen.insert(oid)) {
@@ -105,7 +108,7 @@ impl Change<'_> {
         let mut view = View::clone(view);
         let Some(position) = view.columns.iter().position(|column| column.name == old) else {
             return Err(Error::new(
-                "42703",
+                sqlstate::UNDEFINED_COLUMN,
                 format!("column \"{old}\" does not exist"),
             ));
         };
@@ -120,7 +123,10 @@ impl Change<'_> {
 /// CREATE OR REPLACE may only add columns at the end. The old ones keep their comments.
 fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef]) -> Result<()> {
     if new.len() < old.len() {
-        return Err(Error::new("42P16", "cannot drop columns from view"));
+        return Err(Error::new(
+            sqlstate::INVALID_TABLE_DEFINITION,
+            "cannot drop columns from view",
+        ));
     }
     for (old, new) in old.iter().zip(new) {
         let (name, from, to) = (&old.name, old.data_type, new.data_type);
@@ -135,7 +141,7 @@ fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef]) -> Result<()> {
             new.comment.clone_from(&old.comment);
             continue;
         };
-        return Err(Error::new("42P16", message));
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     Ok(())
 }

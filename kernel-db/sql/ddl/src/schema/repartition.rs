@@ -26,7 +26,7 @@ pub fn copy_of(
     key: &[u8],
     value: Option<&[u8]>,
 ) -> Result<Option<(Bytes, Option<Slot>)>> {
-    let damaged = || Error::new("XX001", "a stored key is damaged");
+    let damaged = || Error::new(sqlstate::DATA_CORRUPTED, "a stored key is damaged");
     let [a, b, c, d, e, f] = *key.first_chunk::<PREFIX>().ok_or_else(damaged)?;
     let Some(table) = catalog.table_by_id(u32::from_be_bytes([a, b, c, d])) else {
         return Ok(None);

@@ -78,7 +78,10 @@ impl Transaction for SchemaWork {
             Self::Expire(all) => expire(store, all)?,
             Self::UnlessRestored(work) => {
                 if store.get(&restored_key(), None)?.is_some() {
-                    return Err(Error::new("55000", "a backup was restored meanwhile"));
+                    return Err(Error::new(
+                        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                        "a backup was restored meanwhile",
+                    ));
                 }
                 return work.run(store, env);
             }
@@ -148,7 +151,7 @@ fn reserve_ids(store: &mut dyn Store, count: u32) -> Result<Range<u32>> {
     let end = start.saturating_add(count);
     if end > ID_MAX {
         return Err(Error::new(
-            "54000",
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
             "the cluster has used up its object ids",
         ));
     }

@@ -131,7 +131,7 @@ impl Change<'_> {
             None if alter.if_exists => {
                 let name = &alter.name.name;
                 self.tell(
-                    "00000",
+                    sqlstate::SUCCESSFUL_COMPLETION,
                     format!("relation \"{name}\" does not exist, skipping"),
                 );
                 return Ok(None);
@@ -248,7 +248,7 @@ fn change_options(options: &mut Vec<String>, action: &Action, of_index: bool) ->
         Action::Nothing => {}
         _ => {
             return Err(Error::new(
-                "42809",
+                sqlstate::WRONG_OBJECT_TYPE,
                 "this ALTER action cannot be performed on an index",
             ));
         }

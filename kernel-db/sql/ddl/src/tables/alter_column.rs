@@ -21,22 +21,34 @@ fn obstacle(
     let (is_identity, is_generated) = (column.identity.is_some(), column.generated.is_some());
     Some(match action {
         SetDefault(_) | DropDefault | DropNotNull if is_identity => {
-            ("42601", "is an identity column")
+            (sqlstate::SYNTAX_ERROR, "is an identity column")
         }
-        SetDefault(_) | DropDefault if is_generated => ("42601", "is a generated column"),
-        DropNotNull if table.primary_key.contains(&position) => ("42P16", "is in a primary key"),
+        SetDefault(_) | DropDefault if is_generated => {
+            (sqlstate::SYNTAX_ERROR, "is a generated column")
+        }
+        DropNotNull if table.primary_key.contains(&position) => {
+            (sqlstate::INVALID_TABLE_DEFINITION, "is in a primary key")
+        }
         AddIdentity(..) if !column.not_null => (
-            "55000",
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
             "must be declared NOT NULL before identity can be added",
         ),
-        AddIdentity(..) if is_identity => ("55000", "is already an identity column"),
-        AddIdentity(..) if column.declared_default().is_some() => {
-            ("55000", "already has a default value")
-        }
-        SetIdentity(..) | DropIdentity { .. } if !is_identity => {
-            ("55000", "is not an identity column")
-        }
-        DropExpression { .. } if !is_generated => ("55000", "is not a stored generated column"),
+        AddIdentity(..) if is_identity => (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "is already an identity column",
+        ),
+        AddIdentity(..) if column.declared_default().is_some() => (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "already has a default value",
+        ),
+        SetIdentity(..) | DropIdentity { .. } if !is_identity => (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "is not an identity column",
+        ),
+        DropExpression { .. } if !is_generated => (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "is not a stored generated column",
+        ),
         _ => return None,
     })
 }
@@ -60,7 +72,10 @@ impl Change<'_> {
             else {
                 return Err(Error::new(code, message));
             };
-            self.tell("00000", format!("{message}, skipping"));
+            self.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("{message}, skipping"),
+            );
             return Ok(());
         }
         let mut column = table.columns[position].clone();

@@ -20,7 +20,12 @@ pub(super) fn set_capture(table: &mut Table, options: &[String]) -> Result<()> {
     let omitted = option_value(options, OMIT).map(|list| columns(table, list));
     table.capture = match (level.or(old.map(|old| old.level)), omitted.transpose()?) {
         (None, None) => None,
-        (None, Some(_)) => return Err(Error::new("22023", format!("{OMIT} needs {LEVEL}"))),
+        (None, Some(_)) => {
+            return Err(Error::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("{OMIT} needs {LEVEL}"),
+            ));
+        }
         (Some(level), omitted) => {
             let omitted = omitted.or(old.map(|old| old.omitted.clone()));
             Some(Box::new(Capture::new(level, omitted.unwrap_or_default())))
@@ -45,7 +50,8 @@ fn level(name: &str) -> Result<CaptureLevel> {
     found.ok_or_else(|| {
         let names = CaptureLevel::ALL.map(CaptureLevel::name).join(", ");
         let message = format!("invalid value for option \"{LEVEL}\": {name}");
-        Error::new("22023", message).hint(format!("the levels are {names}"))
+        Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            .hint(format!("the levels are {names}"))
     })
 }
 
@@ -54,7 +60,7 @@ fn columns(table: &Table, list: &str) -> Result<Vec<u16>> {
     if let Some(key) = positions.iter().find(|at| table.primary_key.contains(at)) {
         let name = &table.columns[*key].name;
         let message = format!("events cannot omit \"{name}\", a column of the primary key");
-        return Err(Error::new("22023", message));
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     Ok(positions.iter().map(|at| table.number_of(*at)).collect())
 }

@@ -33,7 +33,7 @@ pub(super) fn check_storable(column: &ColumnDef) -> Result<()> {
             .hint("store an oid or a name"))
     } else {
         Err(Error::new(
-            "42P16",
+            sqlstate::INVALID_TABLE_DEFINITION,
             format!("column \"{}\" has pseudo-type {data_type}", column.name),
         ))
     }
@@ -44,7 +44,7 @@ fn check_room(table: &Table) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(
-        "54011",
+        sqlstate::TOO_MANY_COLUMNS,
         format!("tables can have at most {COLUMNS_MAX} columns"),
     ))
 }
@@ -61,7 +61,7 @@ pub(super) fn check_column_name(table: &Table, name: &str) -> Result<()> {
         "column \"{name}\" of relation \"{}\" already exists",
         table.name
     );
-    Err(Error::new("42701", message))
+    Err(Error::new(sqlstate::DUPLICATE_COLUMN, message))
 }
 
 /// Appends a column to a table that is being created.
@@ -69,7 +69,7 @@ pub(super) fn push_column(table: &mut Table, column: ColumnDef) -> Result<()> {
     check_room(table)?;
     if check_column_name(table, &column.name).is_err() {
         let message = format!("column \"{}\" specified more than once", column.name);
-        return Err(Error::new("42701", message));
+        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
     }
     table.columns.push(column);
     Ok(())
@@ -96,8 +96,12 @@ impl Change<'_> {
             None => bind::named_type(&self.shared(), &spec.data_type)?,
         };
         let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
-        let conflict =
-            |what: &str| Err(Error::new("42601", format!("{what} for column \"{name}\"")));
+        let conflict = |what: &str| {
+            Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                format!("{what} for column \"{name}\""),
+            ))
+        };
         if serial.is_some() && spec.value.is_some() {
             return conflict("multiple default values specified");
         }
@@ -161,7 +165,7 @@ impl Change<'_> {
                 let message = format!(
                     "cannot use generated column \"{name}\" in column generation expression"
                 );
-                return Err(Error::new("42P17", message));
+                return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
         }
         Ok(())
@@ -177,7 +181,10 @@ impl Change<'_> {
         let old = self.definition(target.oid)?;
         match check_column_name(&old, &spec.name) {
             Err(error) if if_not_exists => {
-                self.tell("42701", format!("{}, skipping", error.message()));
+                self.tell(
+                    sqlstate::DUPLICATE_COLUMN,
+                    format!("{}, skipping", error.message()),
+                );
                 return Ok(false);
             }
             checked => checked.and_then(|()| check_room(&old))?,

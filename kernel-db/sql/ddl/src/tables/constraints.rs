@@ -22,14 +22,14 @@ fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     for name in names {
         let missing = || {
             Error::new(
-                "42703",
+                sqlstate::UNDEFINED_COLUMN,
                 format!("column \"{name}\" named in key does not exist"),
             )
         };
         let position = table.visible_column(name).ok_or_else(missing)?;
         if positions.contains(&position) {
             return Err(Error::new(
-                "42701",
+                sqlstate::DUPLICATE_COLUMN,
                 format!("column \"{name}\" appears twice in a key"),
             ));
         }
@@ -145,7 +145,7 @@ impl Change<'_> {
         if !table.hidden_row_id {
             let name = &table.name;
             let message = format!("multiple primary keys for table \"{name}\" are not allowed");
-            return Err(Error::new("42P16", message));
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         table.primary_key_name = match name {
             Some(name) => self.checked_key_name(&table, name)?,
@@ -171,7 +171,7 @@ impl Change<'_> {
     ) -> Result<()> {
         if target.is_new {
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cannot use an existing index in CREATE TABLE",
             ));
         }
@@ -187,13 +187,16 @@ impl Change<'_> {
                 name: old.to_string(),
             };
             return match self.find_relation(&name) {
-                None => refused("42704", "does not exist"),
-                Some(_) => refused("55000", "belongs to a constraint or to another table"),
+                None => refused(sqlstate::UNDEFINED_OBJECT, "does not exist"),
+                Some(_) => refused(
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    "belongs to a constraint or to another table",
+                ),
             };
         };
         let index = &table.indexes[position];
         if let Some(why) = unfit_for_constraint(index) {
-            return refused("42809", why);
+            return refused(sqlstate::WRONG_OBJECT_TYPE, why);
         }
         let name = name.unwrap_or(old);
         if name != old {
@@ -201,7 +204,7 @@ impl Change<'_> {
             let message = format!(
                 "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{old}\" to \"{name}\""
             );
-            self.tell("00000", message);
+            self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
         }
         if !primary {
             return self.revise(target.oid, |table| {
@@ -239,7 +242,7 @@ impl Change<'_> {
                 let message = format!(
                     "constraint \"{name}\" of relation \"{table}\" is not a foreign key or check constraint"
                 );
-                Err(Error::new("42809", message))
+                Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
             }
         }
     }
@@ -248,7 +251,10 @@ impl Change<'_> {
         let table = self.definition(target.oid)?;
         let constraint = match Constraint::required(&table, &removal.name) {
             Err(error) if removal.if_exists => {
-                self.tell("00000", format!("{}, skipping", error.message()));
+                self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("{}, skipping", error.message()),
+                );
                 return Ok(());
             }
             found => found?,

@@ -26,7 +26,7 @@ impl Change<'_> {
         }
         if create.on_commit.is_some() && !is_temporary(&schema.name) {
             let message = "ON COMMIT can only be used on temporary tables";
-            return Err(Error::new("42P16", message));
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let id = self.catalog.take_id();
         let mut table = Table {

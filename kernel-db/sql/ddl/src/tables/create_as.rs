@@ -21,10 +21,16 @@ impl Change<'_> {
         // The query is bound first, so that the new table's name does not hide one that it reads.
         let prepared = self.prepare_statement(&ast::Statement::Query(source.query.clone()))?;
         let Plan::Query(query) = &prepared.plan else {
-            return Err(Error::new("42601", "CREATE TABLE AS takes a query"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "CREATE TABLE AS takes a query",
+            ));
         };
         if source.columns.len() > prepared.columns.len() {
-            return Err(Error::new("42601", "too many column names were specified"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "too many column names were specified",
+            ));
         }
         for (i, (column, origin)) in prepared.columns.iter().zip(prepared.origins()).enumerate() {
             let name = source.columns.get(i).unwrap_or(&column.name);

@@ -13,7 +13,7 @@ use kernel_sql_syntax::ddl::tables::{DropRelations, Name, RelationKind, Removal}
 /// 2BP01 for an object that is a part of `whole`.
 fn is_required(what: &str, whole: &str) -> Error {
     Error::new(
-        "2BP01",
+        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
         format!("cannot drop {what} because {whole} requires it"),
     )
     .hint(format!("You can drop {whole} instead."))
@@ -65,7 +65,10 @@ impl Change<'_> {
         if !drop.if_exists {
             return Err(error);
         }
-        self.tell("00000", format!("{}, skipping", error.message()));
+        self.tell(
+            sqlstate::SUCCESSFUL_COMPLETION,
+            format!("{}, skipping", error.message()),
+        );
         Ok(())
     }
 
@@ -114,7 +117,10 @@ impl Change<'_> {
         let table = self.definition(target.oid)?;
         match column_of(&table, &removal.name) {
             Err(error) if removal.if_exists => {
-                self.tell("00000", format!("{}, skipping", error.message()));
+                self.tell(
+                    sqlstate::SUCCESSFUL_COMPLETION,
+                    format!("{}, skipping", error.message()),
+                );
                 Ok(())
             }
             position => self.drop_column(target, table.number_of(position?), removal.cascade),

@@ -26,13 +26,16 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
     change.catalog.require_superuser(&format!("set {name}"))?;
     if change.protocol() < FIRST_PROTOCOL {
         let message = format!("{name} needs protocol version {FIRST_PROTOCOL}");
-        return Err(Error::new("55000", message).hint("upgrade all nodes first"));
+        return Err(
+            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("upgrade all nodes first"),
+        );
     }
     if let Some(check) = option_value(options, OPT_OUTS) {
         let overloads = change.catalog.functions_in(Some(&table.schema), check);
         if overloads.is_empty() {
             let message = format!("{OPT_OUTS} must name a function in the table's schema");
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         table.opt_outs = Some(check.to_string());
     }
@@ -44,7 +47,7 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
         }
         Some(_) => {
             let message = format!("{CLUSTER_LOCAL} must be false, or true in the default database");
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
     }
     Ok(())

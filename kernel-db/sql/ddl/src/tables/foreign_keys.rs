@@ -21,7 +21,7 @@ use kernel_sql_types::DataType;
 use kernel_sql_types::cast::{CastContext, can_cast};
 
 fn invalid<T>(message: impl Into<String>) -> Result<T> {
-    Err(Error::new("42830", message))
+    Err(Error::new(sqlstate::INVALID_FOREIGN_KEY, message))
 }
 
 fn named_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
@@ -30,7 +30,7 @@ fn named_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
         table.visible_column(name).ok_or_else(|| {
             let message =
                 format!("column \"{name}\" referenced in foreign key constraint does not exist");
-            Error::new("42703", message)
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
         })
     };
     names.iter().map(position).collect()
@@ -45,7 +45,7 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
     let name = &parent.name;
     if names.is_empty() && parent.hidden_row_id {
         let message = format!("there is no primary key for referenced table \"{name}\"");
-        return Err(Error::new("42704", message));
+        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     }
     let columns = match names {
         [] => parent.primary_key.clone(),
@@ -89,10 +89,12 @@ fn check_types(link: &Link) -> Result<()> {
             "foreign key constraint \"{}\" cannot be implemented",
             link.key.name
         );
-        return Err(Error::new("42804", message).detail(format!(
-            "Key columns \"{}\" and \"{}\" are of incompatible types: {a} and {b}.",
-            own.name, other.name
-        )));
+        return Err(
+            Error::new(sqlstate::DATATYPE_MISMATCH, message).detail(format!(
+                "Key columns \"{}\" and \"{}\" are of incompatible types: {a} and {b}.",
+                own.name, other.name
+            )),
+        );
     }
     Ok(())
 }
@@ -107,7 +109,7 @@ fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Res
         let message = format!(
             "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
         );
-        return Err(Error::new("42P10", message));
+        return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
     }
     let assigns = matches!(spec.on_update, Cascade | SetNull | SetDefault)
         || matches!(spec.on_delete, SetNull | SetDefault);
@@ -117,7 +119,7 @@ fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Res
             .any(|c| child.columns[*c].generated.is_some())
     {
         let message = "invalid action for foreign key constraint containing generated column";
-        return Err(Error::new("42601", message));
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
     }
     Ok(())
 }
@@ -135,7 +137,7 @@ impl Change<'_> {
         let parent = self.permitted_table(&spec.parent, Privileges::REFERENCES)?;
         if is_temporary(&child.schema) != is_temporary(&parent.schema) {
             let message = "constraints may not link a temporary table and a permanent table";
-            return Err(Error::new("42P16", message));
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let columns = named_columns(&child, &spec.columns)?;
         let cleared = named_columns(&child, &spec.delete_sets)?;
@@ -292,7 +294,7 @@ impl Change<'_> {
             let message = format!(
                 "constraint \"{name}\" of relation \"{table}\" is not a foreign key constraint"
             );
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         };
         self.revise(target.oid, |table| {
             table.foreign_keys[i].deferral = deferral
@@ -321,7 +323,7 @@ impl Change<'_> {
                     }
                     _ if deferred => {
                         let message = format!("constraint \"{}\" is not deferrable", name.name);
-                        return Err(Error::new("42809", message));
+                        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
                     }
                     _ => {}
                 }
@@ -351,7 +353,7 @@ impl Change<'_> {
             }
         }
         Err(Error::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("constraint \"{}\" does not exist", name.name),
         ))
     }

@@ -22,7 +22,7 @@ pub(super) fn check_key_count(count: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(
-        "54011",
+        sqlstate::TOO_MANY_COLUMNS,
         format!("cannot use more than {COLUMNS_MAX} columns in an index"),
     ))
 }
@@ -33,7 +33,7 @@ pub(super) fn check_ordered(data_type: DataType) -> Result<()> {
     }
     let message =
         format!("data type {data_type} has no default operator class for access method \"btree\"");
-    Err(Error::new("42704", message))
+    Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))
 }
 
 /// Checks an operator class. Returns false for a default class, which is not recorded. All classes
@@ -53,11 +53,11 @@ fn check_class(class: &str, data_type: DataType) -> Result<bool> {
     match accepts {
         Some(true) => Ok(pattern.is_some()),
         Some(false) => Err(Error::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!("{class} does not accept data type {data_type}"),
         )),
         None => Err(Error::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("{class} does not exist for access method \"btree\""),
         )),
     }
@@ -75,7 +75,7 @@ fn check_method(create: &CreateIndex) -> Result<()> {
     };
     let method = create.method.name();
     Err(Error::new(
-        "0A000",
+        sqlstate::FEATURE_NOT_SUPPORTED,
         format!("access method \"{method}\" does not support {lacks}"),
     ))
 }
@@ -98,15 +98,15 @@ pub(super) fn check_key(
             return Ok(class != "jsonb_ops");
         }
         Some(class @ ("array_ops" | "jsonb_ops" | "jsonb_path_ops")) => (
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!("operator class \"{class}\" does not accept data type {data_type}"),
         ),
         Some(class) => (
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("operator class \"{class}\" does not exist for access method \"gin\""),
         ),
         None => (
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!(
                 "data type {data_type} has no default operator class for access method \"gin\""
             ),
@@ -116,7 +116,12 @@ pub(super) fn check_key(
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
-    let missing = || Error::new("42703", format!("column \"{name}\" does not exist"));
+    let missing = || {
+        Error::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{name}\" does not exist"),
+        )
+    };
     table.visible_column(name).ok_or_else(missing)
 }
 

@@ -125,7 +125,11 @@ impl Change<'_> {
         match name.schema.as_deref() {
             Some(schema) if !self.catalog.has_schema(schema) => no_schema(schema),
             _ => {
-                let code = if kind == "index" { "42704" } else { "42P01" };
+                let code = if kind == "index" {
+                    sqlstate::UNDEFINED_OBJECT
+                } else {
+                    sqlstate::UNDEFINED_TABLE
+                };
                 Error::new(code, format!("{kind} \"{name}\" does not exist"))
             }
         }
@@ -162,13 +166,14 @@ impl Change<'_> {
         }
         let name = &table.name;
         let message = format!("cannot {verb} \"{name}\" because it has pending trigger events");
-        Err(Error::new("55006", message).hint("run SET CONSTRAINTS ALL IMMEDIATE first"))
+        Err(Error::new(sqlstate::OBJECT_IN_USE, message)
+            .hint("run SET CONSTRAINTS ALL IMMEDIATE first"))
     }
 }
 
 fn system_table(table: &Table) -> Error {
     let message = format!("permission denied: \"{}\" is a system catalog", table.name);
-    Error::new("42501", message)
+    Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
 }
 
 fn wrong_kind(name: &Name, wanted: RelationKind) -> Error {
@@ -178,7 +183,7 @@ fn wrong_kind(name: &Name, wanted: RelationKind) -> Error {
         "a"
     };
     Error::new(
-        "42809",
+        sqlstate::WRONG_OBJECT_TYPE,
         format!("\"{}\" is not {article} {}", name.name, wanted.name()),
     )
 }
@@ -190,7 +195,7 @@ fn column_of(table: &Table, name: &str) -> Result<usize> {
             "column \"{name}\" of relation \"{}\" does not exist",
             table.name
         );
-        Error::new("42703", message)
+        Error::new(sqlstate::UNDEFINED_COLUMN, message)
     })
 }
 

@@ -82,7 +82,7 @@ impl Constraint {
         Self::named(table, name).ok_or_else(|| {
             let table = &table.name;
             let message = format!("constraint \"{name}\" of relation \"{table}\" does not exist");
-            Error::new("42704", message)
+            Error::new(sqlstate::UNDEFINED_OBJECT, message)
         })
     }
 }
@@ -96,7 +96,7 @@ pub(super) fn check_constraint_name(table: &Table, name: &str) -> Result<()> {
         "constraint \"{name}\" for relation \"{}\" already exists",
         table.name
     );
-    Err(Error::new("42710", message))
+    Err(Error::new(sqlstate::DUPLICATE_OBJECT, message))
 }
 
 /// The name of a new check or foreign key: the given one, or a chosen one.
@@ -119,7 +119,7 @@ impl Change<'_> {
         match self.catalog.relation_in(schema, name) {
             None => Ok(()),
             Some(_) => Err(Error::new(
-                "42P07",
+                sqlstate::DUPLICATE_TABLE,
                 format!("relation \"{name}\" already exists"),
             )),
         }
@@ -134,7 +134,10 @@ impl Change<'_> {
     ) -> Result<bool> {
         match self.check_relation_name(schema, name) {
             Err(error) if if_not_exists => {
-                self.tell("42P07", format!("{}, skipping", error.message()));
+                self.tell(
+                    sqlstate::DUPLICATE_TABLE,
+                    format!("{}, skipping", error.message()),
+                );
                 Ok(false)
             }
             checked => checked.map(|()| true),
@@ -146,7 +149,7 @@ impl Change<'_> {
         let given = name.schema.as_deref();
         if temporary && given.is_some_and(|schema| !is_temporary(schema)) {
             let message = "cannot create temporary relation in non-temporary schema";
-            return Err(Error::new("42P16", message));
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         self.catalog
             .creation_schema(given.or(temporary.then_some(PG_TEMP)))

@@ -30,7 +30,7 @@ pub(super) fn set_personal(table: &mut Table, options: &[String]) -> Result<()> 
     let mut columns = numbers(PERSONAL, old.map(|old| old.columns.clone()))?;
     let (&[subject], false) = (&subject[..], columns.is_empty()) else {
         let message = format!("{SUBJECT} must name one column, and {PERSONAL} at least one");
-        return Err(Error::new("22023", message));
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     };
     // A new list cannot name the dropped columns, whose values older backups still hold.
     for number in old.iter().flat_map(|old| &old.columns) {
@@ -80,7 +80,7 @@ impl Change<'_> {
 fn check(table: &Table) -> Result<()> {
     let refuse = |what: String, hint: &str| {
         let message = format!("{what} (table \"{}\")", table.name);
-        Err(Error::new("42P16", message).hint(hint.to_string()))
+        Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).hint(hint.to_string()))
     };
     let by_id = "identify people by an id that says nothing about them";
     let Some(subject) = table.subject_column() else {

@@ -73,9 +73,12 @@ impl Change<'_> {
     pub(super) fn move_relation(&mut self, subject: Subject, schema: &str) -> Result<()> {
         match subject {
             Subject::View(oid) => self.move_object(oid, schema),
-            Subject::Index(..) => Err(Error::new("42809", "cannot change schema of an index")),
+            Subject::Index(..) => Err(Error::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                "cannot change schema of an index",
+            )),
             Subject::Sequence(sequence) if sequence.owner.is_some() => Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cannot move an owned sequence into another schema",
             )),
             Subject::Sequence(sequence) => self.move_object(sequence.meta.oid, schema),

@@ -86,7 +86,7 @@ pub(super) fn is_conversion_input(column: &str, actions: &[Action]) -> bool {
 fn cannot_cast(what: &str, column: &ColumnDef) -> Error {
     let (name, to) = (&column.name, column.data_type);
     Error::new(
-        "42804",
+        sqlstate::DATATYPE_MISMATCH,
         format!("{what} \"{name}\" cannot be cast automatically to type {to}"),
     )
 }
@@ -107,7 +107,7 @@ impl Change<'_> {
             let position = column_of(&old, name)?;
             if changed.contains(&position) {
                 return Err(Error::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     format!("cannot alter type of column \"{name}\" twice"),
                 ));
             }
@@ -145,11 +145,11 @@ impl Change<'_> {
         let place = "transform expression";
         bind::bind_definition(&catalog, old, &text, None, place)?;
         match bind::bind_definition(&catalog, old, &text, Some(column), place) {
-            Err(error) if error.sqlstate() == "42804" && using.is_some() => {
+            Err(error) if error.sqlstate() == sqlstate::DATATYPE_MISMATCH && using.is_some() => {
                 Err(cannot_cast("result of USING clause for column", column)
                     .hint("You might need to add an explicit cast."))
             }
-            Err(error) if error.sqlstate() == "42804" => {
+            Err(error) if error.sqlstate() == sqlstate::DATATYPE_MISMATCH => {
                 let to = column.data_type.name_with(column.max_len);
                 let hint = format!("You might need to specify \"USING {name}::{to}\".");
                 Err(cannot_cast("column", column).hint(hint))
@@ -169,7 +169,7 @@ impl Change<'_> {
             return Ok(());
         }
         Err(Error::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             "cannot alter type of a column used by a generated column",
         ))
     }
@@ -199,7 +199,7 @@ impl Change<'_> {
             *text = format!("{text}::{}", before.name_with(None));
         }
         match bind::bind_default(&self.shared(), column) {
-            Err(error) if error.sqlstate() == "42804" => {
+            Err(error) if error.sqlstate() == sqlstate::DATATYPE_MISMATCH => {
                 Err(cannot_cast("default for column", column))
             }
             bound => bound.map(drop),

@@ -10,7 +10,7 @@ use kernel_sql_engine::catalog::{AclKind, Identity, Object, Sequence, SequenceTy
 use kernel_sql_syntax::ddl::tables::{CreateSequence, Name, SequenceOptions};
 
 fn invalid<T>(message: impl Into<String>) -> Result<T> {
-    Err(Error::new("22023", message))
+    Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
 }
 
 /// Changes a sequence's type. A bound that was the old type's limit becomes the new type's.
@@ -134,7 +134,7 @@ impl Change<'_> {
     ) -> Result<()> {
         if options.owned_by.is_some() && self.identity_of(old).is_some() {
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "cannot change ownership of identity sequence",
             ));
         }
@@ -164,7 +164,10 @@ impl Change<'_> {
         is_new: bool,
     ) -> Result<()> {
         if options.name.is_some() {
-            return Err(Error::new("42601", "invalid sequence option SEQUENCE NAME"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "invalid sequence option SEQUENCE NAME",
+            ));
         }
         if let Some(sql) = &options.data_type {
             let Some(new) = SequenceType::of(bind::named_type(&self.shared(), sql)?.0) else {
@@ -178,11 +181,17 @@ impl Change<'_> {
                 let table = self.named_table(table)?;
                 if table.meta.owner != sequence.meta.owner {
                     let message = "sequence must have same owner as table it is linked to";
-                    return Err(Error::new("55000", message));
+                    return Err(Error::new(
+                        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                        message,
+                    ));
                 }
                 if table.meta.parent != sequence.meta.parent {
                     let message = "sequence must be in same schema as table it is linked to";
-                    return Err(Error::new("55000", message));
+                    return Err(Error::new(
+                        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                        message,
+                    ));
                 }
                 set_owner(sequence, Some((&table, column_of(&table, column)?)));
             }
@@ -201,7 +210,10 @@ impl Change<'_> {
         identity: Option<Identity>,
     ) -> Result<()> {
         if options.data_type.is_some() {
-            return Err(Error::new("42601", "conflicting or redundant options"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "conflicting or redundant options",
+            ));
         }
         let mut sequence = Sequence {
             value_type: identity_type(self.definition(target.oid)?.columns[position].data_type)?,

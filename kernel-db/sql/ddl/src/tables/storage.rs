@@ -107,7 +107,7 @@ pub(super) fn take_index_id(table: &mut Table) -> Result<u16> {
     let id = table.next_index_id;
     let next = id
         .checked_add(1)
-        .ok_or_else(|| Error::new("54000", "too many indexes"));
+        .ok_or_else(|| Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "too many indexes"));
     table.next_index_id = next?;
     Ok(id)
 }
@@ -123,7 +123,12 @@ pub(super) fn option_value<'o>(options: &'o [String], name: &str) -> Option<&'o 
 
 /// The columns in `list`, which is the value of `option`.
 pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Result<Vec<usize>> {
-    let invalid = || Error::new("22023", format!("{option} must be a list of column names"));
+    let invalid = || {
+        Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("{option} must be a list of column names"),
+        )
+    };
     let position = |name: &String| {
         let message = || {
             format!(
@@ -131,7 +136,8 @@ pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Resul
                 table.name
             )
         };
-        (table.visible_column(name)).ok_or_else(|| Error::new("42703", message()))
+        (table.visible_column(name))
+            .ok_or_else(|| Error::new(sqlstate::UNDEFINED_COLUMN, message()))
     };
     let names = identifier_list(list, ',').ok_or_else(invalid)?;
     names.iter().map(position).collect()
@@ -174,7 +180,7 @@ pub(super) fn set_options(
             _ => Some(format!("unrecognized parameter \"{name}\"")),
         };
         if let Some(message) = message {
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         options.push(option.clone());
     }

@@ -214,7 +214,7 @@ impl Change<'_> {
         match bound.is_immutable() {
             true => Ok(bound),
             false => Err(Error::new(
-                "42P17",
+                sqlstate::INVALID_OBJECT_DEFINITION,
                 format!("functions in {place} must be marked IMMUTABLE"),
             )),
         }
@@ -228,5 +228,5 @@ pub(super) fn require_boolean(bound: &Definition, clause: &str) -> Result<()> {
     }
     let found = bound.data_type.name();
     let message = format!("argument of {clause} must be type boolean, not type {found}");
-    Err(Error::new("42804", message))
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message))
 }

@@ -41,7 +41,7 @@ impl Change<'_> {
         if place.is_ok() && !create.or_replace {
             let (name, table) = (&trigger.name, &table.name);
             let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
-            return Err(Error::new("42710", message));
+            return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
         }
         self.revise(table.meta.oid, |table| match place {
             Ok(at) => table.triggers[at] = trigger,
@@ -60,11 +60,11 @@ impl Change<'_> {
                 Ok(def.id)
             }
             Some(_) => Err(Error::new(
-                "42P17",
+                sqlstate::INVALID_OBJECT_DEFINITION,
                 format!("function {name} must return type trigger"),
             )),
             None => Err(Error::new(
-                "42883",
+                sqlstate::UNDEFINED_FUNCTION,
                 format!("function {name}() does not exist"),
             )),
         }
@@ -124,7 +124,7 @@ impl Change<'_> {
         let DropTrigger { name, table, .. } = drop;
         if drop.if_exists && self.find_relation(table).is_none() {
             self.tell(
-                "00000",
+                sqlstate::SUCCESSFUL_COMPLETION,
                 format!("relation \"{table}\" does not exist, skipping"),
             );
             return Ok(());
@@ -141,11 +141,11 @@ impl Change<'_> {
                 "trigger \"{name}\" for table \"{}\" does not exist",
                 found.name
             );
-            return Err(Error::new("42704", message));
+            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
         }
         let message =
             format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
-        self.tell("00000", message);
+        self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
         Ok(())
     }
 }
@@ -175,7 +175,7 @@ fn check_rows(trigger: &Trigger, rows: &[String]) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(Error::new("42P17", problem))
+    Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, problem))
 }
 
 /// Calls `visit` with the name of each column that WHEN reads, and returns the text that results.

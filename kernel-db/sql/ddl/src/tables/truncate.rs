@@ -32,7 +32,7 @@ impl Change<'_> {
                 self.catalog
                     .require_of(role, child.secured(), Privileges::TRUNCATE)?;
                 self.tell(
-                    "00000",
+                    sqlstate::SUCCESSFUL_COMPLETION,
                     format!("truncate cascades to table \"{}\"", child.name),
                 );
                 tables.push(child);
@@ -81,7 +81,7 @@ impl Change<'_> {
 fn is_referenced(parent: &Table, child: &Table) -> Error {
     let (parent, child) = (&parent.name, &child.name);
     Error::new(
-        "0A000",
+        sqlstate::FEATURE_NOT_SUPPORTED,
         "cannot truncate a table referenced in a foreign key constraint",
     )
     .detail(format!("Table \"{child}\" references \"{parent}\"."))

@@ -31,11 +31,11 @@ impl Binder<'_> {
         }
         let Some(level) = self.aggregates.last_mut() else {
             let message = "aggregate functions are not allowed here";
-            return Err(Error::new("42803", message));
+            return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         };
         if let Some(place) = forbidden {
             let message = format!("aggregate functions are not allowed in {place}");
-            return Err(Error::new("42803", message));
+            return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         }
         let data_type = made.data_type;
         // The same call twice is computed once.
@@ -54,7 +54,7 @@ impl Binder<'_> {
         let level = self.scopes.len() - 1 - depth;
         let Some(own) = self.scopes[level].aggregates else {
             let message = "aggregate functions are not allowed here";
-            return Err(Error::new("42803", message));
+            return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         };
         let inner_scopes = self.scopes.split_off(level + 1);
         let inner_aggregates = self.aggregates.split_off(own + 1);
@@ -106,11 +106,12 @@ impl Binder<'_> {
         for (arg, to) in args.into_iter().zip(aggregate.args.clone()) {
             let from = arg.data_type;
             let expr = self.coerce(arg, to, CastContext::Explicit)?;
-            cast.push(
-                expr.ok_or_else(|| {
-                    Error::new("42846", format!("cannot cast type {from} to {to}"))
-                })?,
-            );
+            cast.push(expr.ok_or_else(|| {
+                Error::new(
+                    sqlstate::CANNOT_COERCE,
+                    format!("cannot cast type {from} to {to}"),
+                )
+            })?);
         }
         let filter = match call.filter {
             Some(filter) => {
@@ -148,7 +149,7 @@ fn check_distinct(args: &[Typed], order: &[(Expr, bool, bool)]) -> Result<()> {
     }
     let message =
         "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
-    Err(Error::new("42P10", message))
+    Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message))
 }
 
 /// Whether the expression, or a subquery in it, uses an aggregate of the current query level.

@@ -43,7 +43,7 @@ const VARIADIC_BUILT_IN: &str = "concat concat_ws format num_nulls num_nonnulls 
 
 impl<'a> Call<'a> {
     pub(super) fn add_argument(&mut self, arg: &'a FunctionArg) -> Result<()> {
-        let syntax = |message: &str| Err(Error::new("42601", message));
+        let syntax = |message: &str| Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         if self.variadic {
             return syntax("VARIADIC must be the last argument");
         }
@@ -215,7 +215,10 @@ pub(super) fn positional(call: &Call<'_>, mut args: Vec<Typed>) -> Result<Vec<Ty
 
 fn spread(array: Typed) -> Result<Vec<Typed>> {
     let Some(element) = array.data_type.element() else {
-        return Err(Error::new("42804", "VARIADIC argument must be an array"));
+        return Err(Error::new(
+            sqlstate::DATATYPE_MISMATCH,
+            "VARIADIC argument must be an array",
+        ));
     };
     let items = match array.expr {
         Expr::Array {

@@ -19,7 +19,10 @@ impl Binder<'_> {
             items.push(self.expr(item)?);
         }
         if items.is_empty() {
-            let error = Error::new("42P18", "cannot determine type of empty array");
+            let error = Error::new(
+                sqlstate::INDETERMINATE_DATATYPE,
+                "cannot determine type of empty array",
+            );
             return Err(
                 error.hint("Explicitly cast to the desired type, for example ARRAY[]::integer[].")
             );
@@ -54,7 +57,10 @@ impl Binder<'_> {
     pub(super) fn array_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
         let query = self.query(query)?;
         let [column] = query.columns.as_slice() else {
-            return Err(Error::new("42601", "subquery must return only one column"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "subquery must return only one column",
+            ));
         };
         let element = column.data_type;
         let data_type = element.array()?;
@@ -133,7 +139,7 @@ impl Binder<'_> {
         }
         let Some(element) = right.data_type.element() else {
             return Err(Error::new(
-                "42809",
+                sqlstate::WRONG_OBJECT_TYPE,
                 "op ANY/ALL (array) requires array on right side",
             ));
         };
@@ -218,7 +224,10 @@ impl Binder<'_> {
                 ]
             }
             Subscript::Slice { .. } => {
-                return Err(Error::new("42601", "syntax error at or near \":\""));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "syntax error at or near \":\"",
+                ));
             }
         };
         for (written, default) in bounds {
@@ -231,7 +240,7 @@ impl Binder<'_> {
                 bound.data_type
             );
             let bound = self.coerce(bound, DataType::Int4, CastContext::Assignment)?;
-            out.push(bound.ok_or_else(|| Error::new("42804", message))?);
+            out.push(bound.ok_or_else(|| Error::new(sqlstate::DATATYPE_MISMATCH, message))?);
         }
         Ok(())
     }
@@ -240,7 +249,7 @@ impl Binder<'_> {
     fn member(&mut self, root: Typed, key: &Subscript) -> Result<Typed> {
         let Subscript::Index { index } = key else {
             return Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "jsonb subscript does not support slices",
             ));
         };
@@ -248,7 +257,7 @@ impl Binder<'_> {
         let key = self.settle(key)?;
         if !key.data_type.is_string() && !matches!(key.data_type, DataType::Int2 | DataType::Int4) {
             let message = format!("subscript type {} is not supported", key.data_type);
-            return Err(Error::new("42804", message));
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         let (element, items) = (
             DataType::Text,
@@ -293,5 +302,5 @@ pub(super) fn all_argument(pattern: &ast::Expr) -> Option<&ast::Expr> {
 pub(super) fn no_subscripts(data_type: DataType) -> Error {
     let message =
         format!("cannot subscript type {data_type} because it does not support subscripting");
-    Error::new("42804", message)
+    Error::new(sqlstate::DATATYPE_MISMATCH, message)
 }

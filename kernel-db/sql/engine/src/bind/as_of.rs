@@ -40,7 +40,7 @@ impl Binder<'_> {
             return Ok(bound.expr);
         }
         let message = format!("AS OF SYSTEM TIME cannot be {e}");
-        Err(Error::new("42804", message).hint(AS_OF_HINT))
+        Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).hint(AS_OF_HINT))
     }
 }
 

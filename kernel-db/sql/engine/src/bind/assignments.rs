@@ -34,7 +34,7 @@ impl Binder<'_> {
                 {
                     let name = &table.columns[position].name;
                     let message = format!("multiple assignments to same column \"{name}\"");
-                    return Err(Error::new("42601", message));
+                    return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
                 }
                 seen.push(position);
             }
@@ -58,7 +58,7 @@ impl Binder<'_> {
                 _ if columns.len() == 1 => vec![value],
                 _ => {
                     let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                    return Err(Error::new("0A000", message));
+                    return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
                 }
             };
             check_width(columns.len(), values.len())?;
@@ -119,7 +119,7 @@ fn check_width(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
         false => Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "number of columns does not match number of values",
         )),
     }
@@ -139,5 +139,6 @@ pub(super) fn generated_always(column: &ColumnDef, message: String) -> Error {
         Some(_) => "a generated column",
         None => "an identity column defined as GENERATED ALWAYS",
     };
-    Error::new("428C9", message).detail(format!("Column \"{}\" is {kind}.", column.name))
+    Error::new(sqlstate::GENERATED_ALWAYS, message)
+        .detail(format!("Column \"{}\" is {kind}.", column.name))
 }

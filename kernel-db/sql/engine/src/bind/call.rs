@@ -66,7 +66,7 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
         return match &call.args {
             FunctionArguments::None => Ok(parts),
             _ => Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 "a subquery as an argument needs its own parentheses",
             )),
         };
@@ -91,7 +91,7 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
 /// An ordered-set aggregate takes the expression of WITHIN GROUP as its last argument.
 fn within_group<'a>(call: &'a ast::Function, parts: &mut Call<'a>) -> Result<()> {
     let name = &parts.name;
-    let wrong = |message: String| Err(Error::new("42809", message));
+    let wrong = |message: String| Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     match (is_ordered_set(name), call.within_group.is_empty()) {
         (false, true) => Ok(()),
         (false, false) if is_aggregate(name) => wrong(format!(
@@ -103,7 +103,7 @@ fn within_group<'a>(call: &'a ast::Function, parts: &mut Call<'a>) -> Result<()>
         )),
         _ if call.over.is_some() => Err(Error::unsupported(format!("OVER for {name}"))),
         _ if parts.distinct || !parts.order.is_empty() => Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "cannot use DISTINCT or ORDER BY with WITHIN GROUP",
         )),
         (true, false) => {
@@ -254,7 +254,7 @@ impl Binder<'_> {
         let name = &call.name;
         if self.is_plain_function(name) {
             let message = format!("{name} is not an aggregate function");
-            return Ok(Error::new("42809", message));
+            return Ok(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         check_has_over(name)?;
         self.unknown_call(call)
@@ -290,7 +290,7 @@ impl Binder<'_> {
                 None if matches!(to, DataType::Unknown | DataType::Record) => expr,
                 None => {
                     return Err(Error::new(
-                        "42846",
+                        sqlstate::CANNOT_COERCE,
                         format!("cannot cast type {from} to {to}"),
                     ));
                 }
@@ -378,7 +378,7 @@ impl Binder<'_> {
     fn all_args(&mut self, call: &Call<'_>, least: usize) -> Result<(Vec<Expr>, DataType)> {
         if call.args.len() < least {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("{} needs arguments", call.name),
             ));
         }
@@ -407,7 +407,10 @@ impl Binder<'_> {
 
     fn null_if(&mut self, call: &Call<'_>) -> Result<Typed> {
         let [left, right] = call.args.as_slice() else {
-            return Err(Error::new("42601", "nullif takes two arguments"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "nullif takes two arguments",
+            ));
         };
         let left = self.expr(left)?;
         let right = self.expr(right)?;
@@ -427,7 +430,7 @@ impl Binder<'_> {
     fn partition_of(&mut self, call: &Call<'_>) -> Result<Typed> {
         let [table, key] = call.args.as_slice() else {
             return Err(Error::new(
-                "42883",
+                sqlstate::UNDEFINED_FUNCTION,
                 "dbos.partition_of takes the name of a table and a key",
             ));
         };
@@ -440,11 +443,15 @@ impl Binder<'_> {
             self.catalog.table(schema.as_deref(), &plain)
         };
         let found = self.catalog.table(None, &name).or_else(qualified).cloned();
-        let table = found
-            .ok_or_else(|| Error::new("42P01", format!("relation \"{name}\" does not exist")))?;
+        let table = found.ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("relation \"{name}\" does not exist"),
+            )
+        })?;
         let Some(column) = table.partition_column() else {
             return Err(Error::new(
-                "42809",
+                sqlstate::WRONG_OBJECT_TYPE,
                 format!("\"{name}\" has no partition key"),
             ));
         };
@@ -491,7 +498,7 @@ impl Binder<'_> {
         let def = &chosen.def;
         if def.options.is_trigger {
             return Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "trigger functions can only be called as triggers",
             ));
         }

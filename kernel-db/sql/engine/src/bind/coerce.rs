@@ -117,7 +117,7 @@ impl Binder<'_> {
         let coerced = self.coerce(bound, to, CastContext::Explicit);
         let Some(expr) = coerced.map_err(|e| self.at(e, span))? else {
             return Err(Error::new(
-                "42846",
+                sqlstate::CANNOT_COERCE,
                 format!("cannot cast type {} to {}", from.name(), to.name()),
             ));
         };
@@ -155,7 +155,11 @@ impl Binder<'_> {
             ),
             None => format!("cannot cast type {} to {}", from.name(), to.name()),
         };
-        let code = if column.is_some() { "42804" } else { "42846" };
+        let code = if column.is_some() {
+            sqlstate::DATATYPE_MISMATCH
+        } else {
+            sqlstate::CANNOT_COERCE
+        };
         Err(Error::new(code, message).hint("You will need to rewrite or cast the expression."))
     }
 
@@ -178,7 +182,7 @@ impl Binder<'_> {
         match self.coerce(typed, DataType::Bool, CastContext::Implicit)? {
             Some(expr) => Ok(expr),
             None => Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 format!(
                     "argument of {what} must be type boolean, not type {}",
                     from.name()
@@ -205,7 +209,7 @@ impl Binder<'_> {
                         from.name(),
                         common.name()
                     );
-                    return Err(Error::new("42846", message));
+                    return Err(Error::new(sqlstate::CANNOT_COERCE, message));
                 }
             }
         }
@@ -266,7 +270,7 @@ pub fn compared_as(left: DataType, right: DataType) -> Option<DataType> {
 }
 
 pub fn no_operator(symbol: &str, left: DataType, right: DataType) -> Error {
-    Error::new("42883", format!("operator does not exist: {} {symbol} {}", left.name(), right.name()))
+    Error::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {} {symbol} {}", left.name(), right.name()))
         .hint("No operator matches the given name and argument types. You might need to add explicit type casts.")
 }
 

@@ -31,7 +31,7 @@ impl Binder<'_> {
             ast::OnConflictAction::DoUpdate(update) => {
                 if targets.is_empty() {
                     return Err(Error::new(
-                        "42601",
+                        sqlstate::SYNTAX_ERROR,
                         "ON CONFLICT DO UPDATE requires inference specification or constraint name",
                     )
                     .hint("For example, ON CONFLICT (column_name)."));
@@ -106,7 +106,7 @@ impl Binder<'_> {
         }
         if targets.is_empty() {
             return Err(Error::new(
-                "42P10",
+                sqlstate::INVALID_COLUMN_REFERENCE,
                 "there is no unique or exclusion constraint matching the ON CONFLICT specification",
             ));
         }
@@ -129,9 +129,9 @@ fn constraint(table: &Table, name: &str) -> Result<ConflictTarget> {
         || table.foreign_keys.iter().any(|k| k.name == name)
     {
         let message = "constraint in ON CONFLICT clause has no associated index";
-        return Err(Error::new("42809", message));
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
     let table = &table.name;
     let message = format!("constraint \"{name}\" for table \"{table}\" does not exist");
-    Err(Error::new("42704", message))
+    Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))
 }

@@ -36,10 +36,12 @@ impl Binder<'_> {
             };
             let index = self.expr(index)?;
             let index = self.coerce(index, DataType::Int4, CastContext::Assignment)?;
-            args.push(
-                index
-                    .ok_or_else(|| Error::new("42804", "array subscript must have type integer"))?,
-            );
+            args.push(index.ok_or_else(|| {
+                Error::new(
+                    sqlstate::DATATYPE_MISMATCH,
+                    "array subscript must have type integer",
+                )
+            })?);
         }
         let changed = Expr::call(functions::array_with_element(column.data_type), args);
         self.assign_column(Typed::new(changed, column.data_type), column)

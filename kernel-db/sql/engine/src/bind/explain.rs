@@ -27,7 +27,7 @@ impl Binder<'_> {
             Kind::Select | Kind::Insert | Kind::Update | Kind::Delete
         ) {
             let message = "EXPLAIN takes SELECT, INSERT, UPDATE or DELETE";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         prepared.plan = Plan::Explain(Box::new(Explain {
             plan: std::mem::replace(&mut prepared.plan, Plan::Nothing),
@@ -64,7 +64,7 @@ impl Binder<'_> {
             let flag = || match text::from_text(&value, DataType::Bool) {
                 Ok(flag) => Ok(flag == Value::Bool(true)),
                 Err(_) => Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("{name} requires a Boolean value"),
                 )),
             };
@@ -81,17 +81,17 @@ impl Binder<'_> {
                 ("format", _) => {
                     let message =
                         format!("unrecognized value for EXPLAIN option \"format\": \"{value}\"");
-                    return refused(Error::new("22023", message));
+                    return refused(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
                 }
                 _ => {
                     let message = format!("unrecognized EXPLAIN option \"{name}\"");
-                    return refused(Error::new("42601", message));
+                    return refused(Error::new(sqlstate::SYNTAX_ERROR, message));
                 }
             }
         }
         if let Some(name) = needs_analyze.filter(|_| !analyze) {
             let message = format!("EXPLAIN option {name} requires ANALYZE");
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         Ok(Options {
             analyze,

@@ -162,14 +162,20 @@ impl Binder<'_> {
             .and_then(|n| n.parse::<usize>().ok())
             .filter(|n| (1..=65_535).contains(n));
         let Some(number) = number else {
-            return Err(Error::new("42P02", format!("there is no parameter {name}")));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                format!("there is no parameter {name}"),
+            ));
         };
         while self.growable && self.positional.len() < number {
             self.positional.push(self.params.len());
             self.params.push(None);
         }
         let Some(&slot) = self.positional.get(number - 1) else {
-            return Err(Error::new("42P02", format!("there is no parameter {name}")));
+            return Err(Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                format!("there is no parameter {name}"),
+            ));
         };
         let data_type = self
             .params
@@ -373,8 +379,11 @@ impl Binder<'_> {
                 match (chars.next(), chars.next()) {
                     (first, None) => first,
                     _ => {
-                        return Err(Error::new("22019", "invalid escape string")
-                            .hint("Escape string must be empty or one character."));
+                        return Err(Error::new(
+                            sqlstate::INVALID_ESCAPE_CHARACTER,
+                            "invalid escape string",
+                        )
+                        .hint("Escape string must be empty or one character."));
                     }
                 }
             }

@@ -74,7 +74,7 @@ impl Factor {
                 self.visible,
                 alias.columns.len()
             );
-            return Err(Error::new("42P10", message));
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
         }
         for (column, new) in self.columns.iter_mut().zip(&alias.columns) {
             column.0 = ident(&new.name);
@@ -170,7 +170,7 @@ impl Binder<'_> {
     pub(super) fn check_new_table(&mut self, alias: &str, from: &From) -> Result<()> {
         if from.steps.len() >= TABLES_MAX {
             let message = format!("more than {TABLES_MAX} tables in one FROM");
-            return Err(Error::new("54000", message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         self.check_new_alias(alias)
     }
@@ -178,7 +178,7 @@ impl Binder<'_> {
     pub(super) fn check_new_alias(&mut self, alias: &str) -> Result<()> {
         if self.scope()?.has_alias(alias) {
             let message = format!("table name \"{alias}\" specified more than once");
-            return Err(Error::new("42712", message));
+            return Err(Error::new(sqlstate::DUPLICATE_ALIAS, message));
         }
         Ok(())
     }
@@ -311,7 +311,10 @@ impl Binder<'_> {
         }
         let shown = schema.map_or_else(|| plain.to_string(), |s| format!("{s}.{plain}"));
         self.at(
-            Error::new("42P01", format!("relation \"{shown}\" does not exist")),
+            Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("relation \"{shown}\" does not exist"),
+            ),
             name_span(name),
         )
     }
@@ -437,7 +440,7 @@ impl Binder<'_> {
                 "cannot write to {}.{}: it shows the system's state",
                 table.schema, table.name
             );
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         Ok(Arc::clone(table))
     }

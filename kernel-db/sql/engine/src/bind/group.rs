@@ -39,7 +39,7 @@ impl Binder<'_> {
 
     /// Points at the column that is not grouped, which the error names.
     pub(super) fn at_ungrouped(&self, error: Error, select: &ast::Select) -> Error {
-        if error.sqlstate() != "42803" {
+        if error.sqlstate() != sqlstate::GROUPING_ERROR {
             return error;
         }
         let mut span = Span::empty();
@@ -117,7 +117,7 @@ fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> 
             });
             if let Some(column) = failed {
                 return Err(Error::new(
-                    "42803",
+                    sqlstate::GROUPING_ERROR,
                     format!(
                         "subquery uses ungrouped column \"{}\" from outer query",
                         name(column)
@@ -140,7 +140,7 @@ fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> 
 
 fn not_grouped(name: &str) -> Error {
     Error::new(
-        "42803",
+        sqlstate::GROUPING_ERROR,
         format!(
             "column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function"
         ),

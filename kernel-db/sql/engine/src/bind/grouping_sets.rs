@@ -62,7 +62,7 @@ impl GroupBy {
             let keys = call.iter().map(|arg| position(&self.keys[..written], arg));
             arguments.push(keys.collect::<Option<_>>().ok_or_else(|| {
                 let message = "arguments to GROUPING must be grouping expressions of the associated query level";
-                Error::new("42803", message)
+                Error::new(sqlstate::GROUPING_ERROR, message)
             })?);
         }
         let planned = |set: &Vec<usize>| {
@@ -180,7 +180,7 @@ impl Binder<'_> {
         }
         if units.len() > CUBE_ELEMENTS_MAX {
             let message = format!("CUBE is limited to {CUBE_ELEMENTS_MAX} elements");
-            return Err(Error::new("54011", message));
+            return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
         }
         let subset = |bits: usize| {
             let chosen = units.iter().enumerate().filter(|(i, _)| bits >> i & 1 == 0);
@@ -210,7 +210,10 @@ impl Binder<'_> {
         let e = unnested(e);
         let position = ordinal(e, selected.columns.len()).map_err(|_| {
             let message = format!("GROUP BY position {e} is not in select list");
-            self.at(Error::new("42P10", message), ast::Spanned::span(e))
+            self.at(
+                Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message),
+                ast::Spanned::span(e),
+            )
         })?;
         if let Some(position) = position {
             selected.check_comparable(position)?;
@@ -234,11 +237,14 @@ impl Binder<'_> {
     /// `GROUPING(a, b)`: a bit for each argument, set if the row's grouping set lacks it.
     pub(super) fn grouping_call(&mut self, call: &Call<'_>) -> Result<Typed> {
         if call.args.is_empty() {
-            return Err(Error::new("42601", "GROUPING needs arguments"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "GROUPING needs arguments",
+            ));
         }
         if call.args.len() > GROUPING_ARGUMENTS_MAX {
             let message = "GROUPING must have fewer than 32 arguments";
-            return Err(Error::new("54023", message));
+            return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
         }
         let mut args = Vec::with_capacity(call.args.len());
         for arg in &call.args {
@@ -250,7 +256,7 @@ impl Binder<'_> {
         }
         let Some(level) = self.aggregates.last_mut().filter(|l| l.forbidden.is_none()) else {
             let message = "grouping operations are not allowed here";
-            return Err(Error::new("42803", message));
+            return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         };
         let (calls, shown) = (&mut level.groupings, format!("{args:?}"));
         let same = calls.iter().position(|other| format!("{other:?}") == shown);
@@ -286,7 +292,7 @@ fn nested_item(e: &ast::Expr) -> Option<(bool, Vec<Vec<ast::Expr>>)> {
 fn check_sets(sets: usize) -> Result<()> {
     if sets > SETS_MAX {
         let message = format!("too many grouping sets present (maximum {SETS_MAX})");
-        return Err(Error::new("54001", message));
+        return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
     }
     Ok(())
 }
@@ -296,11 +302,11 @@ fn check_key(key: &Expr) -> Result<()> {
     key.walk(&mut |e| window |= matches!(e, Expr::Window(_)));
     if window {
         let message = "window functions are not allowed in GROUP BY";
-        return Err(Error::new("42P20", message));
+        return Err(Error::new(sqlstate::WINDOWING_ERROR, message));
     }
     if has_aggregate(key) || key.max_column() >= Some(GROUPING_PLACES) {
         let message = "aggregate functions are not allowed in GROUP BY";
-        return Err(Error::new("42803", message));
+        return Err(Error::new(sqlstate::GROUPING_ERROR, message));
     }
     Ok(())
 }

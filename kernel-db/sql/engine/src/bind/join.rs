@@ -19,7 +19,10 @@ impl Binder<'_> {
         let (right, references) = (scope.columns.len(), scope.references);
         self.relation(&join.relation, kind, from)?;
         if kind.keeps_right() && self.scope()?.references != references {
-            let error = Error::new("42P10", "invalid reference to FROM-clause entry");
+            let error = Error::new(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                "invalid reference to FROM-clause entry",
+            );
             return Err(error
                 .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."));
         }
@@ -73,7 +76,7 @@ impl Binder<'_> {
             if names[..i].contains(name) {
                 let message =
                     format!("column name \"{name}\" appears more than once in USING clause");
-                return Err(Error::new("42701", message));
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
             let l = take(&mut left, name, "left")?;
             let r = take(&mut right, name, "right")?;
@@ -113,11 +116,11 @@ fn take(columns: &mut Vec<ScopeColumn>, name: &str, side: &str) -> Result<ScopeC
     match (named.next(), named.next()) {
         (Some(index), None) => Ok(columns.remove(index)),
         (None, _) => Err(Error::new(
-            "42703",
+            sqlstate::UNDEFINED_COLUMN,
             format!("column \"{name}\" specified in USING clause does not exist in {side} table"),
         )),
         (Some(_), Some(_)) => Err(Error::new(
-            "42702",
+            sqlstate::AMBIGUOUS_COLUMN,
             format!("common column name \"{name}\" appears more than once in {side} table"),
         )),
     }

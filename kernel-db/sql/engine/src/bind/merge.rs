@@ -43,7 +43,10 @@ impl Binder<'_> {
             name, args: None, ..
         } = &written.table
         else {
-            return Err(Error::new("42601", "MERGE takes a table as its target"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "MERGE takes a table as its target",
+            ));
         };
         let table = self.target(name)?;
         if self.is_restricted(self.catalog.current_role(), &table)? {
@@ -234,7 +237,7 @@ impl Merge<'_> {
             ast::MergeInsertKind::Values(values) if values.rows.len() == 1 => &values.rows[0],
             _ => {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     "INSERT in MERGE takes one row of VALUES",
                 ));
             }
@@ -250,7 +253,7 @@ impl Merge<'_> {
         }
         if columns.len() != values.len() {
             let message = "INSERT has different numbers of target columns and expressions";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         let is_default = |e: &Expr| matches!(e, Expr::Identifier(id) if id.quote_style.is_none() && id.value.eq_ignore_ascii_case("default"));
         let pairs = columns.into_iter().zip(values.iter().cloned());
@@ -265,7 +268,7 @@ fn check_clauses(merge: &ast::Merge) -> Result<()> {
     for clause in &merge.clauses {
         if closed.contains(&clause.clause_kind) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         closed.extend(clause.predicate.is_none().then_some(clause.clause_kind));
     }
@@ -286,7 +289,7 @@ fn check_clauses(merge: &ast::Merge) -> Result<()> {
         || !clauses.iter().all(is_standard)
     {
         return Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "this form of MERGE is not valid PostgreSQL 15 syntax",
         ));
     }

@@ -194,7 +194,7 @@ fn bind_text(
     let mut statements = parser::parse_request(text)?;
     if statements.len() > 1 {
         return Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "cannot insert multiple commands into a prepared statement",
         ));
     }
@@ -213,7 +213,7 @@ fn bind_text(
             let reads = matches!(prepared.kind, Kind::Select | Kind::Explain) && !prepared.writes;
             if as_of.is_some() && !reads {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     "AS OF SYSTEM TIME is only allowed in a read-only SELECT",
                 ));
             }
@@ -264,7 +264,7 @@ fn lasting(expr: Expr, place: &str) -> Result<Expr> {
     }
     match expr.has_subquery() {
         true => Err(Error::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!("cannot use subquery in {place}"),
         )),
         false => Ok(expr),
@@ -323,7 +323,7 @@ impl<'a> Binder<'a> {
     fn nested<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= DEPTH_MAX {
             return Err(Error::new(
-                "54001",
+                sqlstate::STATEMENT_TOO_COMPLEX,
                 "stack depth limit exceeded: the statement is nested too deeply",
             ));
         }
@@ -340,7 +340,7 @@ impl<'a> Binder<'a> {
         self.nodes_left = left.ok_or_else(|| {
             let message =
                 "statement is too complex: its nested expressions expand to too many nodes";
-            Error::new("54001", message)
+            Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
         })?;
         Ok(())
     }

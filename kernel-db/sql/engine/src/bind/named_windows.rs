@@ -39,7 +39,7 @@ impl NamedWindows {
         match at.map(|at| (at, &self.list[at].1)) {
             Some((at, NamedWindowExpr::WindowSpec(spec))) => Ok((at, spec)),
             _ => Err(Error::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("window \"{wanted}\" does not exist"),
             )),
         }
@@ -112,7 +112,10 @@ impl Binder<'_> {
                 return Err(located(windowing(message)));
             }
             let NamedWindowExpr::WindowSpec(spec) = made else {
-                let error = Error::new("42601", "a window definition must be in parentheses");
+                let error = Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "a window definition must be in parentheses",
+                );
                 return Err(located(error));
             };
             let mut has_order = is_ordered(spec);

@@ -178,7 +178,7 @@ impl Binder<'_> {
         if self.authority.policies.contains(&own) {
             let name = &table.name;
             let message = format!("infinite recursion detected in policy for relation \"{name}\"");
-            return Err(Error::new("42P17", message));
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
         let (alias, condition) = policy_condition(text)?;
         let bind = |binder: &mut Self| {

@@ -16,7 +16,7 @@ impl Binder<'_> {
     pub(super) fn at_expression(&self, error: Error, e: &ast::Expr) -> Error {
         use ast::Expr as E;
         let error = self.at_quoted(error, e);
-        if error.position().is_some() || error.sqlstate() != "42883" {
+        if error.position().is_some() || error.sqlstate() != sqlstate::UNDEFINED_FUNCTION {
             return error;
         }
         let (word, negated, right) = match unnested(e) {
@@ -46,7 +46,9 @@ impl Binder<'_> {
     pub(super) fn at_quoted(&self, error: Error, node: &impl Visit) -> Error {
         let Some(text) = self.text else { return error };
         let is_literal = error.sqlstate().starts_with("22");
-        if !is_literal && (error.sqlstate() != "42704" || error.position().is_some()) {
+        if !is_literal
+            && (error.sqlstate() != sqlstate::UNDEFINED_OBJECT || error.position().is_some())
+        {
             return error;
         }
         let pointed = error
@@ -70,7 +72,9 @@ impl Binder<'_> {
             span.map_or(ControlFlow::Continue(()), ControlFlow::Break)
         });
         // The messages of JSON do not quote their input.
-        let only = (literals.len() == 1 && error.sqlstate() == "22P02").then(|| literals[0]);
+        let only = (literals.len() == 1
+            && error.sqlstate() == sqlstate::INVALID_TEXT_REPRESENTATION)
+            .then(|| literals[0]);
         match found.break_value().or(only) {
             Some(span) if span.start.line > 0 => error.moved(parser::position(text, span.start)),
             _ => error,

@@ -41,7 +41,11 @@ impl Binder<'_> {
                 "RESET the option dbos.opt_outs of all but one",
             ),
         };
-        Err(Error::new("55000", format!("dbos.purpose is set, but {problem}")).hint(hint))
+        Err(Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("dbos.purpose is set, but {problem}"),
+        )
+        .hint(hint))
     }
 
     /// The query that stands for `table`.

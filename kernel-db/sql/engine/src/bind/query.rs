@@ -16,7 +16,10 @@ use kernel_sql_syntax::ident;
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {
         if let Some(statement) = super::with_writes::written(query) {
-            let error = Error::new("42601", "a statement that writes cannot be a subquery");
+            let error = Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "a statement that writes cannot be a subquery",
+            );
             return Err(self.at(error, ast::Spanned::span(statement)));
         }
         let ctes = self.ctes.len();
@@ -27,7 +30,10 @@ impl Binder<'_> {
 
     pub(super) fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
         if query.fetch.as_ref().is_some_and(|fetch| fetch.percent) {
-            return Err(Error::new("42601", "syntax error at or near \"PERCENT\""));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "syntax error at or near \"PERCENT\"",
+            ));
         }
         let order: &[ast::OrderByExpr] = match query.order_by.as_ref().map(|o| &o.kind) {
             None => &[],
@@ -46,7 +52,10 @@ impl Binder<'_> {
                 let sorted = !inner.sort.is_empty() || !inner.presorted.is_empty();
                 let has_limit = inner.limit.is_some() || inner.offset.is_some();
                 if sorted && !order.is_empty() {
-                    return Err(Error::new("42601", "multiple ORDER BY clauses not allowed"));
+                    return Err(Error::new(
+                        sqlstate::SYNTAX_ERROR,
+                        "multiple ORDER BY clauses not allowed",
+                    ));
                 }
                 if has_limit {
                     return Err(Error::unsupported(
@@ -82,8 +91,11 @@ impl Binder<'_> {
                 (limit.as_ref(), offset.as_ref().map(|o| &o.value))
             }
             Some(ast::LimitClause::OffsetCommaLimit { .. }) => {
-                return Err(Error::new("42601", "LIMIT #,# syntax is not supported")
-                    .hint("Use separate LIMIT and OFFSET clauses."));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "LIMIT #,# syntax is not supported",
+                )
+                .hint("Use separate LIMIT and OFFSET clauses."));
             }
         };
         let fetch = query.fetch.as_ref();
@@ -102,7 +114,7 @@ impl Binder<'_> {
         bound.with_ties = fetch.is_some_and(|fetch| fetch.with_ties);
         if bound.with_ties && bound.sort.is_empty() && bound.presorted.is_empty() {
             let message = "WITH TIES cannot be specified without ORDER BY clause";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         Ok(())
     }
@@ -114,7 +126,7 @@ impl Binder<'_> {
         match self.coerce(bound, DataType::Int8, CastContext::Assignment)? {
             Some(expr) => Ok(Some(expr)),
             None => Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 format!("argument of {what} must be type bigint, not type {from}"),
             )),
         }
@@ -191,7 +203,7 @@ impl Binder<'_> {
         let right = self.untyped_side(right)?;
         if left.columns.len() != right.columns.len() {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("each {op} query must have the same number of columns"),
             ));
         }
@@ -265,7 +277,10 @@ impl Binder<'_> {
                         .position(|c| c.name == name)
                         .ok_or_else(|| {
                             self.at(
-                                Error::new("42703", format!("column \"{name}\" does not exist")),
+                                Error::new(
+                                    sqlstate::UNDEFINED_COLUMN,
+                                    format!("column \"{name}\" does not exist"),
+                                ),
                                 id.span,
                             )
                         })?
@@ -286,7 +301,10 @@ impl Binder<'_> {
 }
 
 pub(super) fn uneven_values() -> Error {
-    Error::new("42601", "VALUES lists must all be the same length")
+    Error::new(
+        sqlstate::SYNTAX_ERROR,
+        "VALUES lists must all be the same length",
+    )
 }
 
 /// A query that selects from this one, with its columns cast: for one whose own rows must stay as they are.

@@ -52,7 +52,7 @@ impl Binder<'_> {
         let record = self.expr(record)?;
         if record.data_type != DataType::Record {
             let message = format!("type {} is not composite", record.data_type);
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         let fields = self.fields_of(&record.expr)?.into_iter().enumerate();
         let field = |(index, (name, t))| (name, field_of(record.expr.clone(), index, t));

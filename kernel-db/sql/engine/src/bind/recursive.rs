@@ -60,7 +60,7 @@ fn uses_of(query: &ast::Query) -> HashMap<String, usize> {
 
 fn refused(name: &str, why: &str) -> Error {
     let message = format!("recursive reference to query \"{name}\" must not appear {why}");
-    Error::new("42P19", message)
+    Error::new(sqlstate::INVALID_RECURSION, message)
 }
 
 impl Binder<'_> {
@@ -87,12 +87,18 @@ impl Binder<'_> {
                 .any(|earlier| earlier.name == name)
             {
                 let message = format!("WITH query name \"{name}\" specified more than once");
-                return Err(self.at(Error::new("42712", message), cte.alias.name.span));
+                return Err(self.at(
+                    Error::new(sqlstate::DUPLICATE_ALIAS, message),
+                    cte.alias.name.span,
+                ));
             }
             if let Some(statement) = written(&cte.query) {
                 let Some(parts) = parts.as_deref_mut() else {
                     let message = "WITH clause containing a data-modifying statement must be at the top level";
-                    return Err(self.at(Error::new("0A000", message), cte.alias.name.span));
+                    return Err(self.at(
+                        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message),
+                        cte.alias.name.span,
+                    ));
                 };
                 parts.push(self.writing_cte(cte, statement)?);
                 continue;
@@ -243,7 +249,7 @@ impl Binder<'_> {
 fn check_form(query: &ast::Query, step: &Query) -> Result<()> {
     let unsupported = |what: &str| {
         let message = format!("{what} in a recursive query is not implemented");
-        Err(Error::new("0A000", message))
+        Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     };
     if query.order_by.is_some() {
         return unsupported("ORDER BY");
@@ -261,7 +267,7 @@ fn check_form(query: &ast::Query, step: &Query) -> Result<()> {
         && !grouping.calls.is_empty()
     {
         let message = "aggregate functions are not allowed in a recursive query's recursive term";
-        return Err(Error::new("42P19", message));
+        return Err(Error::new(sqlstate::INVALID_RECURSION, message));
     }
     Ok(())
 }
@@ -317,7 +323,7 @@ fn in_step(step: &Step, id: usize, outer: &mut bool) -> usize {
 fn same_types(name: &str, base: &Query, step: Query) -> Result<Query> {
     if base.columns.len() != step.columns.len() {
         let message = "each UNION query must have the same number of columns";
-        return Err(Error::new("42601", message));
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
     }
     let mut types = Vec::with_capacity(base.columns.len());
     for (i, (own, other)) in base.columns.iter().zip(&step.columns).enumerate() {
@@ -330,7 +336,7 @@ fn same_types(name: &str, base: &Query, step: Query) -> Result<Query> {
                 own.data_type,
                 common
             );
-            return Err(Error::new("42804", message)
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message)
                 .hint("Cast the output of the non-recursive term to the correct type."));
         }
         types.push(own.data_type);

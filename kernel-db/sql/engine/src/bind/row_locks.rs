@@ -22,7 +22,7 @@ impl Binder<'_> {
             };
             let refused = |with: &str| {
                 Err(Error::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     format!("{what} is not allowed with {with}"),
                 ))
             };
@@ -53,7 +53,7 @@ impl Binder<'_> {
             {
                 let message =
                     format!("relation \"{of}\" in {what} clause not found in FROM clause");
-                return Err(Error::new("42P01", message));
+                return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
             }
         }
         Ok(())

@@ -117,7 +117,7 @@ impl Binder<'_> {
     ) -> Result<Vec<(Expr, Expr)>> {
         if left.len() != right.len() {
             let message = "unequal number of entries in row expressions";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         let mut pairs = Vec::with_capacity(left.len());
         for (l, r) in left.iter().zip(right) {
@@ -135,7 +135,10 @@ impl Binder<'_> {
         nodes: usize,
     ) -> Result<Expr> {
         let Some((last, leading)) = pairs.split_last() else {
-            return Err(Error::new("0A000", "cannot compare rows of zero length"));
+            return Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "cannot compare rows of zero length",
+            ));
         };
         let compare = |op, (l, r): &(Expr, Expr)| Expr::Compare {
             op,
@@ -211,7 +214,7 @@ impl Binder<'_> {
                 "column notation .{name} applied to type {}, which is not a composite type",
                 bound.data_type
             );
-            return Err(Error::new("42809", message));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         if let ast::Expr::Identifier(table) = unnested(record)
             && is_whole_row(&bound.expr)
@@ -221,7 +224,7 @@ impl Binder<'_> {
         let fields = self.fields_of(&bound.expr)?;
         let Some(index) = fields.iter().position(|(column, _)| *column == name) else {
             let message = format!("could not identify column \"{name}\" in record data type");
-            return Err(self.at(Error::new("42703", message), field.span));
+            return Err(self.at(Error::new(sqlstate::UNDEFINED_COLUMN, message), field.span));
         };
         Ok(field_of(bound.expr, index, fields[index].1))
     }

@@ -274,7 +274,10 @@ pub fn bind_default(catalog: &Arc<Catalog>, column: &ColumnDef) -> Result<Defini
     let place = "DEFAULT expression";
     let bound = bind_definition(catalog, &Table::default(), text, Some(column), place);
     bound.map_err(|error| match error.sqlstate() {
-        "42703" => Error::new("0A000", "cannot use column reference in DEFAULT expression"),
+        sqlstate::UNDEFINED_COLUMN => Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot use column reference in DEFAULT expression",
+        ),
         _ => error,
     })
 }

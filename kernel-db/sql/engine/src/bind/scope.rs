@@ -155,7 +155,7 @@ impl Scope {
             (found, None) => Ok(found),
             (_, Some(_)) => {
                 let message = format!("column reference \"{name}\" is ambiguous");
-                Err(Error::new("42702", message))
+                Err(Error::new(sqlstate::AMBIGUOUS_COLUMN, message))
             }
         }
     }
@@ -167,7 +167,7 @@ impl Scope {
             (found, None) => Ok(found),
             (_, Some(_)) => {
                 let message = format!("table reference \"{alias}\" is ambiguous");
-                Err(Error::new("42P09", message))
+                Err(Error::new(sqlstate::AMBIGUOUS_ALIAS, message))
             }
         }
     }
@@ -246,7 +246,10 @@ impl Binder<'_> {
                 (None, "current_role") => self.builtin("current_user", Vec::new()),
                 (None, "current_schema") => self.builtin("current_schema", Vec::new()),
                 _ => {
-                    let error = Error::new("42703", format!("column \"{name}\" does not exist"));
+                    let error = Error::new(
+                        sqlstate::UNDEFINED_COLUMN,
+                        format!("column \"{name}\" does not exist"),
+                    );
                     Err(self.at(error, id.span))
                 }
             },
@@ -335,7 +338,7 @@ impl Binder<'_> {
         let (Some(column), Some(table)) =
             (names.last(), names.len().checked_sub(2).map(|i| &names[i]))
         else {
-            return Err(Error::new("42601", "a name is missing"));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, "a name is missing"));
         };
         let place = self.column_of(table, column);
         let place = place.map_err(|e| self.at(e, parts[0].span))?;
@@ -347,18 +350,22 @@ impl Binder<'_> {
             (Some(Some(found)), None, None | Some(Name::Slot(_))) => return Ok(found),
             (_, Some(variable), _) => return Ok(variable),
             (_, None, Some(Name::Row(fields))) => match fields.is_empty() {
-                true => Error::new("55000", format!("record \"{table}\" is not assigned yet")),
+                true => Error::new(
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!("record \"{table}\" is not assigned yet"),
+                ),
                 false => {
                     let message = format!("record \"{table}\" has no field \"{column}\"");
-                    Error::new("42703", message)
+                    Error::new(sqlstate::UNDEFINED_COLUMN, message)
                 }
             },
-            (Some(None), ..) => {
-                Error::new("42703", format!("column {table}.{column} does not exist"))
-            }
+            (Some(None), ..) => Error::new(
+                sqlstate::UNDEFINED_COLUMN,
+                format!("column {table}.{column} does not exist"),
+            ),
             (None, ..) => {
                 let message = format!("missing FROM-clause entry for table \"{table}\"");
-                Error::new("42P01", message)
+                Error::new(sqlstate::UNDEFINED_TABLE, message)
             }
         };
         Err(self.at(error, parts[0].span))
@@ -425,6 +432,9 @@ impl Binder<'_> {
 }
 
 fn either(name: &str) -> Error {
-    Error::new("42702", format!("column reference \"{name}\" is ambiguous"))
-        .detail("It could refer to either a PL/pgSQL variable or a table column.")
+    Error::new(
+        sqlstate::AMBIGUOUS_COLUMN,
+        format!("column reference \"{name}\" is ambiguous"),
+    )
+    .detail("It could refer to either a PL/pgSQL variable or a table column.")
 }

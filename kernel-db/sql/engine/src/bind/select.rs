@@ -139,7 +139,7 @@ impl Binder<'_> {
                 SelectItem::Wildcard(_) => {
                     if self.scope()?.tables.is_empty() {
                         return Err(Error::new(
-                            "42601",
+                            sqlstate::SYNTAX_ERROR,
                             "SELECT * with no tables specified is not valid",
                         ));
                     }
@@ -181,7 +181,7 @@ impl Binder<'_> {
         }
         if selected.columns.len() > COLUMNS_MAX {
             return Err(Error::new(
-                "54011",
+                sqlstate::TOO_MANY_COLUMNS,
                 format!("target lists can have at most {COLUMNS_MAX} entries"),
             ));
         }
@@ -221,7 +221,7 @@ impl Binder<'_> {
         let named = if let Some(alias) = table {
             let Some(named) = self.columns_of_alias(alias)? else {
                 let message = format!("missing FROM-clause entry for table \"{alias}\"");
-                return Err(Error::new("42P01", message));
+                return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
             };
             self.check_is_no_record(alias)?;
             named
@@ -251,7 +251,7 @@ impl Binder<'_> {
                     let place = selected.place_of(expr);
                     if distinct && place >= selected.columns.len() {
                         return Err(Error::new(
-                            "42P10",
+                            sqlstate::INVALID_COLUMN_REFERENCE,
                             "for SELECT DISTINCT, ORDER BY expressions must appear in select list",
                         ));
                     }
@@ -291,7 +291,7 @@ impl Binder<'_> {
             let new = !leading.contains(&key.column);
             if new && !places.contains(&key.column) && leading.len() < places.len() {
                 return Err(Error::new(
-                    "42P10",
+                    sqlstate::INVALID_COLUMN_REFERENCE,
                     "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
                 ));
             }
@@ -323,7 +323,10 @@ impl Binder<'_> {
                     != format!("{:?}", selected.project[second])
             {
                 return Err(self.at(
-                    Error::new("42702", format!("ORDER BY \"{name}\" is ambiguous")),
+                    Error::new(
+                        sqlstate::AMBIGUOUS_COLUMN,
+                        format!("ORDER BY \"{name}\" is ambiguous"),
+                    ),
                     id.span,
                 ));
             }
@@ -339,7 +342,7 @@ pub(super) fn check_comparable(data_type: DataType) -> Result<()> {
         return Ok(());
     }
     let message = format!("could not identify an equality operator for type {data_type}");
-    Err(Error::new("42883", message))
+    Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
 }
 
 impl Selected {
@@ -376,7 +379,7 @@ pub(super) fn ordinal(e: &ast::Expr, columns: usize) -> Result<Option<usize>> {
     match digits.parse::<usize>() {
         Ok(n) if (1..=columns).contains(&n) => Ok(Some(n - 1)),
         _ => Err(Error::new(
-            "42P10",
+            sqlstate::INVALID_COLUMN_REFERENCE,
             format!("ORDER BY position {digits} is not in select list"),
         )),
     }

@@ -65,7 +65,7 @@ impl Binder<'_> {
         match (calls.len(), &bound.expr) {
             (0, _) | (1, Expr::Column(SET_PLACES)) => Ok((bound, calls.pop().flatten())),
             _ => Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "set-returning functions must appear at top level of FROM",
             )),
         }
@@ -155,7 +155,7 @@ impl SetCalls {
             if calls.iter().any(|call| call.columns.is_empty()) {
                 let message =
                     "function returning record called in context that cannot accept type record";
-                return Err(Error::new("0A000", message));
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             let real = level.iter().map(|index| SET_PLACES + index).zip(offset..);
             places.0.extend(real);
@@ -187,7 +187,7 @@ impl Places {
 
 pub(super) fn misplaced() -> Error {
     Error::new(
-        "0A000",
+        sqlstate::FEATURE_NOT_SUPPORTED,
         "set-returning functions are not allowed in this position",
     )
     .hint("put it into FROM: SELECT g FROM generate_series(1, 3) AS g")

@@ -41,7 +41,7 @@ pub fn name_in_text(text: &str) -> Result<(Option<String>, String)> {
     let mut parts = identifier_list(text, '.').unwrap_or_default();
     match parts.pop() {
         Some(name) => Ok((parts.pop(), name)),
-        None => Err(Error::new("42602", "invalid name syntax")),
+        None => Err(Error::new(sqlstate::INVALID_NAME, "invalid name syntax")),
     }
 }
 

@@ -28,7 +28,10 @@ impl Binder<'_> {
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
         let query = self.query(query)?;
         let [column] = query.columns.as_slice() else {
-            return Err(Error::new("42601", "subquery must return only one column"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "subquery must return only one column",
+            ));
         };
         let data_type = column.data_type;
         Ok(Typed::new(
@@ -80,7 +83,7 @@ pub(super) fn check_width(query: &Query, fields: usize) -> Result<()> {
         Ordering::Less => "few",
     };
     Err(Error::new(
-        "42601",
+        sqlstate::SYNTAX_ERROR,
         format!("subquery has too {what} columns"),
     ))
 }

@@ -27,7 +27,10 @@ impl Binder<'_> {
             for arg in args {
                 let FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Function(call))) = arg
                 else {
-                    return Err(Error::new("42601", "ROWS FROM takes function calls"));
+                    return Err(Error::new(
+                        sqlstate::SYNTAX_ERROR,
+                        "ROWS FROM takes function calls",
+                    ));
                 };
                 self.table_calls(call.clone(), &mut calls)?;
             }
@@ -48,10 +51,13 @@ impl Binder<'_> {
         }
         if calls.iter().any(|call| call.columns.is_empty()) {
             let message = "a column definition list is required for functions returning \"record\"";
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         let Some(first) = calls.first() else {
-            return Err(Error::new("42601", "ROWS FROM takes function calls"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "ROWS FROM takes function calls",
+            ));
         };
         let alias_name = alias.and_then(alias_name);
         let alias_name = alias_name.unwrap_or_else(|| first.name.clone());
@@ -109,12 +115,15 @@ impl Binder<'_> {
         for definition in list {
             let name = ident(&definition.name);
             let Some(data_type) = &definition.data_type else {
-                let error = Error::new("42601", format!("column \"{name}\" has no type"));
+                let error = Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    format!("column \"{name}\" has no type"),
+                );
                 return Err(self.at(error, definition.name.span));
             };
             if columns.iter().any(|(other, _)| *other == name) {
                 let message = format!("column name \"{name}\" specified more than once");
-                return Err(Error::new("42701", message));
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
             let null = ast::Expr::value(ast::Value::Null);
             columns.push((name, self.cast(&null, data_type)?.data_type));
@@ -160,7 +169,7 @@ fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) ->
         [_] => "a column definition list is only allowed for functions returning \"record\"",
         _ => "several functions cannot have a column definition list",
     };
-    Err(Error::new("42601", message))
+    Err(Error::new(sqlstate::SYNTAX_ERROR, message))
 }
 
 fn plain_call(name: &ast::ObjectName, args: &[FunctionArg]) -> ast::Function {

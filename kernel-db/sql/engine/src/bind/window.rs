@@ -39,14 +39,14 @@ pub fn check_has_over(name: &str) -> Result<()> {
     match own_function(name) {
         None => Ok(()),
         Some(_) => Err(Error::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("window function {name} requires an OVER clause"),
         )),
     }
 }
 
 pub(super) fn windowing(message: impl Into<String>) -> Error {
-    Error::new("42P20", message)
+    Error::new(sqlstate::WINDOWING_ERROR, message)
 }
 
 impl Binder<'_> {
@@ -79,7 +79,7 @@ impl Binder<'_> {
             let message = format!(
                 "OVER specified, but {name} is not a window function nor an aggregate function"
             );
-            return Ok(Error::new("42809", message));
+            return Ok(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         self.unknown_call(call)
     }
@@ -90,7 +90,7 @@ impl Binder<'_> {
         };
         match (level.forbidden, level.no_windows) {
             (Some(super::aggregate::IN_AGGREGATE), _) => Err(Error::new(
-                "42803",
+                sqlstate::GROUPING_ERROR,
                 "aggregate function calls cannot contain window function calls",
             )),
             (Some(place), _) => {
@@ -185,7 +185,7 @@ impl Binder<'_> {
             && types.first() == Some(&DataType::Unknown)
         {
             let message = "could not determine polymorphic type because input has type unknown";
-            return Err(Error::new("42804", message));
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         // The number among them: of buckets, or of rows.
         let number = match function {

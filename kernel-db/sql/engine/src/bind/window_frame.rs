@@ -110,8 +110,8 @@ impl Binder<'_> {
         let value = value?;
         let from = value.data_type;
         let (context, code) = match units {
-            WindowFrameUnits::Range => (CastContext::Implicit, "0A000"),
-            _ => (CastContext::Assignment, "42804"),
+            WindowFrameUnits::Range => (CastContext::Implicit, sqlstate::FEATURE_NOT_SUPPORTED),
+            _ => (CastContext::Assignment, sqlstate::DATATYPE_MISMATCH),
         };
         let expr = self.coerce(value, taken, context)?.ok_or_else(|| {
             let message = format!("argument of {units} must be type {taken}, not type {from}");
@@ -119,7 +119,7 @@ impl Binder<'_> {
         })?;
         if expr.max_column().is_some() {
             let message = format!("argument of {units} must not contain variables");
-            return Err(Error::new("42P10", message));
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
         }
         let expr = self.assign(Typed::new(expr, taken), computed, None)?;
         Ok(match bound {

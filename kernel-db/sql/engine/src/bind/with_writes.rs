@@ -59,7 +59,12 @@ impl Binder<'_> {
                 let (delete, columns) = self.delete(delete)?;
                 (Kind::Delete, Plan::Delete(delete), columns)
             }
-            _ => return Err(Error::new("0A000", "MERGE not supported in WITH query")),
+            _ => {
+                return Err(Error::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "MERGE not supported in WITH query",
+                ));
+            }
         })
     }
 
@@ -79,7 +84,10 @@ impl Binder<'_> {
             let message = format!(
                 "WITH query \"{name}\" has {available} columns available but {given} columns specified"
             );
-            return Err(self.at(Error::new("42P10", message), cte.alias.name.span));
+            return Err(self.at(
+                Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message),
+                cte.alias.name.span,
+            ));
         }
         for (column, given) in columns.iter_mut().zip(&cte.alias.columns) {
             column.0 = ident(&given.name);
@@ -88,7 +96,10 @@ impl Binder<'_> {
         self.next_working += 1;
         let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
         let of = match columns.is_empty() {
-            true => CteOf::Hidden(Box::new(Error::new("0A000", message))),
+            true => CteOf::Hidden(Box::new(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                message,
+            ))),
             false => CteOf::Written { id, columns },
         };
         let cte = Some((name.clone(), id));

@@ -41,7 +41,7 @@ impl Binder<'_> {
             || !insert.assignments.is_empty()
         {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 "this form of INSERT is not valid PostgreSQL syntax",
             ));
         }
@@ -65,10 +65,11 @@ impl Binder<'_> {
             None => None,
             Some(ast::OnInsert::OnConflict(on)) => Some(self.on_conflict(&table, &alias, on)?),
             Some(_) => {
-                return Err(
-                    Error::new("42601", "ON DUPLICATE KEY is not valid PostgreSQL syntax")
-                        .hint("use ON CONFLICT"),
-                );
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "ON DUPLICATE KEY is not valid PostgreSQL syntax",
+                )
+                .hint("use ON CONFLICT"));
             }
         };
         let assigned = conflict.as_ref().map_or(&[][..], Conflict::assignments);
@@ -119,7 +120,7 @@ impl Binder<'_> {
             let column = &table.columns[place].name;
             if targets.contains(&place) {
                 return Err(Error::new(
-                    "42701",
+                    sqlstate::DUPLICATE_COLUMN,
                     format!("column \"{column}\" specified more than once"),
                 ));
             }
@@ -294,7 +295,7 @@ impl Binder<'_> {
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<(Update, Vec<Column>)> {
         if !update.table.joins.is_empty() || !update.order_by.is_empty() || update.limit.is_some() {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 "UPDATE takes no JOIN on its target, ORDER BY or LIMIT",
             ));
         }
@@ -346,7 +347,7 @@ impl Binder<'_> {
         let (ast::FromTable::WithFromKeyword(list) | ast::FromTable::WithoutKeyword(list)) =
             &delete.from;
         let [target] = list.as_slice() else {
-            return Err(Error::new("42601", "DELETE takes one table"));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, "DELETE takes one table"));
         };
         if !target.joins.is_empty()
             || !delete.tables.is_empty()
@@ -354,7 +355,7 @@ impl Binder<'_> {
             || delete.limit.is_some()
         {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 "DELETE takes one target table, and no JOIN, ORDER BY or LIMIT",
             ));
         }
@@ -398,7 +399,10 @@ impl Binder<'_> {
             ..
         } = relation
         else {
-            return Err(Error::new("42601", "UPDATE and DELETE take a table"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "UPDATE and DELETE take a table",
+            ));
         };
         let table = self.target(name)?;
         let alias = alias
@@ -429,7 +433,7 @@ fn in_assignments(list: &[Assignment]) -> bool {
 
 pub(super) fn no_column(table: &Table, column: &str) -> Error {
     Error::new(
-        "42703",
+        sqlstate::UNDEFINED_COLUMN,
         format!(
             "column \"{column}\" of relation \"{}\" does not exist",
             table.name
@@ -441,13 +445,13 @@ pub(super) fn no_column(table: &Table, column: &str) -> Error {
 fn check_count(given: usize, targets: usize, named: bool) -> Result<()> {
     if named && given < targets {
         return Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "INSERT has more target columns than expressions",
         ));
     }
     if given > targets {
         return Err(Error::new(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             "INSERT has more expressions than target columns",
         ));
     }

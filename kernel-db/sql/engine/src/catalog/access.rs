@@ -22,7 +22,7 @@ const NOBODY: u32 = u32::MAX;
 
 /// 42501.
 pub fn denied(message: impl Into<String>) -> Error {
-    Error::new("42501", message)
+    Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
 }
 
 impl Secured<'_> {
@@ -67,7 +67,9 @@ impl Catalog {
     }
 
     fn role_to_set(&self, name: &str) -> Result<u32> {
-        let found = self.existing_role(name).map_err(|e| e.recode("22023"));
+        let found = self
+            .existing_role(name)
+            .map_err(|e| e.recode(sqlstate::INVALID_PARAMETER_VALUE));
         found.map(|role| role.meta.oid)
     }
 
@@ -259,7 +261,12 @@ impl Catalog {
         database: &Database,
         authenticated: bool,
     ) -> Result<Option<&Arc<Role>>> {
-        let refused = |why: &str| Err(Error::new("28000", format!("role \"{user}\" {why}")));
+        let refused = |why: &str| {
+            Err(Error::new(
+                sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+                format!("role \"{user}\" {why}"),
+            ))
+        };
         match self.role(user) {
             None if authenticated => refused("does not exist"),
             None => Ok(None),

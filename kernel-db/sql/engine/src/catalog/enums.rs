@@ -54,7 +54,7 @@ impl EnumDef {
         let found = self.position(text).map(|at| self.value(&self.labels[at]));
         found.ok_or_else(|| {
             Error::new(
-                "22P02",
+                sqlstate::INVALID_TEXT_REPRESENTATION,
                 format!("invalid input value for enum {}: \"{text}\"", self.name),
             )
         })
@@ -63,14 +63,15 @@ impl EnumDef {
     /// Checks a name for a new or renamed label.
     pub fn check_label(&self, name: &str) -> Result<()> {
         if name.len() > LABEL_BYTES_MAX {
-            return Err(
-                Error::new("42602", format!("invalid enum label \"{name}\""))
-                    .detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")),
-            );
+            return Err(Error::new(
+                sqlstate::INVALID_NAME,
+                format!("invalid enum label \"{name}\""),
+            )
+            .detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")));
         }
         match self.position(name) {
             Some(_) => Err(Error::new(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("enum label \"{name}\" already exists"),
             )),
             None => Ok(()),
@@ -82,7 +83,7 @@ impl EnumDef {
         self.check_label(name)?;
         if self.labels.len() >= LABELS_MAX {
             return Err(Error::new(
-                "54000",
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!("an enum has at most {LABELS_MAX} labels"),
             ));
         }
@@ -95,7 +96,7 @@ impl EnumDef {
             }
             (Some(before), Some(_)) => {
                 let message = format!("too many enum labels were added after \"{}\"", before.name);
-                return Err(Error::new("54000", message)
+                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
                     .hint("create a new type with all labels, and change the columns to it"));
             }
         };
@@ -126,6 +127,11 @@ impl Catalog {
             _ => None,
         };
         let oid = data_type.oid();
-        found.ok_or_else(|| Error::new("42704", format!("type with OID {oid} does not exist")))
+        found.ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type with OID {oid} does not exist"),
+            )
+        })
     }
 }

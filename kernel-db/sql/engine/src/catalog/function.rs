@@ -247,7 +247,12 @@ impl FunctionDef {
         }
         let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
         let def = catalog.object(self.id).and_then(super::Object::as_function);
-        let dropped = || Error::new("42883", format!("function {} does not exist", self.name));
+        let dropped = || {
+            Error::new(
+                sqlstate::UNDEFINED_FUNCTION,
+                format!("function {} does not exist", self.name),
+            )
+        };
         Ok(Some(catalog.callable(def.ok_or_else(dropped)?)))
     }
 
@@ -339,7 +344,7 @@ mod compiling {
 
     fn too_deep() -> Error {
         let message = format!("a chain of function calls is more than {CALL_DEPTH_MAX} deep");
-        Error::new("54001", message).hint("merge some of the functions")
+        Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message).hint("merge some of the functions")
     }
 
     pub fn is_innermost(id: u32) -> bool {

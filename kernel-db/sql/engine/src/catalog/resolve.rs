@@ -96,7 +96,7 @@ impl Catalog {
             return Ok(());
         }
         let message = format!("cross-database references are not implemented: \"{name}\"");
-        Err(Error::new("0A000", message))
+        Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     }
 
     /// A stored schema of the handle's database.
@@ -244,11 +244,11 @@ impl Catalog {
     pub fn creation_schema(&mut self, schema: Option<&str>) -> Result<Arc<Schema>> {
         let Some(name) = schema.or(self.current_schema()) else {
             let message = "no schema has been selected to create in";
-            return Err(Error::new("3F000", message));
+            return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
         };
         if name.starts_with("pg_temp_") && Some(name) != self.scope.temp.as_deref() {
             let message = "cannot create relations in temporary schemas of other sessions";
-            return Err(Error::new("42P16", message));
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let is_temporary = name.starts_with(PG_TEMP);
         let (place, needed) = match self.schema(name) {
@@ -269,7 +269,7 @@ impl Catalog {
             (KERNEL_SCHEMA, _) => name.to_string(),
             _ if is_built_in_schema(name) => {
                 let message = "permission denied: the system's schemas cannot be changed";
-                return Err(Error::new("42501", message));
+                return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
             }
             _ => return Err(no_schema(name)),
         };
@@ -287,5 +287,8 @@ impl Catalog {
 
 /// 3F000.
 pub fn no_schema(name: &str) -> Error {
-    Error::new("3F000", format!("schema \"{name}\" does not exist"))
+    Error::new(
+        sqlstate::INVALID_SCHEMA_NAME,
+        format!("schema \"{name}\" does not exist"),
+    )
 }

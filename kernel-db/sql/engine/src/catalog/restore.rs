@@ -21,7 +21,7 @@ impl Restore {
             "the restore of backup {} into this cluster is unfinished",
             self.backup
         );
-        Error::new("55000", message)
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .hint("run `dbos backup restore` with that backup again, or destroy the cluster")
     }
 }

@@ -102,7 +102,12 @@ impl Catalog {
 
     /// 42704 if there is no such role.
     pub fn existing_role(&self, name: &str) -> Result<&Arc<Role>> {
-        let missing = || Error::new("42704", format!("role \"{name}\" does not exist"));
+        let missing = || {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("role \"{name}\" does not exist"),
+            )
+        };
         self.role(name).ok_or_else(missing)
     }
 

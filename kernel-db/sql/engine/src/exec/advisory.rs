@@ -75,7 +75,7 @@ impl SessionCall {
 
 pub fn too_many_locks() -> Error {
     let hint = format!("a transaction and a session may each hold {LOCKS_MAX} advisory locks");
-    Error::new("53200", "out of shared memory").hint(hint)
+    Error::new(sqlstate::OUT_OF_MEMORY, "out of shared memory").hint(hint)
 }
 
 /// Calls the function `name`, such as `pg_try_advisory_xact_lock_shared`. No argument is NULL.
@@ -183,7 +183,7 @@ fn not_held(shared: bool) -> Notice {
     let kind = if shared { "ShareLock" } else { "ExclusiveLock" };
     Notice {
         severity: "WARNING".to_string(),
-        sqlstate: "01000".to_string(),
+        sqlstate: sqlstate::WARNING.to_string(),
         message: format!("you don't own a lock of type {kind}"),
         detail: None,
         hint: None,

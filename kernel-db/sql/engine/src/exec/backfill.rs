@@ -80,5 +80,8 @@ fn read(
 }
 
 pub fn dropped_index() -> Error {
-    Error::new("42704", "the index was dropped while it was being built")
+    Error::new(
+        sqlstate::UNDEFINED_OBJECT,
+        "the index was dropped while it was being built",
+    )
 }

@@ -362,7 +362,10 @@ pub fn finish<T>(result: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {
     // A run that is repeated shows nothing to its client. Any other error may quote a row.
     let is_repeated = result.as_ref().is_err_and(|e| e.class() == Class::Retry);
     // A gateway's store ends a run with this error in order to fetch a row, and then repeats it.
-    let is_internal = !ctx.raised && result.as_ref().is_err_and(|e| e.sqlstate() == "XX000");
+    let is_internal = !ctx.raised
+        && result
+            .as_ref()
+            .is_err_and(|e| e.sqlstate() == sqlstate::INTERNAL_ERROR);
     Pending::with(ctx, |pending, ctx| {
         pending.writes.clear();
         if is_internal {

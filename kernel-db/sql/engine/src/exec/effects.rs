@@ -19,7 +19,7 @@ impl ExecCtx<'_> {
         let is_hidden = !is_explicit && self.has_set("default_transaction_read_only");
         if is_hidden || definition(READ_ONLY).is_some_and(|own| own.value(context) == "on") {
             let message = format!("cannot {what} in a read-only transaction");
-            return Err(Error::new("25006", message));
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         self.require_side_effects(what)
     }

@@ -173,7 +173,7 @@ pub(super) fn rival_row(
     row.map(Some).ok_or_else(|| {
         let name = &index.name;
         let message = format!("index \"{name}\" has an entry for a row that does not exist");
-        Error::new("XX001", message)
+        Error::new(sqlstate::DATA_CORRUPTED, message)
     })
 }
 
@@ -199,7 +199,7 @@ pub(super) fn check_rival_unread(
         return Ok(());
     }
     let message = "could not serialize access due to read/write dependencies among transactions";
-    Err(Error::retry("40001", message).hint("run the transaction again"))
+    Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message).hint("run the transaction again"))
 }
 
 /// Announces calls of [`Entry::rival`] for all of `rows`, so that the store can batch them.

@@ -250,14 +250,17 @@ fn cast_value(
 #[cold]
 pub(super) fn no_value(expr: &Expr) -> Error {
     match expr {
-        Expr::Param(i) => Error::new("08P01", format!("parameter ${} has no value", i + 1)),
+        Expr::Param(i) => Error::new(
+            sqlstate::PROTOCOL_VIOLATION,
+            format!("parameter ${} has no value", i + 1),
+        ),
         other => Error::internal(format!("the row has no {other:?}")),
     }
 }
 
 pub(super) fn more_than_one_row() -> Error {
     let message = "more than one row returned by a subquery used as an expression";
-    Error::new("21000", message)
+    Error::new(sqlstate::CARDINALITY_VIOLATION, message)
 }
 
 pub(crate) fn eval_all(
@@ -442,7 +445,7 @@ fn enter(
     ctx.step()?;
     if ctx.depth >= super::CALL_DEPTH_MAX {
         return Err(Error::new(
-            "54001",
+            sqlstate::STATEMENT_TOO_COMPLEX,
             format!(
                 "stack depth limit exceeded: more than {} nested function calls",
                 super::CALL_DEPTH_MAX

@@ -155,7 +155,10 @@ impl Hashed {
                 key = (!values.iter().any(Value::is_null)).then(|| GroupKey::new(&values));
             }
             match loader.add(key, row.split_off(step.offset), ctx) {
-                Err(error) if rows_max.is_some() && error.sqlstate() == "54000" => {
+                Err(error)
+                    if rows_max.is_some()
+                        && error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED =>
+                {
                     Ok(ControlFlow::Break(()))
                 }
                 added => added.map(ControlFlow::Continue),

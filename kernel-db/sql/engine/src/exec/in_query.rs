@@ -106,7 +106,7 @@ fn push(disk: &mut DiskTableBuilder, row: &[Value], ctx: &mut ExecCtx<'_>) -> Re
 /// None in place of a limit's error.
 fn within_limits<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
-        Err(error) if error.sqlstate() == "54000" => Ok(None),
+        Err(error) if error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED => Ok(None),
         other => other.map(Some),
     }
 }

@@ -52,7 +52,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
 
 /// False for an error that stops the whole run, such as a cancel or a lost leader.
 fn is_about_a_row(error: &Error) -> bool {
-    error.class() == Class::Request && error.sqlstate() != "57014"
+    error.class() == Class::Request && error.sqlstate() != sqlstate::QUERY_CANCELED
 }
 
 fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
@@ -290,7 +290,7 @@ impl Writer<'_> {
         match ctx.store.get(&key, slot)? {
             Some(_) => Ok(()),
             None => Err(Error::new(
-                "40001",
+                sqlstate::SERIALIZATION_FAILURE,
                 "could not serialize access due to concurrent update",
             )),
         }
@@ -350,7 +350,7 @@ impl Writer<'_> {
         if updated.is_some_and(|updated| updated.contains(&old_key()))
             || ctx.has_earlier_writes() && ctx.was_written(&old_key())
         {
-            return Err(Error::new("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time")
+            return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
                 .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
         }
         // Another row than before the statement, if that one was moved by it.
@@ -381,7 +381,7 @@ fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         .and_then(|n| i64::try_from(n + slot).ok());
     id.map(Value::Int8).ok_or_else(|| {
         Error::new(
-            "54000",
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("table \"{}\" has no row ids left", table.name),
         )
     })

@@ -113,7 +113,8 @@ pub fn entry_key(table: &Table, index: &Index, row: &[Value]) -> Vec<u8> {
 
 /// The value of an entry in whose key the primary key begins at offset `begins`.
 pub fn entry_value(begins: usize) -> Result<Bytes> {
-    let begins = u32::try_from(begins).map_err(|_| Error::new("54000", "index key is too long"))?;
+    let begins = u32::try_from(begins)
+        .map_err(|_| Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "index key is too long"))?;
     Ok(begins_at(begins))
 }
 
@@ -157,7 +158,7 @@ pub(super) fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<P
         .and_then(|b| usize::try_from(b).ok());
     let primary = begins
         .and_then(|b| key.get(b..))
-        .ok_or_else(|| Error::new("XX001", "an index entry is damaged"))?;
+        .ok_or_else(|| Error::new(sqlstate::DATA_CORRUPTED, "an index entry is damaged"))?;
     let mut out = pooled(table, 0);
     out.extend_from_slice(primary);
     Ok(out)

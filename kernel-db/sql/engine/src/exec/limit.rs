@@ -20,8 +20,20 @@ impl<'q> Limit<'q> {
     /// None if the limit is zero.
     #[inline]
     pub fn new(query: &'q Query, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Option<Self>> {
-        let left = count(query.limit.as_ref(), "LIMIT", "2201W", frame, ctx)?;
-        let skip = count(query.offset.as_ref(), "OFFSET", "2201X", frame, ctx)?;
+        let left = count(
+            query.limit.as_ref(),
+            "LIMIT",
+            sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
+            frame,
+            ctx,
+        )?;
+        let skip = count(
+            query.offset.as_ref(),
+            "OFFSET",
+            sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE,
+            frame,
+            ctx,
+        )?;
         Ok((left != Some(0)).then(|| Self {
             query,
             skip: skip.unwrap_or(0),

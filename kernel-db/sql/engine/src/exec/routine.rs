@@ -163,7 +163,7 @@ fn check_result(def: &FunctionDef, returns: &[DataType], last: Option<&Prepared>
             "return type mismatch in function declared to return {}",
             def.returns.data_type.name()
         );
-        Err(Error::new("42P13", message).detail(detail))
+        Err(Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message).detail(detail))
     };
     let Some(last) = last.filter(|l| !l.columns.is_empty()) else {
         return mismatch(

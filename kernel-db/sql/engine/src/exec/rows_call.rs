@@ -140,7 +140,7 @@ fn check_record(fields: &[Value], call: &RowsCall) -> Result<()> {
 
 fn record_mismatch() -> Error {
     let message = "function return row and query-specified return row do not match";
-    Error::new("42804", message)
+    Error::new(sqlstate::DATATYPE_MISMATCH, message)
 }
 
 /// `generate_series`. Each value is the one before it plus the step.
@@ -164,14 +164,17 @@ impl<'p> Series<'p> {
         };
         let beyond = compare(&step, &zero);
         if beyond.is_eq() {
-            return Err(Error::new("22023", "step size cannot equal zero"));
+            return Err(Error::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "step size cannot equal zero",
+            ));
         }
         for value in [&start, &stop, &step] {
             let is_number = matches!(value.data_type(), crate::DataType::Numeric);
             let text = is_number.then(|| crate::text::to_text(value)).flatten();
             if text.is_some_and(|text| text.ends_with(char::is_alphabetic)) {
                 let message = "arguments of generate_series cannot be NaN or infinity";
-                return Err(Error::new("22023", message));
+                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
             }
         }
         Ok(Cursor::Series(Self {

@@ -119,7 +119,7 @@ pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>)
         let message = format!(
             "setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})"
         );
-        return Err(Error::new("22003", message));
+        return Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
     }
     require_reach(false, ctx)?;
     ctx.step()?;
@@ -169,7 +169,7 @@ pub fn current_value(sequence: &Sequence, ctx: &ExecCtx<'_>) -> Result<Value> {
     let value = current_of(sequence.meta.oid, ctx).ok_or_else(|| {
         let name = &sequence.name;
         let message = format!("currval of sequence \"{name}\" is not yet defined in this session");
-        Error::new("55000", message)
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     });
     value.map(Value::Int8)
 }
@@ -179,7 +179,12 @@ pub fn last_value(ctx: &ExecCtx<'_>) -> Result<Value> {
     let oid = ctx.sequences.last.or_else(earlier);
     let exists = |oid: &u32| ctx.catalog().object(*oid).is_some();
     let value = oid.filter(exists).and_then(|oid| current_of(oid, ctx));
-    let undefined = || Error::new("55000", "lastval is not yet defined in this session");
+    let undefined = || {
+        Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "lastval is not yet defined in this session",
+        )
+    };
     value.map(Value::Int8).ok_or_else(undefined)
 }
 
@@ -198,7 +203,7 @@ fn exhausted(sequence: &Sequence) -> Error {
     };
     let name = &sequence.name;
     Error::new(
-        "2200H",
+        sqlstate::SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
         format!("nextval: reached {bound} value of sequence \"{name}\" ({limit})"),
     )
 }

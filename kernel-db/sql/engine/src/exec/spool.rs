@@ -67,5 +67,8 @@ impl Spool {
 }
 
 fn damaged() -> Error {
-    Error::new("XX001", "a temporary file of the statement is damaged")
+    Error::new(
+        sqlstate::DATA_CORRUPTED,
+        "a temporary file of the statement is damaged",
+    )
 }

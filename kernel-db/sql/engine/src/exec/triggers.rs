@@ -188,7 +188,7 @@ fn adopt(
         |(value, column): (&Value, &crate::catalog::ColumnDef)| value.is_of(column.data_type);
     if returned.len() != columns.len() || !returned.iter().zip(columns).all(fits) {
         let message = "returned row structure does not match the structure of the triggering table";
-        return Err(Error::new("42804", message));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     change_row(rules, row, ctx, |row, _| {
         for (position, column) in columns.iter().enumerate() {
@@ -249,7 +249,10 @@ pub(super) fn check_untouched(
     let message = format!(
         "tuple to be {verb} was already modified by an operation triggered by the current command"
     );
-    Err(Error::new("27000", message).hint("use an AFTER trigger to change other rows"))
+    Err(
+        Error::new(sqlstate::TRIGGERED_DATA_CHANGE_VIOLATION, message)
+            .hint("use an AFTER trigger to change other rows"),
+    )
 }
 
 /// Queues the AFTER triggers of a row that was written.

@@ -48,7 +48,7 @@ impl<'a> UniqueKey<'a> {
             None => self.table.primary_key.iter().map(|c| column(*c)).collect(),
         };
         let (names, values) = (names.join(", "), list(&self.values));
-        Error::new("23505", message)
+        Error::new(sqlstate::UNIQUE_VIOLATION, message)
             .detail(format!("Key ({names})=({values}) {what}."))
             .about(subject(self.table, None, Some(self.name())))
     }
@@ -78,7 +78,7 @@ pub(super) fn null_written(table: &Table, column: &str, row: &[Value]) -> Error 
         "null value in column \"{column}\" of relation \"{}\" violates not-null constraint",
         table.name
     );
-    Error::new("23502", message)
+    Error::new(sqlstate::NOT_NULL_VIOLATION, message)
         .detail(failing_row(table, row))
         .about(subject(table, Some(column), None))
 }
@@ -87,14 +87,14 @@ pub(super) fn null_written(table: &Table, column: &str, row: &[Value]) -> Error 
 pub(super) fn null_found(table: &Table, column: &str) -> Error {
     let name = &table.name;
     let message = format!("column \"{column}\" of relation \"{name}\" contains null values");
-    Error::new("23502", message).about(subject(table, Some(column), None))
+    Error::new(sqlstate::NOT_NULL_VIOLATION, message).about(subject(table, Some(column), None))
 }
 
 /// 23514 for a written row.
 pub(super) fn check_failed(table: &Table, check: &str, row: &[Value]) -> Error {
     let name = &table.name;
     let message = format!("new row for relation \"{name}\" violates check constraint \"{check}\"");
-    Error::new("23514", message)
+    Error::new(sqlstate::CHECK_VIOLATION, message)
         .detail(failing_row(table, row))
         .about(subject(table, None, Some(check)))
 }
@@ -104,7 +104,7 @@ pub(super) fn check_violated(table: &Table, check: &str) -> Error {
     let name = &table.name;
     let message =
         format!("check constraint \"{check}\" of relation \"{name}\" is violated by some row");
-    Error::new("23514", message).about(subject(table, None, Some(check)))
+    Error::new(sqlstate::CHECK_VIOLATION, message).about(subject(table, None, Some(check)))
 }
 
 fn key_text(side: &Side, key: &[Value]) -> String {
@@ -128,7 +128,7 @@ pub(super) fn parent_missing(link: &Link, key: &[Value]) -> Error {
             link.parent.table.name
         ),
     };
-    Error::new("23503", message)
+    Error::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
         .detail(detail)
         .about(subject(child, None, Some(name)))
 }
@@ -141,7 +141,7 @@ pub(super) fn still_referenced(link: &Link, key: &[Value]) -> Error {
         link.parent.table.name, child.name
     );
     let key = key_text(&link.parent, key);
-    Error::new("23503", message)
+    Error::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
         .detail(format!(
             "{key} is still referenced from table \"{}\".",
             child.name

@@ -263,7 +263,10 @@ impl<'a> Partition<'a> {
                 None => Value::Null,
                 Some(n) if n < 1 => {
                     let message = "argument of nth_value must be greater than zero";
-                    return Err(Error::new("22016", message));
+                    return Err(Error::new(
+                        sqlstate::INVALID_ARGUMENT_FOR_NTH_VALUE_FUNCTION,
+                        message,
+                    ));
                 }
                 Some(n) => {
                     let n = usize::try_from(n - 1).unwrap_or(usize::MAX);
@@ -311,7 +314,10 @@ impl<'a> Partition<'a> {
         };
         let Some(buckets) = usize::try_from(buckets).ok().filter(|n| *n > 0) else {
             let message = "argument of ntile must be greater than zero";
-            return Err(Error::new("22014", message));
+            return Err(Error::new(
+                sqlstate::INVALID_ARGUMENT_FOR_NTILE_FUNCTION,
+                message,
+            ));
         };
         let (size, longer) = (self.rows.len() / buckets, self.rows.len() % buckets);
         let of_longer = longer * (size + 1);
@@ -334,7 +340,8 @@ fn size(value: &Value) -> usize {
 
 fn too_long() -> Error {
     let message = format!("window aggregates would keep more than {BYTES_MAX} bytes for one query");
-    Error::new("54000", message).hint("use a frame that does not grow, or fewer rows")
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .hint("use a frame that does not grow, or fewer rows")
 }
 
 fn number(n: usize) -> Value {

@@ -60,9 +60,11 @@ impl Bounds {
                 Err(Error::new(code, message))
             };
             match eval(offset, frame, ctx)? {
-                Value::Null => refused("22004", "null"),
-                by if compare(&by, &zero).is_lt() => refused("22013", "negative"),
-                by if is_nan(&by) => refused("22013", "NaN"),
+                Value::Null => refused(sqlstate::NULL_VALUE_NOT_ALLOWED, "null"),
+                by if compare(&by, &zero).is_lt() => {
+                    refused(sqlstate::INVALID_PRECEDING_OR_FOLLOWING_SIZE, "negative")
+                }
+                by if is_nan(&by) => refused(sqlstate::INVALID_PRECEDING_OR_FOLLOWING_SIZE, "NaN"),
                 by => Ok(Edge::Offset { by, preceding }),
             }
         };

@@ -51,8 +51,9 @@ fn check_matched_once(joined: &[Vec<Value>], clause: usize) -> Result<()> {
     if acted_on.all(|row| seen.insert(GroupKey::new(&row[clause + 1..]))) {
         return Ok(());
     }
-    Err(
-        Error::new("21000", "MERGE command cannot affect row a second time")
-            .hint("Ensure that not more than one source row matches any one target row."),
+    Err(Error::new(
+        sqlstate::CARDINALITY_VIOLATION,
+        "MERGE command cannot affect row a second time",
     )
+    .hint("Ensure that not more than one source row matches any one target row."))
 }

@@ -157,7 +157,7 @@ fn check_length(table: &Table, length: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::new(
-        "54000",
+        sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!(
             "row of \"{}\" is {length} bytes long; at most {ROW_BYTES_MAX} are allowed",
             table.name,

@@ -20,7 +20,12 @@ pub(super) static FUNCTIONS: &[Overload] = &[
 
 fn end(context: &FnCtx<'_>, pick: fn(&[EnumLabel]) -> Option<&EnumLabel>) -> Result<Value> {
     let def = catalog_of(context).enum_of(context.ret)?;
-    let empty = || Error::new("55000", format!("enum {} contains no values", def.name));
+    let empty = || {
+        Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("enum {} contains no values", def.name),
+        )
+    };
     pick(&def.labels)
         .map(|label| def.value(label))
         .ok_or_else(empty)

@@ -58,7 +58,7 @@ fn expect<'a>(function: &SetFunction, text: &'a str, kind: Kind) -> Result<&'a s
         return Ok(text);
     }
     Err(Error::new(
-        "22023",
+        sqlstate::INVALID_PARAMETER_VALUE,
         format!("cannot call {} on a non-{}", function.name, kind.name()),
     ))
 }
@@ -139,7 +139,8 @@ fn record(function: &SetFunction, object: &str, ctx: &mut ExecCtx<'_>) -> Result
         let text = match to.element() {
             Some(element) if Kind::of(json) == Kind::Array => Some(array_literal(json, element)?),
             Some(_) if !matches!(Kind::of(json), Kind::String | Kind::Null) => {
-                let error = Error::new("22P02", "expected JSON array");
+                let error =
+                    Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array");
                 return Err(error.hint(format!("See the value of key \"{name}\".")));
             }
             _ => input_text(json, *to)?,

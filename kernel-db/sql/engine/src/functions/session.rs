@@ -98,7 +98,12 @@ impl<'a> Caller<'a> {
         if actor.is_anonymous() {
             return Ok(self.context.map_or(DEFAULT_USER, |context| &context.user));
         }
-        let dropped = || Error::new("42704", "the connection's role was dropped");
+        let dropped = || {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                "the connection's role was dropped",
+            )
+        };
         Ok(&self.catalog.role_by_oid(role).ok_or_else(dropped)?.name)
     }
 
@@ -231,7 +236,10 @@ fn current_setting(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 
 fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let Some(name) = args.first().and_then(Value::as_str) else {
-        return Err(Error::new("22004", "SET requires parameter name"));
+        return Err(Error::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "SET requires parameter name",
+        ));
     };
     if ctx.is_nested {
         // The rest of the function would go on reading at the old time.

@@ -158,7 +158,7 @@ fn add(expr: &Expr, is_list: bool, params: &[Value], slots: &mut Slots) -> Resul
     let value = match expr {
         Expr::Param(i) => params
             .get(*i)
-            .ok_or_else(|| Error::new("08P01", "a parameter has no value"))?,
+            .ok_or_else(|| Error::new(sqlstate::PROTOCOL_VIOLATION, "a parameter has no value"))?,
         Expr::Const(value) => value,
         other => &super::super::exec::eval_pure(other, params)?,
     };

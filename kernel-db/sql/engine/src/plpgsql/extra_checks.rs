@@ -65,7 +65,7 @@ pub fn check_shadowing(def: &FunctionDef, context: Option<&Context>) -> Result<V
     variables.block(&block);
     let report = |name| {
         let message = format!("variable \"{name}\" shadows a previously defined variable");
-        severity.report(Error::new("42712", message))
+        severity.report(Error::new(sqlstate::DUPLICATE_ALIAS, message))
     };
     variables.shadowing.into_iter().map(report).collect()
 }

@@ -85,7 +85,7 @@ impl Scopes {
     pub fn slot(&mut self, data_type: DataType) -> Result<usize> {
         if self.slots.len() >= SLOTS_MAX {
             return Err(Error::new(
-                "54000",
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!("more than {SLOTS_MAX} variables in a procedure"),
             ));
         }
@@ -125,7 +125,7 @@ impl Scopes {
         };
         if level.names.iter().any(|(n, _, _)| n == name) {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("duplicate declaration of \"{name}\""),
             ));
         }
@@ -266,12 +266,15 @@ impl Scopes {
     /// The variable to assign to; marks its slots.
     pub fn target(&mut self, name: &Name) -> Result<Variable> {
         let shown = name.join(".");
-        let (variable, constant) = self
-            .resolve(name)
-            .ok_or_else(|| Error::new("42601", format!("\"{shown}\" is not a known variable")))?;
+        let (variable, constant) = self.resolve(name).ok_or_else(|| {
+            Error::new(
+                sqlstate::SYNTAX_ERROR,
+                format!("\"{shown}\" is not a known variable"),
+            )
+        })?;
         if constant {
             return Err(Error::new(
-                "22005",
+                sqlstate::ERROR_IN_ASSIGNMENT,
                 format!("variable \"{shown}\" is declared CONSTANT"),
             ));
         }

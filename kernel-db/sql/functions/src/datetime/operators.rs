@@ -116,7 +116,10 @@ fn minus(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         {
             Ok(Value::Int4(a - b))
         }
-        (Value::Date(_), _) => Err(Error::new("22008", "cannot subtract infinite dates")),
+        (Value::Date(_), _) => Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "cannot subtract infinite dates",
+        )),
         (&Value::Time(a), &Value::Time(b)) => interval::make(0, 0, a - b),
         _ => arithmetic::difference(micros(args, 0)?, micros(args, 1)?),
     }

@@ -32,8 +32,8 @@ pub(in super::super) static FUNCTIONS: &[Overload] = &[
     f("jsonb_object", &[TEXT_ARRAY, TEXT_ARRAY], Jsonb, object_of_lists),
     collect("json_agg", &[ANY_ELEMENT], Json, |items| aggregate_array(items, Json)),
     collect("jsonb_agg", &[ANY_ELEMENT], Jsonb, |items| aggregate_array(items, Jsonb)),
-    collect("json_object_agg", &[ANY, ANY], Json, |items| object_of(items, " ", "22023", Json)),
-    collect("jsonb_object_agg", &[ANY, ANY], Jsonb, |items| object_of(items, " ", "22023", Jsonb)),
+    collect("json_object_agg", &[ANY, ANY], Json, |items| object_of(items, " ", sqlstate::INVALID_PARAMETER_VALUE, Json)),
+    collect("jsonb_object_agg", &[ANY, ANY], Jsonb, |items| object_of(items, " ", sqlstate::INVALID_PARAMETER_VALUE, Jsonb)),
 ];
 
 fn to_json(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -86,12 +86,13 @@ fn object_of(items: &[Value], padding: &str, null_key: &str, to: DataType) -> Re
 
 fn build_object(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     if !args.len().is_multiple_of(2) {
-        return Err(
-            Error::new("22023", "argument list must have even number of elements")
-                .hint("The arguments must consist of alternating keys and values."),
-        );
+        return Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "argument list must have even number of elements",
+        )
+        .hint("The arguments must consist of alternating keys and values."));
     }
-    object_of(args, "", "22023", context.ret)
+    object_of(args, "", sqlstate::INVALID_PARAMETER_VALUE, context.ret)
 }
 
 fn object_of_pairs(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -102,9 +103,9 @@ fn object_of_pairs(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         [_] if !items.len().is_multiple_of(2) => "array must have even number of elements",
         [_, columns] if columns.length != 2 => "array must have two columns",
         [_, _, _, ..] => "wrong number of array subscripts",
-        _ => return object_of(items, "", "22004", context.ret),
+        _ => return object_of(items, "", sqlstate::NULL_VALUE_NOT_ALLOWED, context.ret),
     };
-    Err(Error::new("2202E", problem))
+    Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, problem))
 }
 
 fn object_of_lists(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
@@ -117,7 +118,10 @@ fn object_of_lists(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     };
     args.iter().try_for_each(super::check_one_dimension)?;
     if keys.len() != values.len() {
-        return Err(Error::new("2202E", "mismatched array dimensions"));
+        return Err(Error::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "mismatched array dimensions",
+        ));
     }
     let pairs = keys
         .iter()
@@ -126,7 +130,7 @@ fn object_of_lists(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     object_of(
         &pairs.cloned().collect::<Vec<_>>(),
         "",
-        "22004",
+        sqlstate::NULL_VALUE_NOT_ALLOWED,
         context.ret,
     )
 }

@@ -47,7 +47,7 @@ pub(super) fn write_key(out: &mut String, key: &Value) -> Result<()> {
         Value::Array { .. } | Value::Record(_) | Value::Json(_) | Value::Jsonb(_)
     ) {
         return Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "key value must be scalar, not array, composite, or json",
         ));
     }

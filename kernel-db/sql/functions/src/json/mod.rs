@@ -194,7 +194,10 @@ fn check_one_dimension(array: &Value) -> Result<()> {
     match matches!(array, Value::Array { .. })
         && kernel_sql_types::array::dimensions(array).len() > 1
     {
-        true => Err(Error::new("2202E", "wrong number of array subscripts")),
+        true => Err(Error::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "wrong number of array subscripts",
+        )),
         false => Ok(()),
     }
 }
@@ -239,10 +242,13 @@ fn array_length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match Kind::of(text) {
         Kind::Array => Ok(Value::Int4(scan::children(text).count() as i32)),
         Kind::Object => Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "cannot get array length of a non-array",
         )),
-        _ => Err(Error::new("22023", "cannot get array length of a scalar")),
+        _ => Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "cannot get array length of a scalar",
+        )),
     }
 }
 

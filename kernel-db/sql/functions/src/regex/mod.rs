@@ -52,7 +52,7 @@ fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
     for flag in flags.chars().filter(|flag| *flag != 'g') {
         if !options.set(flag)? {
             let message = format!("invalid regular expression option: \"{flag}\"");
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
     }
     Ok((
@@ -65,7 +65,7 @@ fn compile_without_global(args: &[Value], flags_index: usize) -> Result<Rc<Patte
     match compile(args, flags_index)? {
         (pattern, false) => Ok(pattern),
         _ => Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "this function does not support the \"global\" option",
         )),
     }
@@ -76,7 +76,7 @@ fn parameter(args: &[Value], index: usize, name: &str, least: i64) -> Result<usi
     match args.get(index).and_then(Value::as_int).unwrap_or(least) {
         value if value >= least => Ok(value as usize),
         value => Err(Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("invalid value for parameter \"{name}\": {value}"),
         )),
     }
@@ -159,7 +159,7 @@ fn instr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         option @ 0..=1 => option == 1,
         _ => {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "invalid value for parameter \"endoption\"",
             ));
         }

@@ -50,7 +50,10 @@ pub struct Translated {
 }
 
 pub fn invalid(reason: &str) -> Error {
-    Error::new("2201B", format!("invalid regular expression: {reason}"))
+    Error::new(
+        sqlstate::INVALID_REGULAR_EXPRESSION,
+        format!("invalid regular expression: {reason}"),
+    )
 }
 
 pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
@@ -401,8 +404,10 @@ impl Translator<'_> {
 pub fn similar_to_regex(pattern: &str, escape: &str) -> Result<String> {
     let mut escapes = escape.chars();
     let (escape, None) = (escapes.next(), escapes.next()) else {
-        return Err(Error::new("22025", "invalid escape string")
-            .hint("Escape string must be empty or one character."));
+        return Err(
+            Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
+                .hint("Escape string must be empty or one character."),
+        );
     };
     let mut out = String::from("^(?:");
     let (mut quotes, mut in_class) = (0, false);
@@ -413,7 +418,9 @@ pub fn similar_to_regex(pattern: &str, escape: &str) -> Result<String> {
                 Some('"') if !in_class => {
                     let message = "SQL regular expression may not contain more than two escape-double-quote separators";
                     let separator = ["){1,1}?(", "){1,1}(?:"].get(quotes);
-                    out.push_str(separator.ok_or_else(|| Error::new("2200C", message))?);
+                    out.push_str(separator.ok_or_else(|| {
+                        Error::new(sqlstate::INVALID_USE_OF_ESCAPE_CHARACTER, message)
+                    })?);
                     quotes += 1;
                 }
                 Some(escaped) => out.extend(['\\', escaped]),

@@ -30,7 +30,12 @@ pub fn unescape(text: &str, out: &mut Vec<u8>) -> Result<usize> {
 /// The text of a string whose escapes may have given any bytes.
 pub fn checked(bytes: Vec<u8>) -> Result<String> {
     let text = String::from_utf8(bytes).ok().filter(|t| !t.contains('\0'));
-    text.ok_or_else(|| Error::new("22021", "invalid byte sequence for encoding \"UTF8\""))
+    text.ok_or_else(|| {
+        Error::new(
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\"",
+        )
+    })
 }
 
 /// The value and the count of the first digits of `text`.
@@ -52,7 +57,8 @@ fn unicode(text: &str) -> Result<(char, usize)> {
         length += 1 + more;
     }
     let value = char::from_u32(code).filter(|c| *c != '\0');
-    let value = value.ok_or_else(|| Error::new("42601", "invalid Unicode escape value"))?;
+    let value =
+        value.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape value"))?;
     Ok((value, length))
 }
 
@@ -63,7 +69,9 @@ fn code_point(text: &str) -> Result<(u32, usize)> {
         .map(|rest| number(rest, 16, wanted))
     {
         Some((code, digits)) if digits == wanted => Ok((code, 1 + digits)),
-        _ => Err(Error::new("22025", "invalid Unicode escape")
-            .hint("Unicode escapes must be \\uXXXX or \\UXXXXXXXX.")),
+        _ => Err(
+            Error::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid Unicode escape")
+                .hint("Unicode escapes must be \\uXXXX or \\UXXXXXXXX."),
+        ),
     }
 }

@@ -63,7 +63,7 @@ impl Options {
             let is_copied = |name: &&String| columns.contains(&name.as_str());
             if let Some(name) = names.iter().find(|name| !is_copied(name)) {
                 let message = format!("{option} column \"{name}\" not referenced by COPY");
-                return Err(Error::new("42P10", message));
+                return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
             }
         }
         Ok(())
@@ -128,7 +128,7 @@ pub fn select(table: &[String], columns: &[String]) -> Result<String> {
     let mut seen = std::collections::HashSet::new();
     if let Some(name) = columns.iter().find(|name| !seen.insert(*name)) {
         let message = format!("column \"{name}\" specified more than once");
-        return Err(Error::new("42701", message));
+        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
     }
     let list = match columns {
         [] => "*".to_owned(),
@@ -150,13 +150,16 @@ struct Given(Vec<(String, Argument)>);
 impl Given {
     fn add(&mut self, name: &str, argument: Argument) -> Result<()> {
         if self.0.iter().any(|(given, _)| given == name) {
-            return Err(Error::new("42601", "conflicting or redundant options"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "conflicting or redundant options",
+            ));
         }
         const KNOWN: &str = "format freeze delimiter null header quote escape encoding \
             force_quote force_not_null force_null";
         if !KNOWN.split_whitespace().any(|known| known == name) {
             let message = format!("option \"{name}\" not recognized");
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         self.0.push((name.to_owned(), argument));
         Ok(())
@@ -222,7 +225,10 @@ impl Given {
         match self.get(name) {
             None => Ok(None),
             Some(Argument::Word(word)) => Ok(Some(word)),
-            Some(_) => Err(Error::new("42601", format!("{name} requires a parameter"))),
+            Some(_) => Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                format!("{name} requires a parameter"),
+            )),
         }
     }
 
@@ -232,7 +238,7 @@ impl Given {
             Some([byte]) => Ok(*byte),
             Some(_) => {
                 let message = format!("COPY {name} must be a single one-byte character");
-                Err(Error::new("0A000", message))
+                Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
             }
         }
     }
@@ -244,7 +250,7 @@ impl Given {
             Some(_) => {
                 let message =
                     format!("argument to option \"{name}\" must be a list of column names");
-                Err(Error::new("22023", message))
+                Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
             }
         }
     }
@@ -261,7 +267,7 @@ impl Given {
             "match" => Ok(Header::Match),
             _ => {
                 let message = "header requires a Boolean value or \"match\"";
-                Err(Error::new("42601", message))
+                Err(Error::new(sqlstate::SYNTAX_ERROR, message))
             }
         }
     }
@@ -273,7 +279,7 @@ impl Given {
             Some("binary") => Format::Binary,
             Some(other) => {
                 let message = format!("COPY format \"{other}\" not recognized");
-                return Err(Error::new("22023", message));
+                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
             }
         };
         let is_csv = format == Format::Csv;
@@ -297,14 +303,14 @@ impl Given {
 
     /// Refuses options that do not apply to the format or the direction.
     fn check_applicable(&self, options: &Options, is_load: bool) -> Result<()> {
-        let refused = |message: String| Err(Error::new("0A000", message));
+        let refused = |message: String| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         let is_binary = options.format == Format::Binary;
         for (name, _) in &self.0 {
             let shown = name.replace('_', " ");
             match name.as_str() {
                 "delimiter" | "null" if is_binary => {
                     let message = format!("cannot specify {} in BINARY mode", name.to_uppercase());
-                    return Err(Error::new("42601", message));
+                    return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
                 }
                 "header" if is_binary && options.header != Header::Absent => {
                     return refused("cannot specify HEADER in BINARY mode".into());
@@ -344,23 +350,26 @@ fn check_characters(options: &Options) -> Result<()> {
     let is_escape = matches!(delimiter, b'\\' | b'.' | b'a'..=b'z' | b'0'..=b'9');
     let (sqlstate, message) = if matches!(delimiter, b'\r' | b'\n') {
         (
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "delimiter cannot be newline or carriage return".into(),
         )
     } else if options.null.contains(['\r', '\n']) {
         let message = "null representation cannot use newline or carriage return";
-        ("22023", message.into())
+        (sqlstate::INVALID_PARAMETER_VALUE, message.into())
     } else if !is_csv && is_escape {
         let message = format!("delimiter cannot be \"{}\"", char::from(delimiter));
-        ("22023", message)
+        (sqlstate::INVALID_PARAMETER_VALUE, message)
     } else if is_csv && delimiter == options.quote {
-        ("22023", "delimiter and quote must be different".into())
+        (
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "delimiter and quote must be different".into(),
+        )
     } else if null.contains(&delimiter) {
         let message = "delimiter must not appear in the NULL specification";
-        ("0A000", message.into())
+        (sqlstate::FEATURE_NOT_SUPPORTED, message.into())
     } else if is_csv && null.contains(&options.quote) {
         let message = "quote character must not appear in the NULL specification";
-        ("0A000", message.into())
+        (sqlstate::FEATURE_NOT_SUPPORTED, message.into())
     } else {
         return Ok(());
     };

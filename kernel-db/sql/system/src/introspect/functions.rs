@@ -191,7 +191,7 @@ pub(super) fn column_number(class: Class<'_>, name: &str) -> Result<u16> {
     let found = class.columns().into_iter().find(|(_, c)| c.name == name);
     found.map(|(number, _)| number).ok_or_else(|| {
         let kind = format!("column \"{name}\" of relation");
-        reg::missing("42703", &kind, class.name)
+        reg::missing(sqlstate::UNDEFINED_COLUMN, &kind, class.name)
     })
 }
 
@@ -318,12 +318,20 @@ fn encoding_name(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// `to_regclass` and its kin return NULL where the cast reports an unknown or ambiguous name.
 fn find(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
-    const NOT_FOUND: [&str; 5] = ["3F000", "42704", "42725", "42883", "42P01"];
+    const NOT_FOUND: [&str; 5] = [
+        sqlstate::INVALID_SCHEMA_NAME,
+        sqlstate::UNDEFINED_OBJECT,
+        sqlstate::AMBIGUOUS_FUNCTION,
+        sqlstate::UNDEFINED_FUNCTION,
+        sqlstate::UNDEFINED_TABLE,
+    ];
     match reg::find(catalog_of(ctx), ctx.ret, text(&args[0])) {
         Ok(oid) => Ok(reg::value(catalog_of(ctx), ctx.ret, oid)),
         Err(error) if NOT_FOUND.contains(&error.sqlstate()) => Ok(Value::Null),
         // Drivers probe for types that this database lacks, such as hstore.
-        Err(error) if ctx.ret == Regtype && error.sqlstate() == "0A000" => Ok(Value::Null),
+        Err(error) if ctx.ret == Regtype && error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED => {
+            Ok(Value::Null)
+        }
         Err(error) => Err(error),
     }
 }

@@ -42,14 +42,20 @@ pub(crate) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
                 None => object_by_oid(&catalog, number).and_then(|o| o.as_database()),
             };
             let name = || kernel_sql_types::text::to_text(&args[0]).unwrap_or_default();
-            let found = found.ok_or_else(|| reg::missing("3D000", "database", &name()))?;
+            let found = found
+                .ok_or_else(|| reg::missing(sqlstate::INVALID_CATALOG_NAME, "database", &name()))?;
             catalog.require_of(ctx.role(), found.secured(), Privileges::CONNECT)?;
             return Ok(sizes::database(ctx, found.meta.oid)?.value());
         }
         Lookup::ForkSize => match args[1].as_str() {
             Some("main") => (true, false),
             Some("fsm" | "vm" | "init") => (false, false),
-            _ => return Err(Error::new("22023", "invalid fork name")),
+            _ => {
+                return Err(Error::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    "invalid fork name",
+                ));
+            }
         },
         Lookup::RelationSize | Lookup::TableSize => (true, false),
         Lookup::IndexesSize => (false, true),
@@ -66,7 +72,7 @@ fn signal(ctx: &mut ExecCtx<'_>, pid: i32, signal: Signal) -> Result<Value> {
     if !found {
         ctx.notify(Notice {
             severity: "WARNING".to_string(),
-            sqlstate: "01000".to_string(),
+            sqlstate: sqlstate::WARNING.to_string(),
             message: format!("PID {pid} is not a client connection"),
             detail: None,
             hint: None,

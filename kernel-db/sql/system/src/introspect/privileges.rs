@@ -89,7 +89,8 @@ impl<'a> Inquiry<'a> {
             let plain = upper.trim_end_matches(" WITH GRANT OPTION");
             let plain = plain.trim_end_matches(" WITH ADMIN OPTION");
             let message = || format!("unrecognized privilege type: \"{privilege}\"");
-            found |= holds(plain, plain != upper).ok_or_else(|| Error::new("22023", message()))?;
+            found |= holds(plain, plain != upper)
+                .ok_or_else(|| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message()))?;
         }
         Ok(found)
     }
@@ -168,7 +169,7 @@ fn on_schema(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 
 fn on_database(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, catalog_of(ctx));
-    let missing = |name| reg::missing("3D000", "database", name);
+    let missing = |name| reg::missing(sqlstate::INVALID_CATALOG_NAME, "database", name);
     let database = match inquiry.object.as_str() {
         Some(name) => Some(catalog.database(name).ok_or_else(|| missing(name))?),
         None => object_by_oid(catalog, oid_of(inquiry.object)).and_then(|own| own.as_database()),
@@ -264,7 +265,7 @@ pub(super) fn default_acl(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> 
         "F" | "S" => ("", "U"),
         other => {
             let message = format!("unrecognized object type abbreviation: {other}");
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
     };
     let oid = oid_of(&args[1]);

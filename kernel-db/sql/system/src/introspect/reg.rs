@@ -71,7 +71,7 @@ pub(super) fn missing(sqlstate: &'static str, kind: &str, name: &str) -> Error {
 }
 
 fn invalid_name() -> Error {
-    Error::new("42602", "invalid name syntax")
+    Error::new(sqlstate::INVALID_NAME, "invalid name syntax")
 }
 
 fn single_name(text: &str) -> Result<String> {
@@ -94,7 +94,7 @@ fn split_name(catalog: &Catalog, text: &str) -> Result<(Option<String>, String)>
         }
         _ => {
             return Err(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("too many dotted names: {text}"),
             ));
         }
@@ -114,7 +114,7 @@ pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>
     let found = catalog.relation(schema.as_deref(), &name);
     let found = found.or_else(listed_fallback).ok_or_else(|| {
         let shown = schema.map_or_else(|| name.clone(), |schema| format!("{schema}.{name}"));
-        missing("42P01", "relation", &shown)
+        missing(sqlstate::UNDEFINED_TABLE, "relation", &shown)
     })?;
     Ok(Class::of(catalog, found))
 }
@@ -126,7 +126,12 @@ fn names_trigger(text: &str) -> bool {
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {
-    let invalid = || Error::new("42601", format!("invalid type name \"{text}\""));
+    let invalid = || {
+        Error::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("invalid type name \"{text}\""),
+        )
+    };
     match parse_expression(&format!("CAST(NULL AS {text})")).map_err(|_| invalid())? {
         ast::Expr::Cast {
             expr, data_type, ..
@@ -198,7 +203,7 @@ fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<St
 fn no_function(name: &str, text: &str) -> Error {
     match kernel_sql_engine::functions::is_function(name) {
         true => Error::unsupported(format!("the oid of the built-in function {name}")),
-        false => missing("42883", "function", text),
+        false => missing(sqlstate::UNDEFINED_FUNCTION, "function", text),
     }
 }
 
@@ -215,7 +220,7 @@ fn function(catalog: &Catalog, text: &str) -> Result<u32> {
         (None, []) => Err(no_function(&name, text)),
         _ => {
             let message = format!("more than one function named \"{text}\"");
-            Err(Error::new("42725", message))
+            Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message))
         }
     }
 }
@@ -243,7 +248,12 @@ fn split_call(text: &str) -> Option<(&str, Vec<&str>)> {
 }
 
 fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
-    let malformed = || Error::new("22P02", "expected a name and argument types in parentheses");
+    let malformed = || {
+        Error::new(
+            sqlstate::INVALID_TEXT_REPRESENTATION,
+            "expected a name and argument types in parentheses",
+        )
+    };
     let (name, types) = split_call(text).ok_or_else(malformed)?;
     let (schema, name) = split_name(catalog, name)?;
     let types = types.into_iter().map(|text| parse_type(catalog, text));

@@ -54,8 +54,14 @@ fn named(class: &Value, ctx: &ExecCtx<'_>) -> Result<Arc<Sequence>> {
     }
     Err(
         match Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)) {
-            Some(name) => Error::new("42809", format!("\"{name}\" is not a sequence")),
-            None => Error::new("42P01", format!("relation with OID {oid} does not exist")),
+            Some(name) => Error::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                format!("\"{name}\" is not a sequence"),
+            ),
+            None => Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("relation with OID {oid} does not exist"),
+            ),
         },
     )
 }

@@ -56,7 +56,7 @@ pub(super) fn replay(
     let mut calls = history.records.iter().filter_map(Found::call);
     if history.is_trimmed || calls.any(|call| call.has(call::ERASED)) {
         let message = "the events at the start of the period have expired or were erased";
-        return Err(Error::new("72000", message).hint("start the period later"));
+        return Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message).hint("start the period later"));
     }
     let mut worlds = [(); 2].map(|()| World {
         store: Sandbox::new(&base),
@@ -195,7 +195,7 @@ impl World<'_> {
     fn check<T>(&mut self, result: &Result<T>) -> Result<()> {
         match (self.store.failure.take(), result) {
             (Some(error), _) => Err(error),
-            (_, Err(error)) if error.sqlstate() == "57014" => Err(error.clone()),
+            (_, Err(error)) if error.sqlstate() == sqlstate::QUERY_CANCELED => Err(error.clone()),
             _ => Ok(()),
         }
     }
@@ -270,7 +270,12 @@ impl World<'_> {
             .and_then(Object::as_function)
             .cloned()
             .or_else(by_name);
-        let missing = || Error::new("42883", format!("function {name} does not exist"));
+        let missing = || {
+            Error::new(
+                sqlstate::UNDEFINED_FUNCTION,
+                format!("function {name} does not exist"),
+            )
+        };
         self.store.begin(&call.parts.drawn)?;
         let mut ctx = ExecCtx::new(&mut self.store, &mut env, &catalog, None);
         let result = def.ok_or_else(missing).and_then(|def| {
@@ -345,7 +350,10 @@ impl World<'_> {
 /// An error that asks to run elsewhere would make the gateway repeat the whole replay.
 fn outside(error: Error) -> Error {
     match error.class() {
-        Class::Retry => Error::new("0A000", format!("not in a sandbox: {}", error.message())),
+        Class::Retry => Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("not in a sandbox: {}", error.message()),
+        ),
         _ => error,
     }
 }

@@ -62,7 +62,12 @@ impl<'a> Player<'a> {
             take(&self.call.parts.tape, rest)
         });
         // No exception handler catches this class.
-        answer.ok_or_else(|| Error::retry("55000", "the recorded call did not read this row"))
+        answer.ok_or_else(|| {
+            Error::retry(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "the recorded call did not read this row",
+            )
+        })
     }
 
     fn flag(&self) -> bool {

@@ -54,7 +54,10 @@ fn require_access(ctx: &ExecCtx<'_>) -> Result<()> {
 fn period_of(args: &[Value]) -> Result<Range<i64>> {
     match *args {
         [Value::Timestamptz(from), Value::Timestamptz(to), ..] if from <= to => Ok(from..to),
-        _ => Err(Error::new("22023", "the period ends before it starts")),
+        _ => Err(Error::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "the period ends before it starts",
+        )),
     }
 }
 
@@ -148,7 +151,7 @@ fn replay_transaction(id: i64, ctx: &mut ExecCtx<'_>) -> Result<Vec<Vec<Value>>>
         let message = format!("transaction {id} has no recorded call in the retained events");
         let hint = "its function was not recorded, or provenance_retention_s or \
                     provenance_bytes_max has removed the call";
-        return Err(Error::new("P0002", message).hint(hint));
+        return Err(Error::new(sqlstate::NO_DATA_FOUND, message).hint(hint));
     }
     history
         .records

@@ -77,7 +77,10 @@ impl<'a> Sandbox<'a> {
         let result = match table.is_some_and(|table| self.base.missing.contains(&table)) {
             true => {
                 let message = "a table was created or rewritten after the start of the period";
-                Err(Error::new("55000", message).hint("start the period later"))
+                Err(
+                    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                        .hint("start the period later"),
+                )
             }
             false => read(&mut **self.base.past.borrow_mut()),
         };
@@ -90,7 +93,9 @@ impl<'a> Sandbox<'a> {
         if self.bytes as u64 > most {
             let message = format!("the replayed period writes more than {most} bytes");
             let hint = "shorten the period, or raise result_bytes_max in the node's configuration";
-            return self.checked(Err(Error::new("54000", message).hint(hint)));
+            return self.checked(Err(
+                Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(hint)
+            ));
         }
         // The caller's bytes may be a part of a larger buffer.
         let (key, row) = (

@@ -33,7 +33,7 @@ pub(super) fn replay(
 ) -> Result<Vec<Value>> {
     let refused = |reason: &str| {
         let message = format!("cannot replay the call of {}: {reason}", name_of(found));
-        Error::new("55000", message)
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     };
     if let Some(reason) = call.obstacle() {
         return Err(refused(reason));
@@ -66,7 +66,7 @@ pub(super) fn replay(
     };
     let mut objects = (planned.keys().filter_map(Key::oid)).filter_map(|oid| catalog.object(oid));
     match &result {
-        Err(error) if error.sqlstate() == "57014" => return Err(error.clone()),
+        Err(error) if error.sqlstate() == sqlstate::QUERY_CANCELED => return Err(error.clone()),
         _ if used.has(Flag::DYNAMIC) && objects.any(is_newer) => return Err(changed()),
         Err(error) if error.class() == Class::Retry => return Err(refused(error.message())),
         Err(error) if !store.is_at_end() => return Err(refused(&shown_error(error))),

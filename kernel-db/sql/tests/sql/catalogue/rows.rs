@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kernel_base::Class;
 use kernel_sql::catalog::Catalog;
-use kernel_sql::transaction::{SCHEMA_CHANGED, SqlTransaction, legacy_catalog_key};
+use kernel_sql::transaction::{SqlTransaction, legacy_catalog_key};
 
 use crate::database::Database;
 
@@ -70,7 +70,7 @@ fn a_change_invalidates_only_the_plans_that_depend_on_it() {
         );
         let ran = db.transact(&SqlTransaction::new(vec![(plan, Vec::new())], ""));
         let refusal = ran.err().map(|e| (e.sqlstate().to_string(), e.class()));
-        let expected = is_affected.then(|| (SCHEMA_CHANGED.to_string(), Class::Retry));
+        let expected = is_affected.then(|| ("DB001".to_string(), Class::Retry));
         assert_eq!(refusal, expected, "{ddl}");
     }
 }

@@ -15,7 +15,7 @@ pub use records::{EVERY_PARTITION, Record, Records};
 pub use step::Step;
 
 /// The SQLSTATE with which a backup must start over at a new snapshot.
-pub const SNAPSHOT_LOST: &str = "72000";
+pub const SNAPSHOT_LOST: &str = sqlstate::SNAPSHOT_TOO_OLD;
 
 const ROLE_PREFIX: &str = "dbos_join_";
 const ROLE_DIGITS: usize = 16;

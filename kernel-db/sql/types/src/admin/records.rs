@@ -47,7 +47,10 @@ impl<'a> Iterator for Records<'a> {
             return None;
         }
         let Some((record, rest)) = split_first(std::mem::take(&mut self.0)) else {
-            return Some(Err(Error::new("22P03", "a backup record is truncated")));
+            return Some(Err(Error::new(
+                sqlstate::INVALID_BINARY_REPRESENTATION,
+                "a backup record is truncated",
+            )));
         };
         self.0 = rest;
         Some(Ok(record))

@@ -54,7 +54,10 @@ pub fn from_binary(
     let is_string = |data_type: DataType| data_type.category() == Category::String;
     let fits = |sent| sent == element || is_string(sent) && is_string(element);
     if !DataType::from_oid(oid.cast_unsigned()).is_some_and(fits) {
-        return Err(Error::new("42804", "wrong element type"));
+        return Err(Error::new(
+            sqlstate::DATATYPE_MISMATCH,
+            "wrong element type",
+        ));
     }
     let mut dimensions = Vec::with_capacity(count);
     for _ in 0..count {

@@ -59,7 +59,7 @@ pub fn check_bytes(items: &[Value]) -> Result<()> {
         bytes = item.bytes().saturating_add(bytes);
         if bytes > BYTES_MAX {
             let message = format!("an array or row of more than {BYTES_MAX} bytes");
-            return Err(Error::new("54000", message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
     }
     Ok(())
@@ -67,7 +67,7 @@ pub fn check_bytes(items: &[Value]) -> Result<()> {
 
 pub fn too_many_elements() -> Error {
     Error::new(
-        "54000",
+        sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!("an array of more than {ELEMENTS_MAX} elements"),
     )
 }
@@ -76,7 +76,7 @@ pub fn too_many_dimensions(count: usize) -> Error {
     let message = format!(
         "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
     );
-    Error::new("54000", message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
 }
 
 /// The number of elements in these dimensions; 54000 beyond the limits.
@@ -90,7 +90,7 @@ pub fn count(dimensions: &[Dimension]) -> Result<usize> {
         count = count.saturating_mul(length);
         if dimension.lower.checked_add(dimension.length).is_none() {
             let message = format!("array lower bound is too large: {}", dimension.lower);
-            return Err(Error::new("54000", message));
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
     }
     if count > ELEMENTS_MAX {
@@ -169,7 +169,7 @@ pub fn construct(element: DataType, parts: Vec<Value>) -> Result<Value> {
     if parts.iter().any(|part| dimensions(part) != inner) {
         let message =
             "multidimensional arrays must have array expressions with matching dimensions";
-        return Err(Error::new("2202E", message));
+        return Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
     }
     if inner.is_empty() {
         return value(element.scalar(), Vec::new());

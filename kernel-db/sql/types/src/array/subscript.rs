@@ -66,10 +66,16 @@ pub fn with_element(
             all.resize(length, Value::Null);
         }
         (shape, _) if shape.len() != subscripts.len() => {
-            return Err(Error::new("2202E", "wrong number of array subscripts"));
+            return Err(Error::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "wrong number of array subscripts",
+            ));
         }
         _ if element(array, subscripts).is_none() => {
-            return Err(Error::new("2202E", "array subscript out of range"));
+            return Err(Error::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "array subscript out of range",
+            ));
         }
         _ => {}
     }

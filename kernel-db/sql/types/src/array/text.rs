@@ -126,7 +126,7 @@ struct Parser<'a> {
 impl Parser<'_> {
     fn malformed(&self, detail: &str) -> Error {
         Error::new(
-            "22P02",
+            sqlstate::INVALID_TEXT_REPRESENTATION,
             format!("malformed array literal: \"{}\"", self.text),
         )
         .detail(detail)
@@ -158,7 +158,7 @@ impl Parser<'_> {
             };
             if upper < lower {
                 return Err(Error::new(
-                    "2202E",
+                    sqlstate::ARRAY_SUBSCRIPT_ERROR,
                     "upper bound cannot be less than lower bound",
                 ));
             }

@@ -58,14 +58,18 @@ fn cut(text: &str, data_type: DataType, length: usize, context: CastContext) -> 
     };
     if context != CastContext::Explicit && text[end..].chars().any(|c| c != ' ') {
         let message = format!("value too long for type {data_type}({length})");
-        return Err(Error::new("22001", message));
+        return Err(Error::new(sqlstate::STRING_DATA_RIGHT_TRUNCATION, message));
     }
     Ok(&text[..end])
 }
 
 fn overflow(modifier: u32, rule: &str) -> Error {
     let (precision, scale) = precision_and_scale(modifier);
-    Error::new("22003", "numeric field overflow").detail(format!(
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        "numeric field overflow",
+    )
+    .detail(format!(
         "A field with precision {precision}, scale {scale} {rule}."
     ))
 }

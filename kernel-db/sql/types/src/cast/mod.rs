@@ -92,7 +92,10 @@ pub fn can_cast(from: DataType, to: DataType, context: CastContext) -> bool {
 }
 
 pub fn cannot_cast(from: DataType, to: DataType) -> Error {
-    Error::new("42846", format!("cannot cast type {from} to {to}"))
+    Error::new(
+        sqlstate::CANNOT_COERCE,
+        format!("cannot cast type {from} to {to}"),
+    )
 }
 
 /// Converts a value. Text converts to anything, since a literal of unknown type is held as text;
@@ -178,7 +181,7 @@ pub fn common_type(types: &[DataType], what: &str) -> Result<DataType> {
             chosen = next;
         } else if chosen.category() != next.category() {
             let message = format!("{what} types {chosen} and {next} cannot be matched");
-            return Err(Error::new("42804", message));
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         } else if !chosen.is_preferred()
             && can_cast(chosen, next, Implicit)
             && !can_cast(next, chosen, Implicit)
@@ -192,7 +195,7 @@ pub fn common_type(types: &[DataType], what: &str) -> Result<DataType> {
     for &next in types {
         if !can_cast(next, chosen, Implicit) {
             let message = format!("{what} could not convert type {next} to {chosen}");
-            return Err(Error::new("42846", message));
+            return Err(Error::new(sqlstate::CANNOT_COERCE, message));
         }
     }
     Ok(chosen)

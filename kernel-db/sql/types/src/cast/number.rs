@@ -49,7 +49,10 @@ fn out_of_range(to: DataType) -> Error {
     } else {
         to.name()
     };
-    Error::new("22003", format!("{name} out of range"))
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        format!("{name} out of range"),
+    )
 }
 
 /// Floats round to even, numerics away from zero.
@@ -68,7 +71,7 @@ fn to_int(value: &Value, to: DataType) -> Result<i64> {
         Value::NonFinite(number) => {
             let what = if number.is_nan() { "NaN" } else { "infinity" };
             Err(Error::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("cannot convert {what} to {to}"),
             ))
         }
@@ -96,10 +99,16 @@ pub fn to_float(value: &Value) -> Option<f64> {
 fn to_float4(wide: f64) -> Result<Value> {
     let narrow = wide as f32;
     if narrow.is_infinite() && wide.is_finite() {
-        return Err(Error::new("22003", "value out of range: overflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: overflow",
+        ));
     }
     if narrow == 0.0 && wide != 0.0 {
-        return Err(Error::new("22003", "value out of range: underflow"));
+        return Err(Error::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: underflow",
+        ));
     }
     Ok(Value::Float4(narrow))
 }

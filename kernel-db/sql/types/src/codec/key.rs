@@ -271,7 +271,7 @@ pub fn decode_value(rest: &mut &[u8], data_type: DataType, descending: bool) -> 
 }
 
 fn corrupt() -> Error {
-    Error::new("XX001", "a stored key is damaged")
+    Error::new(sqlstate::DATA_CORRUPTED, "a stored key is damaged")
 }
 
 fn take<const N: usize>(rest: &mut &[u8], mask: u8) -> Result<[u8; N]> {

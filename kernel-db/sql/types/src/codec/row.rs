@@ -129,8 +129,12 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
         out.push(tag::SHORT);
         out.push(length);
     } else {
-        let length = u32::try_from(bytes.len())
-            .map_err(|_| Error::new("54000", "a value is longer than 4 GiB"))?;
+        let length = u32::try_from(bytes.len()).map_err(|_| {
+            Error::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "a value is longer than 4 GiB",
+            )
+        })?;
         out.push(tag::LONG);
         out.extend_from_slice(&length.to_le_bytes());
     }
@@ -270,7 +274,7 @@ fn decode_other(row: &Bytes, rest: &mut &[u8], tag: u8, data_type: DataType) -> 
 }
 
 fn corrupt() -> Error {
-    Error::new("XX001", "a stored row is damaged")
+    Error::new(sqlstate::DATA_CORRUPTED, "a stored row is damaged")
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N]> {

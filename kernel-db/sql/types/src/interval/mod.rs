@@ -22,7 +22,7 @@ pub fn length(months: i32, days: i32, micros: i64) -> i128 {
 }
 
 pub fn out_of_range() -> Error {
-    Error::new("22008", "interval out of range")
+    Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, "interval out of range")
 }
 
 /// An interval whose months and days fit.
@@ -80,7 +80,7 @@ pub fn multiply(a: Parts, factor: f64) -> Result<Value> {
 
 pub fn divide(a: Parts, divisor: f64) -> Result<Value> {
     if divisor == 0.0 {
-        return Err(Error::new("22012", "division by zero"));
+        return Err(Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero"));
     }
     let (months, days, micros) = (f64::from(a.0), f64::from(a.1), a.2 as f64);
     let whole_months = (months / divisor).trunc();

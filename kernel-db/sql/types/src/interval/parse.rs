@@ -29,11 +29,11 @@ pub fn parse_as(text: &str, modifier: Modifier) -> Result<Value> {
         Ok(parts) => modifier.apply(parts),
         Err(Invalid::Syntax) => {
             let message = format!("invalid input syntax for type interval: \"{text}\"");
-            Err(Error::new("22007", message))
+            Err(Error::new(sqlstate::INVALID_DATETIME_FORMAT, message))
         }
         Err(Invalid::Field) => {
             let message = format!("interval field value out of range: \"{text}\"");
-            Err(Error::new("22015", message))
+            Err(Error::new(sqlstate::INTERVAL_FIELD_OVERFLOW, message))
         }
         Err(Invalid::Total) => Err(out_of_range()),
     }

@@ -19,7 +19,7 @@ pub enum Edit {
 }
 
 fn refused(message: &str) -> Error {
-    Error::new("22023", message)
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
 /// `left || right`. Two objects are merged; anything else is joined as arrays.
@@ -74,7 +74,7 @@ pub fn edit_path(root: &mut Node, path: &[Option<&str>], edit: Edit) -> Result<(
     for (position, step) in (1..).zip(path) {
         let step = step.ok_or_else(|| {
             Error::new(
-                "22004",
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
                 format!("path element at position {position} is null"),
             )
         })?;
@@ -86,7 +86,10 @@ pub fn edit_path(root: &mut Node, path: &[Option<&str>], edit: Edit) -> Result<(
             Node::Array(items) => {
                 let index = index_of(step).ok_or_else(|| {
                     let place = format!("path element at position {position}");
-                    Error::new("22P02", format!("{place} is not an integer: \"{step}\""))
+                    Error::new(
+                        sqlstate::INVALID_TEXT_REPRESENTATION,
+                        format!("{place} is not an integer: \"{step}\""),
+                    )
                 })?;
                 if position == path.len() {
                     edit_element(items, index, edit);

@@ -32,5 +32,6 @@ fn check_depth(depth: usize) -> Result<()> {
         return Ok(());
     }
     let message = format!("JSON value is nested more than {DEPTH_MAX} levels deep");
-    Err(Error::new("54001", message).hint("flatten the document, or store it as text"))
+    Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+        .hint("flatten the document, or store it as text"))
 }

@@ -8,7 +8,11 @@ const INTEGER_DIGITS_MAX: i64 = 4300;
 const SCALE_MAX: i64 = 16_383;
 
 pub(super) fn overflow() -> Error {
-    Error::new("22003", "value overflows numeric format").detail(format!(
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        "value overflows numeric format",
+    )
+    .detail(format!(
         "A JSON number has at most {INTEGER_DIGITS_MAX} digits before the decimal point and \
          {SCALE_MAX} after it."
     ))

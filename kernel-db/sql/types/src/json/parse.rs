@@ -27,7 +27,11 @@ fn invalid(error: JiterError) -> Error {
     if error.error_type == JiterErrorType::JsonError(JsonErrorType::NumberOutOfRange) {
         return number::overflow();
     }
-    Error::new("22P02", "invalid input syntax for type json").detail(format!(
+    Error::new(
+        sqlstate::INVALID_TEXT_REPRESENTATION,
+        "invalid input syntax for type json",
+    )
+    .detail(format!(
         "At byte {}: {}.",
         error.index + 1,
         error.error_type
@@ -62,8 +66,11 @@ fn skip(jiter: &mut Jiter<'_>, peek: Peek, depth: usize) -> Result<()> {
 /// A decoded string as SQL text, which cannot hold U+0000.
 fn string(decoded: &str) -> Result<String> {
     if decoded.contains('\0') {
-        return Err(Error::new("22P05", "unsupported Unicode escape sequence")
-            .detail("\\u0000 cannot be converted to text."));
+        return Err(Error::new(
+            sqlstate::UNTRANSLATABLE_CHARACTER,
+            "unsupported Unicode escape sequence",
+        )
+        .detail("\\u0000 cannot be converted to text."));
     }
     Ok(decoded.to_string())
 }

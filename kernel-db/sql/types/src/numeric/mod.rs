@@ -31,11 +31,14 @@ fn ten_to(exponent: i64) -> BigInt {
 }
 
 fn overflow() -> Error {
-    Error::new("22003", "value overflows numeric format")
+    Error::new(
+        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+        "value overflows numeric format",
+    )
 }
 
 fn division_by_zero() -> Error {
-    Error::new("22012", "division by zero")
+    Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
 }
 
 fn parts(number: &BigDecimal) -> (BigInt, i64) {
@@ -97,7 +100,7 @@ pub fn parse(text: &str) -> Result<BigDecimal> {
     let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace());
     let invalid = || {
         Error::new(
-            "22P02",
+            sqlstate::INVALID_TEXT_REPRESENTATION,
             format!("invalid input syntax for type numeric: \"{text}\""),
         )
     };
@@ -322,7 +325,7 @@ pub fn ceil(number: &BigDecimal) -> Result<BigDecimal> {
 pub fn sqrt(number: &BigDecimal) -> Result<BigDecimal> {
     if number.is_negative() {
         return Err(Error::new(
-            "2201F",
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "cannot take square root of a negative number",
         ));
     }

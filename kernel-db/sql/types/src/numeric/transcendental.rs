@@ -59,7 +59,7 @@ pub fn log(base: &BigDecimal, x: &BigDecimal) -> Result<BigDecimal> {
 pub fn power(base: &BigDecimal, exponent: &BigDecimal) -> Result<BigDecimal> {
     if base.is_zero() && exponent.is_negative() {
         return Err(Error::new(
-            "2201F",
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
             "zero raised to a negative power is undefined",
         ));
     }
@@ -73,7 +73,10 @@ pub fn power(base: &BigDecimal, exponent: &BigDecimal) -> Result<BigDecimal> {
     }
     if base.is_negative() && !is_integer {
         let message = "a negative number raised to a non-integer power yields a complex result";
-        return Err(Error::new("2201F", message));
+        return Err(Error::new(
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+            message,
+        ));
     }
     let magnitude = base.abs();
     let rough_digits = working_digits(-ln_weight(&magnitude)?.min(0))?;
@@ -147,7 +150,7 @@ fn working_digits(needed: i64) -> Result<i64> {
     if needed > WORKING_DIGITS_MAX {
         let message =
             format!("a power or logarithm that takes more than {WORKING_DIGITS_MAX} digits");
-        return Err(Error::new("54000", message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     Ok(needed + GUARD_DIGITS)
 }
@@ -189,7 +192,7 @@ fn ln_weight(x: &BigDecimal) -> Result<i64> {
             "a negative number"
         };
         return Err(Error::new(
-            "2201E",
+            sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
             format!("cannot take logarithm of {what}"),
         ));
     }

@@ -21,7 +21,7 @@ pub(super) fn check(value: &str) -> Result<String> {
     let stamp = moment(&Value::text(value), wall_us);
     let micros = stamp.and_then(|stamp| time::check_timestamp(stamp.into()));
     let micros = micros.map_err(|_| {
-        Error::new("22023", "invalid value").hint(
+        Error::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid value").hint(
             "use a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', a commit \
              stamp in microseconds, or '' for the present",
         )
@@ -47,8 +47,11 @@ pub fn refuse_as_of(name: &str, place: &str) -> Result<()> {
 
 /// 25006, for something that would write under the setting.
 pub fn write_in_the_past(what: &str) -> Error {
-    Error::new("25006", format!("cannot {what} while {AS_OF} is set"))
-        .hint("the session reads the past: RESET dbos.as_of returns to the present")
+    Error::new(
+        sqlstate::READ_ONLY_SQL_TRANSACTION,
+        format!("cannot {what} while {AS_OF} is set"),
+    )
+    .hint("the session reads the past: RESET dbos.as_of returns to the present")
 }
 
 /// The hint for a time that AS OF SYSTEM TIME does not accept.
@@ -59,7 +62,7 @@ pub fn moment(value: &Value, wall_us: i64) -> Result<u64> {
     let invalid = || {
         let shown = text::to_text(value).unwrap_or_else(|| "NULL".to_string());
         Error::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("invalid time for AS OF SYSTEM TIME: {shown}"),
         )
         .hint(AS_OF_HINT)

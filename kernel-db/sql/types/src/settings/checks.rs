@@ -30,11 +30,11 @@ pub(super) fn in_units(number: u64, unit: &str) -> String {
 }
 
 fn bad(hint: impl Into<String>) -> Error {
-    Error::new("22023", "invalid value").hint(hint)
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid value").hint(hint)
 }
 
 fn other(hint: &str) -> Error {
-    Error::new("0A000", "value not supported").hint(hint)
+    Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "value not supported").hint(hint)
 }
 
 pub(super) fn any(value: &str) -> Result<String> {

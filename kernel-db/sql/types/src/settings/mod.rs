@@ -52,7 +52,7 @@ pub const SIDE_EFFECTS: &str = "dbos.side_effects";
 pub fn require_side_effects(setting: Option<&str>, what: &str) -> Result<()> {
     if setting == Some("off") {
         let message = format!("cannot {what} while {SIDE_EFFECTS} is off");
-        return Err(Error::new("25006", message));
+        return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
     }
     Ok(())
 }
@@ -166,20 +166,20 @@ pub fn is_custom(name: &str) -> bool {
 /// 42704.
 pub fn unrecognized(name: &str) -> Error {
     let message = format!("unrecognized configuration parameter \"{name}\"");
-    Error::new("42704", message)
+    Error::new(sqlstate::UNDEFINED_OBJECT, message)
 }
 
 /// The error for a context with more than [`SETTINGS_MAX`] settings.
 pub fn too_many() -> Error {
     let message = format!("more than {SETTINGS_MAX} settings on one connection");
-    Error::new("54000", message)
+    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
 }
 
 /// Checks an assignment and returns the value to store. `None` resets the setting.
 pub fn check(name: &str, value: Option<&str>) -> Result<Option<String>> {
     if name.len() + value.map_or(0, str::len) > SETTING_BYTES_MAX {
         let message = format!("a setting is longer than {SETTING_BYTES_MAX} bytes");
-        return Err(Error::new("54000", message));
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let Some(definition) = definition(name) else {
         return match is_custom(name) {
@@ -189,7 +189,7 @@ pub fn check(name: &str, value: Option<&str>) -> Result<Option<String>> {
     };
     let Some(check) = definition.check else {
         let message = format!("parameter \"{}\" cannot be changed", definition.name);
-        return Err(Error::new("55P02", message));
+        return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
     };
     let checked = |value| check(value).map_err(|error| invalid(&error, definition.name, value));
     value.map(checked).transpose()
@@ -221,7 +221,9 @@ pub fn editable(context: &mut Option<Arc<Context>>) -> &mut Context {
 /// Puts the parameter's name into the message of a check.
 fn invalid(error: &Error, name: &str, value: &str) -> Error {
     let message = match error.sqlstate() {
-        "0A000" => format!("value \"{value}\" of parameter \"{name}\" is not supported yet"),
+        sqlstate::FEATURE_NOT_SUPPORTED => {
+            format!("value \"{value}\" of parameter \"{name}\" is not supported yet")
+        }
         _ => format!("invalid value for parameter \"{name}\": \"{value}\""),
     };
     let mut named = Error::new(error.sqlstate(), message);

@@ -56,7 +56,10 @@ pub fn add_to_time(time: i64, micros: i64) -> i64 {
 /// `a - b` as an interval of days and microseconds.
 pub fn difference(a: i64, b: i64) -> Result<Value> {
     if !is_finite(a) || !is_finite(b) {
-        return Err(Error::new("22008", "cannot subtract infinite timestamps"));
+        return Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "cannot subtract infinite timestamps",
+        ));
     }
     interval::from_micros(a.checked_sub(b).ok_or_else(interval::out_of_range)?)
 }
@@ -88,16 +91,22 @@ pub fn bin((months, days, micros): Span, at: i64, origin: i64) -> Result<i64> {
         return Ok(at);
     }
     if !is_finite(origin) {
-        return Err(Error::new("22008", "origin out of range"));
+        return Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "origin out of range",
+        ));
     }
     if months != 0 {
         let message = "timestamps cannot be binned into intervals containing months or years";
-        return Err(Error::new("0A000", message));
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let stride = i64::try_from(interval::length(0, days, micros));
     let stride = stride.map_err(|_| interval::out_of_range())?;
     if stride <= 0 {
-        return Err(Error::new("22008", "stride must be greater than zero"));
+        return Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "stride must be greater than zero",
+        ));
     }
     let distance = at.checked_sub(origin).ok_or_else(interval::out_of_range)?;
     check_timestamp(i128::from(at) - i128::from(distance.rem_euclid(stride)))
@@ -106,7 +115,10 @@ pub fn bin((months, days, micros): Span, at: i64, origin: i64) -> Result<i64> {
 /// to_timestamp(double precision).
 pub fn from_seconds(seconds: f64) -> Result<i64> {
     if seconds.is_nan() {
-        return Err(Error::new("22008", "timestamp cannot be NaN"));
+        return Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "timestamp cannot be NaN",
+        ));
     }
     if seconds.is_infinite() {
         return Ok(if seconds > 0.0 {
@@ -119,7 +131,7 @@ pub fn from_seconds(seconds: f64) -> Result<i64> {
     if micros.abs() > LAST as f64 {
         let seconds = crate::text::float_text(seconds);
         return Err(Error::new(
-            "22008",
+            sqlstate::DATETIME_FIELD_OVERFLOW,
             format!("timestamp out of range: \"{seconds}\""),
         ));
     }
@@ -131,7 +143,7 @@ pub fn make_date(year: i64, month: i64, day: i64) -> Result<i32> {
     let date = Civil::date(year + i64::from(year < 0), month, day);
     if year == 0 || !date.is_valid_date() {
         let message = format!("date field value out of range: {year}-{month:02}-{day:02}");
-        return Err(Error::new("22008", message));
+        return Err(Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message));
     }
     check_date(date.days())
 }
@@ -145,7 +157,7 @@ pub fn make_time(hour: i64, minute: i64, seconds: f64) -> Result<i64> {
         }
     }
     let message = format!("time field value out of range: {hour}:{minute:02}:{seconds:02}");
-    Err(Error::new("22008", message))
+    Err(Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message))
 }
 
 /// `make_interval` from years, months, weeks, days, hours and minutes, and seconds.

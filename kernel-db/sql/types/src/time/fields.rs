@@ -88,7 +88,7 @@ impl<'a> Request<'a> {
             "unit \"{}\" not supported for type {}",
             self.name, self.type_name
         );
-        Error::new("0A000", message)
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
     }
 
     /// The error for a field that is no unit of time.
@@ -112,7 +112,7 @@ impl<'a> Request<'a> {
 
 fn unrecognized(name: &str, type_name: &str) -> Error {
     Error::new(
-        "22023",
+        sqlstate::INVALID_PARAMETER_VALUE,
         format!("unit \"{name}\" not recognized for type {type_name}"),
     )
 }

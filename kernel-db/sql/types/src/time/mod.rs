@@ -50,7 +50,7 @@ const FIRST: i64 = -JULIAN_EPOCH * MICROS_PER_DAY;
 const LAST: i64 = i64::MAX - 1;
 
 pub fn out_of_range() -> Error {
-    Error::new("22008", "timestamp out of range")
+    Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
 }
 
 /// A finite timestamp, or 22008.
@@ -65,7 +65,10 @@ pub fn check_timestamp(micros: i128) -> Result<i64> {
 pub fn check_date(days: i64) -> Result<i32> {
     match (-JULIAN_EPOCH..=LAST_DATE).contains(&days) {
         true => Ok(days as i32),
-        false => Err(Error::new("22008", "date out of range")),
+        false => Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "date out of range",
+        )),
     }
 }
 
@@ -73,7 +76,10 @@ pub fn check_date(days: i64) -> Result<i32> {
 pub fn check_time(micros: i64) -> Result<i64> {
     match (0..=MICROS_PER_DAY).contains(&micros) {
         true => Ok(micros),
-        false => Err(Error::new("22008", "time out of range")),
+        false => Err(Error::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "time out of range",
+        )),
     }
 }
 
@@ -107,8 +113,12 @@ pub fn midnight(days: i32) -> Result<i64> {
     match days {
         i32::MAX => Ok(INFINITY),
         i32::MIN => Ok(MINUS_INFINITY),
-        _ => check_timestamp(i128::from(days) * i128::from(MICROS_PER_DAY))
-            .map_err(|_| Error::new("22008", "date out of range for timestamp")),
+        _ => check_timestamp(i128::from(days) * i128::from(MICROS_PER_DAY)).map_err(|_| {
+            Error::new(
+                sqlstate::DATETIME_FIELD_OVERFLOW,
+                "date out of range for timestamp",
+            )
+        }),
     }
 }
 

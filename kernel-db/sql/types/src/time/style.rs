@@ -148,7 +148,7 @@ pub fn if_independent<T>(compute: impl FnOnce() -> T) -> Option<T> {
 
 fn invalid(setting: &str, value: &str) -> Error {
     Error::new(
-        "22023",
+        sqlstate::INVALID_PARAMETER_VALUE,
         format!("invalid value for parameter \"{setting}\": \"{value}\""),
     )
 }

@@ -171,7 +171,10 @@ impl Zone {
 }
 
 pub(super) fn unknown_zone(name: &str) -> Error {
-    Error::new("22023", format!("time zone \"{name}\" not recognized"))
+    Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("time zone \"{name}\" not recognized"),
+    )
 }
 
 fn iana(name: &str) -> Option<TimeZone> {

@@ -21,7 +21,10 @@ pub(super) fn parse(text: &str, to: DataType) -> Result<Value> {
 pub(super) fn receive(bytes: &[u8], to: DataType) -> Result<Value> {
     match bytes {
         [JSONB_VERSION, text @ ..] => as_text(text, to),
-        _ => Err(Error::new("22P03", "unsupported jsonb version number")),
+        _ => Err(Error::new(
+            sqlstate::INVALID_BINARY_REPRESENTATION,
+            "unsupported jsonb version number",
+        )),
     }
 }
 
@@ -41,7 +44,7 @@ pub fn cast(text: &str, to: DataType) -> Result<Value> {
         }
         (kind, _) => {
             let message = format!("cannot cast jsonb {} to type {to}", kind.name());
-            Err(Error::new("22023", message))
+            Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
         }
     }
 }

@@ -188,7 +188,7 @@ impl DataType {
     pub fn array(self) -> Result<DataType> {
         if matches!(self, DataType::Unknown | DataType::Void | DataType::Any(_)) {
             let message = format!("could not find array type for data type {self}");
-            return Err(Error::new("42704", message));
+            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
         }
         Ok(self.array_of())
     }

@@ -66,7 +66,12 @@ impl DataType {
             Sql::Custom(name, arguments) => {
                 let numbers = arguments.iter().map(|argument| argument.parse::<i64>());
                 let numbers = numbers.collect::<std::result::Result<Vec<_>, _>>();
-                let invalid = |_| Error::new("42601", "type modifiers must be integer constants");
+                let invalid = |_| {
+                    Error::new(
+                        sqlstate::SYNTAX_ERROR,
+                        "type modifiers must be integer constants",
+                    )
+                };
                 (custom(name, user_types)?, numbers.map_err(invalid)?)
             }
             other => (without_modifier(other)?, Vec::new()),
@@ -113,7 +118,7 @@ fn without_modifier(sql: &ast::DataType) -> Result<DataType> {
         }
         Sql::Float(_) => {
             let message = "precision for type float must be between 1 and 53 bits";
-            return Err(Error::new("22023", message));
+            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
         }
         Sql::Text => DataType::Text,
         Sql::Bytea => DataType::Bytea,
@@ -139,7 +144,7 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
         Some(data_type) => Ok(data_type),
         None if KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == bare) => Err(unsupported(bare)),
         None => Err(Error::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("type \"{bare}\" does not exist"),
         )),
     }

@@ -102,7 +102,10 @@ pub(super) fn receive(bytes: &[u8], to: DataType) -> Result<Value> {
         (DataType::Timetz, 4) => {
             let west = i32::from_be_bytes(fixed(rest)?);
             if west.unsigned_abs() >= OFFSET_LIMIT {
-                return Err(Error::new("22009", "time zone displacement out of range"));
+                return Err(Error::new(
+                    sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+                    "time zone displacement out of range",
+                ));
             }
             Value::Timetz {
                 micros: time::check_time(micros)?,

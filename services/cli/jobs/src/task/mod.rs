@@ -274,7 +274,7 @@ async fn place(
     loop {
         let task_id = fresh_id();
         match scheduler.place(policy, key, task_id, command).await {
-            Err(error) if error.sqlstate() == Some("23505") => {}
+            Err(error) if error.sqlstate() == Some(sqlstate::UNIQUE_VIOLATION) => {}
             placed => return (task_id, placed),
         }
     }

@@ -13,7 +13,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// A query for the rows of `mq.subscriptions`, with the column `missed` if the service counts it.
 pub async fn subscriptions(broker: &Broker) -> &'static str {
     match count(broker, "sub:").await {
-        Err(error) if error.sqlstate() == Some("42703") => "SELECT * FROM mq.subscriptions",
+        Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
+            "SELECT * FROM mq.subscriptions"
+        }
         _ => include_str!("sql/subscriptions.sql"),
     }
 }

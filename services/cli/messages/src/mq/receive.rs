@@ -70,7 +70,10 @@ pub async fn next(
             Ok(received) if queue.is_empty().await.map_err(failure)? => return Ok(received),
             Ok(_) => wait = POLL,
             // The cluster may come back, but a full subscription needs an operator.
-            Err(error) if error.class() != Class::Request && error.sqlstate() != Some("53400") => {
+            Err(error)
+                if error.class() != Class::Request
+                    && error.sqlstate() != Some(sqlstate::CONFIGURATION_LIMIT_EXCEEDED) =>
+            {
                 tell(format!("dbos: {error}; trying again"));
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }

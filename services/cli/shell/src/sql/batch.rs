@@ -94,7 +94,7 @@ impl<'a> Batch<'a> {
             return self.place_of_position(position as usize);
         }
         let code = error.code().map_or("08", SqlState::code);
-        if let Some(db) = db.filter(|_| code == "42601") {
+        if let Some(db) = db.filter(|_| code == sqlstate::SYNTAX_ERROR) {
             // The server checks the syntax of all statements before it runs the first.
             let same_error = |step: &usize| {
                 let sql = self
@@ -109,7 +109,7 @@ impl<'a> Batch<'a> {
         // Conflicts, lost connections, overload, size limits and cancellation can end an implicit
         // transaction without the results of the statements that had succeeded.
         let rest = self.rest_of_transaction(step, transaction);
-        let of_transaction = ["08", "40", "53", "54", "55P03", "57"];
+        let of_transaction = ["08", "40", "53", "54", sqlstate::LOCK_NOT_AVAILABLE, "57"];
         let uncertain = of_transaction.iter().any(|class| code.starts_with(class));
         match rest.last() {
             Some(&last) if uncertain && step == transaction.first => Place::Steps(step, last),

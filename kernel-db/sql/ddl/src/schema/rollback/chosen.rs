@@ -31,7 +31,8 @@ fn linked(names: &BTreeSet<&str>) -> Error {
         "the rollback could break a foreign key: {} has changed too, and is not chosen",
         names.join(" or ")
     );
-    Error::new("2BP01", message).hint(format!("add --table {}", names.join(" --table ")))
+    Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        .hint(format!("add --table {}", names.join(" --table ")))
 }
 
 /// The oids of the tables that have or had these names, and of the sequences that they own.
@@ -40,13 +41,16 @@ pub(super) fn objects(now: &Catalog, then: &Catalog, names: &[String]) -> Result
     for name in names {
         let parts = identifier_list(name, '.').filter(|parts| (1..=3).contains(&parts.len()));
         let Some(parts) = parts else {
-            return Err(Error::new("42602", format!("invalid table name {name:?}"))
-                .hint("write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE"));
+            return Err(Error::new(
+                sqlstate::INVALID_NAME,
+                format!("invalid table name {name:?}"),
+            )
+            .hint("write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE"));
         };
         let found = [now, then].map(|catalog| table_named(catalog, &parts));
         if found == [None, None] {
             let message = format!("table {name:?} does not exist, and did not exist at that time");
-            return Err(Error::new("42P01", message)
+            return Err(Error::new(sqlstate::UNDEFINED_TABLE, message)
                 .hint("outside the schema public, write SCHEMA.TABLE or DATABASE.SCHEMA.TABLE"));
         }
         tables.extend(found.into_iter().flatten());
@@ -153,7 +157,8 @@ impl Check<'_> {
                     describe(self.then, object),
                     old.kind()
                 );
-                return Err(Error::new("2BP01", message).hint(self.widen(old)));
+                return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .hint(self.widen(old)));
             }
         }
         Ok(())
@@ -170,7 +175,8 @@ impl Check<'_> {
                     describe(self.target, object),
                     describe(self.target, other)
                 );
-                Err(Error::new("42P07", message).hint(self.change_or_widen(other)))
+                Err(Error::new(sqlstate::DUPLICATE_TABLE, message)
+                    .hint(self.change_or_widen(other)))
             }
         }
     }
@@ -199,7 +205,8 @@ impl Check<'_> {
                 describe(self.now, user),
                 describe(self.now, current)
             );
-            return Err(Error::new("2BP01", message).hint(self.change_or_widen(user)));
+            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                .hint(self.change_or_widen(user)));
         }
         Ok(())
     }

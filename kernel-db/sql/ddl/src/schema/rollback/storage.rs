@@ -154,7 +154,8 @@ impl WayBack {
         let (kind, name) = (object.kind(), full_name(self.target(), object));
         let message =
             format!("snapshot too old: the earlier data of {kind} {name} is not retained");
-        Error::new("72000", message).hint("go back to a later time, or restore a backup")
+        Error::new(sqlstate::SNAPSHOT_TOO_OLD, message)
+            .hint("go back to a later time, or restore a backup")
     }
 }
 

@@ -44,7 +44,7 @@ impl Binder<'_> {
             Some(_) => return Ok(None),
             None => {
                 return Err(Error::new(
-                    "42P01",
+                    sqlstate::UNDEFINED_TABLE,
                     format!("relation \"{text}\" does not exist"),
                 ));
             }

@@ -53,7 +53,10 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
     let prepared = crate::bind::describe_text(catalog, &text);
     let prepared = prepared.map_err(kernel_sql_syntax::parser::without_position)?;
     if !prepared.params.is_empty() {
-        return Err(Error::new("42P02", "there is no parameter $1"));
+        return Err(Error::new(
+            sqlstate::UNDEFINED_PARAMETER,
+            "there is no parameter $1",
+        ));
     }
     let columns = columns_of(&prepared, names)?;
     // Parsed again, so that no two names share a position.
@@ -90,7 +93,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
 fn columns_of(prepared: &Prepared, names: &[String]) -> Result<Vec<ColumnDef>> {
     if names.len() > prepared.columns.len() {
         let message = "CREATE VIEW specifies more column names than columns";
-        return Err(Error::new("42601", message));
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
     }
     let mut taken = HashSet::new();
     let mut columns = Vec::with_capacity(prepared.columns.len());
@@ -98,7 +101,7 @@ fn columns_of(prepared: &Prepared, names: &[String]) -> Result<Vec<ColumnDef>> {
         let name = names.get(i).unwrap_or(&column.name);
         if !taken.insert(name) {
             let message = format!("column \"{name}\" specified more than once");
-            return Err(Error::new("42701", message));
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let mut def = ColumnDef::new(name, column.data_type);
         def.max_len = origin.and_then(|o| column.data_type.modifier_of(o.type_modifier));
@@ -172,7 +175,7 @@ impl VisitorMut for Survey {
 
     fn pre_visit_statement(&mut self, _: &mut ast::Statement) -> ControlFlow<Error> {
         let message = "views must not contain data-modifying statements in WITH";
-        ControlFlow::Break(Error::new("0A000", message))
+        ControlFlow::Break(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     }
 }
 

@@ -125,8 +125,11 @@ impl Binder<'_> {
     /// 55000 unless PostgreSQL would update the view automatically.
     fn simple_view(&mut self, view: &View) -> Result<Simple> {
         let refused = || {
-            Error::new("55000", format!("cannot write to view \"{}\"", view.name))
-                .detail("Only a view that filters and projects one table or view is updatable.")
+            Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("cannot write to view \"{}\"", view.name),
+            )
+            .detail("Only a view that filters and projects one table or view is updatable.")
         };
         let (planned, query) = (self.view_query(view)?, parse_query(&view.query)?);
         let is_plain = matches!(&planned.body, QueryBody::Select { grouping: None, windows, steps, .. }
@@ -178,16 +181,12 @@ impl Binder<'_> {
             SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
             _ => None,
         });
+        let names = view.columns.iter().map(|c| c.name.clone());
         Ok(Simple {
             name: view.name.clone(),
             relation: name,
             alias: own,
-            columns: view
-                .columns
-                .iter()
-                .map(|c| c.name.clone())
-                .zip(exprs)
-                .collect(),
+            columns: names.zip(exprs).collect(),
             filter: select.selection,
             base_columns,
         })
@@ -328,11 +327,12 @@ impl Simple {
             }
             Some(_) => {
                 let message = format!("cannot write to column \"{name}\" of view \"{view}\"");
-                Err(Error::new("0A000", message).detail("The column is computed."))
+                Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                    .detail("The column is computed."))
             }
             None => {
                 let message = format!("column \"{name}\" of relation \"{view}\" does not exist");
-                Err(Error::new("42703", message))
+                Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
             }
         }
     }

@@ -207,7 +207,12 @@ impl Rewrite {
             (self.changed.iter()).for_each(|column| whole[*column] = row[*column].clone());
             check_row(rules, &whole, frame, ctx)
         });
-        let unstable = || Error::new("23514", "a check constraint gave two results for one row");
+        let unstable = || {
+            Error::new(
+                sqlstate::CHECK_VIOLATION,
+                "a check constraint gave two results for one row",
+            )
+        };
         checked.err().unwrap_or_else(unstable)
     }
 

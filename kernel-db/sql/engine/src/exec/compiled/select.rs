@@ -98,7 +98,13 @@ impl Select {
         rows_max: usize,
     ) -> Result<Rows> {
         let mut rows = Rows::new("SELECT");
-        let limit = limit::count(query.limit.as_ref(), "LIMIT", "2201W", frame, ctx)?;
+        let limit = limit::count(
+            query.limit.as_ref(),
+            "LIMIT",
+            sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
+            frame,
+            ctx,
+        )?;
         if limit == Some(0) || !all_hold(&self.filter, frame, ctx)? {
             return Ok(rows);
         }

@@ -295,7 +295,7 @@ impl Checks {
                     && probe::first_row(&link.parent, key, false, ctx)?.is_some();
                 return Err(match was_there {
                     true => Error::retry(
-                        "40001",
+                        sqlstate::SERIALIZATION_FAILURE,
                         "could not serialize access due to concurrent update",
                     ),
                     false => violations::parent_missing(link, key),

@@ -238,7 +238,12 @@ impl<'q> Merged<'q> {
                 if self.overflow.is_none() {
                     self.overflow = Sorter::new(ctx)?;
                 }
-                let full = || Error::new("54000", "GROUP BY needs a temporary file, and has none");
+                let full = || {
+                    Error::new(
+                        sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                        "GROUP BY needs a temporary file, and has none",
+                    )
+                };
                 self.overflow
                     .as_mut()
                     .ok_or_else(full)?

@@ -255,7 +255,9 @@ impl Scan<'_> {
                 };
                 match added {
                     Ok(()) => {}
-                    Err(error) if error.sqlstate() == "57014" => return Err(error),
+                    Err(error) if error.sqlstate() == sqlstate::QUERY_CANCELED => {
+                        return Err(error);
+                    }
                     Err(error) => operator.failed(&stored, error)?,
                 }
             }

@@ -63,7 +63,7 @@ pub(in crate::exec) fn record(
         noted.tape.into_inner(),
         noted.written.filter(|_| error.is_none()),
     );
-    let is_cancelled = error.is_some_and(|error| error.sqlstate() == "57014");
+    let is_cancelled = error.is_some_and(|error| error.sqlstate() == sqlstate::QUERY_CANCELED);
     let is_large = tape.len() > PART_BYTES_MAX || readings.is_none();
     let flags = [
         (call::COMMITTED, slot.is_some()),

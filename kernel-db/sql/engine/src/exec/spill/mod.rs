@@ -28,5 +28,8 @@ use kernel_base::error::Error;
 const ENCODED_ROWS_MIN: usize = 8192;
 
 fn damaged() -> Error {
-    Error::new("XX001", "a temporary file of the statement is damaged")
+    Error::new(
+        sqlstate::DATA_CORRUPTED,
+        "a temporary file of the statement is damaged",
+    )
 }

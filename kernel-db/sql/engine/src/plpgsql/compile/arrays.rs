@@ -72,6 +72,6 @@ impl Compiler<'_> {
     /// PostgreSQL reports these when the statement is reached.
     fn mismatch(&mut self, message: impl Into<String>) -> Result<Code> {
         self.deferred = true;
-        Err(Error::new("42804", message.into()))
+        Err(Error::new(sqlstate::DATATYPE_MISMATCH, message.into()))
     }
 }

@@ -64,7 +64,7 @@ impl Compiler<'_> {
             let message = format!(
                 "variable \"{name}\" must have a default value, since it's declared NOT NULL"
             );
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         match self.declared(of)? {
             Declared::Scalar(data_type, max_len) => {
@@ -111,14 +111,18 @@ impl Compiler<'_> {
     fn positional(&self, dollar: &str) -> Result<Variable> {
         let number: Option<usize> = dollar[1..].parse().ok();
         let slot = number.and_then(|n| self.scopes.positional.get(n.wrapping_sub(1)));
-        slot.map(|s| Variable::Scalar(*s))
-            .ok_or_else(|| Error::new("42P02", format!("there is no parameter {dollar}")))
+        slot.map(|s| Variable::Scalar(*s)).ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_PARAMETER,
+                format!("there is no parameter {dollar}"),
+            )
+        })
     }
 
     fn resolve(&self, name: &Name) -> Result<(Variable, bool)> {
         let unknown = || {
             Error::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("variable \"{}\" does not exist", name.join(".")),
             )
         };
@@ -140,7 +144,7 @@ impl Compiler<'_> {
                     .ok_or_else(|| Error::internal("name without parts"))?;
                 if table.is_empty() {
                     return Err(Error::new(
-                        "42704",
+                        sqlstate::UNDEFINED_OBJECT,
                         format!("variable \"{column}\" does not exist"),
                     ));
                 }
@@ -151,7 +155,7 @@ impl Compiler<'_> {
                         "column \"{column}\" of relation \"{}\" does not exist",
                         table.join(".")
                     );
-                    Error::new("42703", message)
+                    Error::new(sqlstate::UNDEFINED_COLUMN, message)
                 };
                 Ok(Declared::Scalar(found.ok_or_else(missing)?.data_type, None))
             }
@@ -170,7 +174,12 @@ impl Compiler<'_> {
                 return Ok(Declared::Row(columns));
             }
         }
-        let unknown = || Error::new("42704", format!("type \"{text}\" does not exist"));
+        let unknown = || {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type \"{text}\" does not exist"),
+            )
+        };
         let parsed = parse_type(text).ok_or_else(unknown)?;
         let (data_type, max_len) = self.catalog.data_type(&parsed)?;
         Ok(Declared::Scalar(data_type, max_len))
@@ -182,7 +191,7 @@ impl Compiler<'_> {
             [schema, table] => (table, Some(schema.as_str())),
             _ => {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("improper relation name {}", name.join(".")),
                 ));
             }
@@ -190,7 +199,7 @@ impl Compiler<'_> {
         let found = self.catalog.table(schema, table);
         let found = found.ok_or_else(|| {
             Error::new(
-                "42P01",
+                sqlstate::UNDEFINED_TABLE,
                 format!("relation \"{}\" does not exist", name.join(".")),
             )
         })?;

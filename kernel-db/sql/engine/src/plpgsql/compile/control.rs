@@ -131,7 +131,10 @@ impl Compiler<'_> {
     ) -> Result<Code> {
         let query = self.prepare(query)?;
         if query.columns.is_empty() {
-            return Err(Error::new("42601", "FOR needs a query that returns rows"));
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "FOR needs a query that returns rows",
+            ));
         }
         let into = self.row_places(targets, &query.columns)?;
         let (target, body) = self.loop_body(label, body)?;
@@ -159,7 +162,7 @@ impl Compiler<'_> {
                         "EXIT cannot be used outside a loop, unless it has a label".to_string()
                     }
                 };
-                innermost.ok_or_else(|| Error::new("42601", outside))?
+                innermost.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, outside))?
             }
             Some(label) => {
                 let named = self
@@ -171,7 +174,7 @@ impl Compiler<'_> {
                     let message = format!(
                         "there is no label \"{label}\" attached to any block or loop enclosing this statement"
                     );
-                    Error::new("42601", message)
+                    Error::new(sqlstate::SYNTAX_ERROR, message)
                 };
                 named.ok_or_else(missing)?
             }
@@ -181,7 +184,7 @@ impl Compiler<'_> {
                 "block label \"{}\" cannot be used in {word}",
                 label.unwrap_or_default()
             );
-            return Err(Error::new("42601", message));
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
         let target = target.target;
         let when = when.map(|w| self.condition(w)).transpose()?;

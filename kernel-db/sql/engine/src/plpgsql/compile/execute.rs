@@ -35,7 +35,7 @@ impl Compiler<'_> {
             ExecuteFor::Return if self.shape == ResultShape::Set => Destination::Result,
             ExecuteFor::Return => {
                 let message = "cannot use RETURN QUERY in a non-SETOF function";
-                return Err(Error::new("42804", message));
+                return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
             }
         };
         Ok(Code::Execute(Box::new(ExecuteCode {

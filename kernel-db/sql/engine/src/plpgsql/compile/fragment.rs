@@ -17,7 +17,7 @@ impl Compiler<'_> {
         let statements = parser::parse_many(&fragment.text).map_err(located)?;
         let [(statement, text)] = statements.as_slice() else {
             return Err(located(Error::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 "one SQL statement is expected",
             )));
         };
@@ -67,7 +67,13 @@ impl Compiler<'_> {
                 expr,
                 convert: None,
             }),
-            Err(error) if self.deferred && matches!(error.sqlstate(), "42804" | "42846") => {
+            Err(error)
+                if self.deferred
+                    && matches!(
+                        error.sqlstate(),
+                        sqlstate::DATATYPE_MISMATCH | sqlstate::CANNOT_COERCE
+                    ) =>
+            {
                 let expr = self.expr(fragment, None)?;
                 Ok(Value1 {
                     expr,

@@ -45,7 +45,7 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
     }
     // Only a syntax error is certain: tables and record fields may be different at run time.
     if let Err(error) = body
-        && (error.sqlstate(), compiler.deferred) == ("42601", false)
+        && (error.sqlstate(), compiler.deferred) == (sqlstate::SYNTAX_ERROR, false)
         && error.position().is_some()
     {
         return Err(error);

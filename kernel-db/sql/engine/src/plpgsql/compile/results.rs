@@ -24,7 +24,7 @@ impl Compiler<'_> {
         {
             self.deferred = true;
             let message = format!("record \"{record}\" has no field \"{field}\"");
-            return Err(Error::new("42703", message));
+            return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
         }
         let slot = match self.scopes.target(target)? {
             Variable::Scalar(slot) => slot,
@@ -52,7 +52,7 @@ impl Compiler<'_> {
                     "record variable \"{}\" cannot be part of multiple-item INTO list",
                     name.join(".")
                 );
-                Err(Error::new("42601", message))
+                Err(Error::new(sqlstate::SYNTAX_ERROR, message))
             }
             variable => Ok(variable),
         };
@@ -94,21 +94,24 @@ impl Compiler<'_> {
     pub(super) fn return_value(&mut self, value: Option<&Fragment>) -> Result<Code> {
         let refuse = |what: &str| {
             Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 format!("RETURN cannot have a parameter in function {what}"),
             ))
         };
         let want = match (&self.shape, value) {
             (ResultShape::Scalar(want), Some(_)) => *want,
             (ResultShape::Scalar(_), None) => {
-                return Err(Error::new("42601", "missing expression at or near \";\""));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "missing expression at or near \";\"",
+                ));
             }
             (_, None) => return Ok(Code::Return(None)),
             (ResultShape::Void, Some(_)) => return refuse("returning void"),
             (ResultShape::Out(_), Some(_)) => return refuse("with OUT parameters"),
             (ResultShape::Set, Some(_)) => {
                 let error = Error::new(
-                    "42804",
+                    sqlstate::DATATYPE_MISMATCH,
                     "RETURN cannot have a parameter in function returning set",
                 );
                 return Err(error.hint("Use RETURN NEXT or RETURN QUERY."));
@@ -121,19 +124,22 @@ impl Compiler<'_> {
     pub(super) fn return_next(&mut self, value: Option<&Fragment>) -> Result<Code> {
         if self.shape != ResultShape::Set {
             return Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "cannot use RETURN NEXT in a non-SETOF function",
             ));
         }
         let Some(fragment) = value else {
             if self.outs.is_empty() {
-                return Err(Error::new("42601", "missing expression at or near \";\""));
+                return Err(Error::new(
+                    sqlstate::SYNTAX_ERROR,
+                    "missing expression at or near \";\"",
+                ));
             }
             return Ok(Code::ReturnNext(NextRow::Slots(self.outs.clone())));
         };
         if !self.outs.is_empty() {
             return Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "RETURN NEXT cannot have a parameter in function with OUT parameters",
             ));
         }
@@ -150,7 +156,7 @@ impl Compiler<'_> {
             .collect();
         let Some((Variable::Record(record), _)) = self.scopes.resolve(&name) else {
             return Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "cannot return non-composite value from function returning composite type",
             ));
         };
@@ -168,7 +174,7 @@ impl Compiler<'_> {
     pub(super) fn return_query(&mut self, query: &Fragment) -> Result<Code> {
         if self.shape != ResultShape::Set {
             return Err(Error::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "cannot use RETURN QUERY in a non-SETOF function",
             ));
         }
@@ -183,7 +189,10 @@ impl Compiler<'_> {
     pub(super) fn raise(&mut self, raise: &Raise) -> Result<Code> {
         if raise.again && self.handling == 0 {
             let message = "RAISE without parameters cannot be used outside an exception handler";
-            return Err(Error::new("0Z002", message));
+            return Err(Error::new(
+                sqlstate::STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER,
+                message,
+            ));
         }
         let mut arguments = Vec::with_capacity(raise.arguments.len());
         for argument in &raise.arguments {
@@ -227,13 +236,16 @@ impl Compiler<'_> {
     pub(super) fn diagnostics(&mut self, stacked: bool, items: &[(Name, String)]) -> Result<Code> {
         if stacked && self.handling == 0 {
             let message = "GET STACKED DIAGNOSTICS cannot be used outside an exception handler";
-            return Err(Error::new("0Z002", message));
+            return Err(Error::new(
+                sqlstate::STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER,
+                message,
+            ));
         }
         let mut codes = Vec::with_capacity(items.len());
         for (target, item) in items {
             let Variable::Scalar(slot) = self.scopes.target(target)? else {
                 return Err(Error::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("\"{}\" is not a scalar variable", target.join(".")),
                 ));
             };
@@ -263,7 +275,7 @@ pub(super) fn check_row(def: &FunctionDef, types: &[DataType]) -> Result<()> {
     };
     let mismatch = |detail: String| {
         let error = Error::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             "structure of query does not match function result type",
         );
         Err(error.detail(detail))

@@ -13,13 +13,16 @@ impl Run<'_> {
     pub(super) fn foreach(&mut self, ctx: &mut ExecCtx<'_>, code: &ForeachCode) -> Result<Flow> {
         let value = code.array.eval(ctx, &self.frame)?;
         let Some(items) = array::items(&value) else {
-            return Err(Error::new("22004", "FOREACH expression must not be null"));
+            return Err(Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "FOREACH expression must not be null",
+            ));
         };
         let dimensions = array::dimensions(&value);
         let Some(outer) = dimensions.len().checked_sub(code.slice) else {
             let (slice, most) = (code.slice, dimensions.len());
             let message = format!("slice dimension ({slice}) is out of the valid range 0..{most}");
-            return Err(Error::new("2202E", message));
+            return Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
         };
         let inner = &dimensions[outer..];
         let length = if code.slice == 0 {
@@ -50,7 +53,12 @@ impl Run<'_> {
     ) -> Result<()> {
         let mut subscripts = Vec::with_capacity(code.subscripts.len());
         for subscript in &code.subscripts {
-            let null = || Error::new("22004", "array subscript in assignment must not be null");
+            let null = || {
+                Error::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "array subscript in assignment must not be null",
+                )
+            };
             subscripts.push(self.value(ctx, subscript)?.as_int().ok_or_else(null)?);
         }
         let item = self.value(ctx, &code.value)?;

@@ -23,11 +23,14 @@ struct Raised {
 
 impl Raised {
     fn error(self) -> Error {
-        let state = self.state.unwrap_or_else(|| "P0001".to_string());
+        let state = self
+            .state
+            .unwrap_or_else(|| sqlstate::RAISE_EXCEPTION.to_string());
         let message = self.message.or(self.name).unwrap_or_else(|| state.clone());
         // A serialization failure, or a lack of room, asks the client to try again, whoever found it. But what met a limit that
         // only its users make room under (53400) was refused, and a late attempt under its number is too (I11).
-        let passes = state.starts_with("40") || state.starts_with("53") && state != "53400";
+        let passes = state.starts_with("40")
+            || state.starts_with("53") && state != sqlstate::CONFIGURATION_LIMIT_EXCEEDED;
         let class = if passes { Class::Retry } else { Class::Request };
         let mut error = Error::with_class(class, &state, message);
         if let Some(detail) = self.detail {
@@ -78,7 +81,7 @@ impl Run<'_> {
             Err(error) => error,
         };
         // PostgreSQL would have run what the kernel refuses, so WHEN OTHERS is not meant for that.
-        let refused = error.sqlstate() == "0A000" && !ctx.raised;
+        let refused = error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED && !ctx.raised;
         let handler = block.handlers.iter().find(|h| catches(h, &error, refused));
         let Some(handler) = handler else {
             return Err(error);
@@ -115,8 +118,12 @@ impl Run<'_> {
             constraint: None,
         };
         for (option, value) in &raise.using {
-            let value = text::to_text(&value.eval(ctx, &self.frame)?)
-                .ok_or_else(|| Error::new("22004", "RAISE statement option cannot be null"))?;
+            let value = text::to_text(&value.eval(ctx, &self.frame)?).ok_or_else(|| {
+                Error::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "RAISE statement option cannot be null",
+                )
+            })?;
             match option {
                 UsingOption::Message => raised.message = Some(value),
                 UsingOption::Detail => raised.detail = Some(value),
@@ -176,7 +183,7 @@ impl Run<'_> {
             None => None,
         };
         Err(Error::new(
-            "P0004",
+            sqlstate::ASSERT_FAILURE,
             message.unwrap_or_else(|| "assertion failed".to_string()),
         ))
     }
@@ -189,7 +196,7 @@ fn state_of(value: &str) -> Result<String> {
     }
     let unknown = || {
         Error::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("unrecognized exception condition \"{value}\""),
         )
     };
@@ -203,14 +210,14 @@ fn state_of(value: &str) -> Result<String> {
 fn catches(handler: &HandlerCode, error: &Error, refused: bool) -> bool {
     let state = error.sqlstate();
     let ours = error.class() == Class::Unknown
-        || state == "57014"
+        || state == sqlstate::QUERY_CANCELED
         || state.starts_with("DB")
         || state.starts_with("XX");
     if ours {
         return false;
     }
     handler.conditions.iter().any(|condition| match condition {
-        Condition::Others => state != "P0004" && !refused,
+        Condition::Others => state != sqlstate::ASSERT_FAILURE && !refused,
         // A code ending in 000 names its class.
         Condition::State(wanted) => {
             wanted == state || (wanted.ends_with("000") && wanted[..2] == state[..2])
@@ -222,9 +229,9 @@ fn catches(handler: &HandlerCode, error: &Error, refused: bool) -> bool {
 fn notice(level: Level, raised: Raised) -> Option<Notice> {
     let (severity, state) = match level {
         Level::Quiet | Level::Exception => return None,
-        Level::Info => ("INFO", "00000"),
-        Level::Notice => ("NOTICE", "00000"),
-        Level::Warning => ("WARNING", "01000"),
+        Level::Info => ("INFO", sqlstate::SUCCESSFUL_COMPLETION),
+        Level::Notice => ("NOTICE", sqlstate::SUCCESSFUL_COMPLETION),
+        Level::Warning => ("WARNING", sqlstate::WARNING),
     };
     Some(Notice {
         severity: severity.to_string(),

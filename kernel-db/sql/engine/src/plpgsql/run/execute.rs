@@ -52,16 +52,29 @@ impl<'p> Run<'p> {
 
     pub(super) fn execute(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Flow> {
         let Executed { columns, rows } = self.run_command(ctx, code)?;
-        let no_cursor = || Error::new("42P11", "cannot open this command as a cursor");
+        let no_cursor = || {
+            Error::new(
+                sqlstate::INVALID_CURSOR_DEFINITION,
+                "cannot open this command as a cursor",
+            )
+        };
         match &code.destination {
             Destination::Nowhere => {}
             Destination::Into { strict, targets } => {
                 let message = "INTO used with a command that cannot return data";
-                let columns = columns.ok_or_else(|| Error::new("42601", message))?;
+                let columns = columns.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, message))?;
                 match rows.len() {
-                    0 if *strict => return Err(Error::new("P0002", "query returned no rows")),
+                    0 if *strict => {
+                        return Err(Error::new(
+                            sqlstate::NO_DATA_FOUND,
+                            "query returned no rows",
+                        ));
+                    }
                     2.. if *strict => {
-                        return Err(Error::new("P0003", "query returned more than one row"));
+                        return Err(Error::new(
+                            sqlstate::TOO_MANY_ROWS,
+                            "query returned more than one row",
+                        ));
                     }
                     _ => {}
                 }
@@ -96,8 +109,12 @@ impl<'p> Run<'p> {
     /// Runs the statements of the command. Each is planned after the one before it has run.
     fn run_command(&mut self, ctx: &mut ExecCtx<'_>, code: &ExecuteCode) -> Result<Executed> {
         let command = text::to_text(&code.command.eval(ctx, &self.frame)?);
-        let command = command
-            .ok_or_else(|| Error::new("22004", "query string argument of EXECUTE is null"))?;
+        let command = command.ok_or_else(|| {
+            Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "query string argument of EXECUTE is null",
+            )
+        })?;
         let params = code.using.iter().map(|value| value.eval(ctx, &self.frame));
         let params = params.collect::<Result<Vec<Value>>>()?;
         let types: Vec<_> = code.using.iter().map(|v| Some(v.data_type)).collect();

@@ -26,10 +26,8 @@ impl Run<'_> {
         }
         match otherwise {
             Some(body) => self.statements(ctx, body),
-            None => {
-                Err(Error::new("20000", "case not found")
-                    .hint("CASE statement is missing ELSE part."))
-            }
+            None => Err(Error::new(sqlstate::CASE_NOT_FOUND, "case not found")
+                .hint("CASE statement is missing ELSE part.")),
         }
     }
 
@@ -81,7 +79,7 @@ impl Run<'_> {
         };
         if by <= 0 {
             return Err(Error::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "BY value of FOR loop must be greater than zero",
             ));
         }
@@ -109,7 +107,10 @@ impl Run<'_> {
     fn bound(&mut self, ctx: &mut ExecCtx<'_>, value: &Value1, what: &str) -> Result<i64> {
         match self.value(ctx, value)? {
             Value::Int4(v) => Ok(i64::from(v)),
-            Value::Null => Err(Error::new("22004", format!("{what} cannot be null"))),
+            Value::Null => Err(Error::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                format!("{what} cannot be null"),
+            )),
             other => Err(Error::internal(format!("{what} is {other:?}"))),
         }
     }

@@ -118,7 +118,7 @@ impl Run<'_> {
             ResultShape::Scalar(_) => match self.result.take() {
                 Some(value) => Ok(Returned::One(value)),
                 None => Err(Error::new(
-                    "2F005",
+                    sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
                     "control reached end of function without RETURN",
                 )),
             },
@@ -237,7 +237,7 @@ impl Run<'_> {
         if let (Value::Null, Some(name)) = (&value, &place.not_null) {
             let message =
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
-            return Err(Error::new("22004", message));
+            return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
         }
         self.frame[place.slot] = value;
         Ok(())
@@ -255,7 +255,10 @@ impl Run<'_> {
         };
         let mut rows: Rows = query.run_first(2, ctx, &self.frame)?;
         if rows.len() > 1 {
-            return Err(Error::new("21000", "query returned more than one row"));
+            return Err(Error::new(
+                sqlstate::CARDINALITY_VIOLATION,
+                "query returned more than one row",
+            ));
         }
         self.store_row(into, rows.first())
     }
@@ -283,7 +286,7 @@ impl Run<'_> {
                 Severity::of("strict_multi_assignment", ctx.env.context.as_deref())
         {
             let message = "number of source and target fields in assignment does not match";
-            let error = Error::new("42804", message)
+            let error = Error::new(sqlstate::DATATYPE_MISMATCH, message)
                 .hint("Make sure the query returns the exact list of columns.");
             ctx.notify(severity.report(error)?)?;
         }
@@ -318,12 +321,15 @@ impl Run<'_> {
         };
         if let Some(into) = into {
             if let (2.., Some(severity)) = (returned, too_many) {
-                let error = Error::new("P0003", "query returned more than one row");
+                let error = Error::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row");
                 let error = error.hint("Make sure the query returns a single row, or use LIMIT 1.");
                 ctx.notify(severity.report(error)?)?;
             }
             if returned == 0 && into.strict {
-                return Err(Error::new("P0002", "query returned no rows"));
+                return Err(Error::new(
+                    sqlstate::NO_DATA_FOUND,
+                    "query returned no rows",
+                ));
             }
             if !into.single {
                 self.row_count = self.row_count.min(1);
@@ -365,7 +371,7 @@ impl Run<'_> {
             return Ok(());
         }
         Err(Error::new(
-            "54000",
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("{} returned more than {ROWS_MAX} rows", self.program.name),
         ))
     }
@@ -396,7 +402,7 @@ impl Run<'_> {
 /// Converts as an assignment in plpgsql does: by a cast if there is one, else through the value's text.
 fn convert(value: &Value, to: crate::DataType) -> Result<Value> {
     match cast::cast(value, to, CastContext::Assignment) {
-        Err(error) if error.sqlstate() == "42846" => match text::to_text(value) {
+        Err(error) if error.sqlstate() == sqlstate::CANNOT_COERCE => match text::to_text(value) {
             Some(text) => text::from_text(&text, to),
             None => Ok(Value::Null),
         },

@@ -246,7 +246,7 @@ impl Reader<'_, '_> {
                 });
             }
         };
-        Err(Error::new("0A000", refusal).into())
+        Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, refusal).into())
     }
 }
 

@@ -181,7 +181,10 @@ impl Reader<'_, '_> {
             "gin" => return Ok(IndexMethod::Gin),
             known @ ("gist" | "spgist" | "brin") => Error::unsupported(format!("USING {known}"))
                 .hint("only btree, hash and gin indexes are supported"),
-            other => Error::new("42704", format!("access method \"{other}\" does not exist")),
+            other => Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("access method \"{other}\" does not exist"),
+            ),
         };
         Err(error.into())
     }

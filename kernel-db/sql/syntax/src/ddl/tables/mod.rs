@@ -60,7 +60,7 @@ fn unsupported<T>(what: impl std::fmt::Display) -> Read<T> {
 }
 
 fn invalid<T>(message: impl Into<String>) -> Read<T> {
-    Err(Error::new("42601", message).into())
+    Err(Error::new(sqlstate::SYNTAX_ERROR, message).into())
 }
 
 struct Reader<'p, 'a> {
@@ -301,7 +301,7 @@ impl Reader<'_, '_> {
             "pg_default" => Ok(()),
             other => {
                 let message = format!("tablespace \"{other}\" does not exist");
-                Err(Error::new("42704", message).into())
+                Err(Error::new(sqlstate::UNDEFINED_OBJECT, message).into())
             }
         }
     }

@@ -61,9 +61,11 @@ impl Reader<'_, '_> {
         match (parts.pop(), parts.pop(), parts.pop()) {
             (Some(column), Some(name), schema) => Ok(Some((Name { schema, name }, column))),
             (Some(word), ..) if word == "none" => Ok(None),
-            _ => Err(Error::new("42601", "invalid OWNED BY option")
-                .hint("Specify OWNED BY table.column or OWNED BY NONE.")
-                .into()),
+            _ => Err(
+                Error::new(sqlstate::SYNTAX_ERROR, "invalid OWNED BY option")
+                    .hint("Specify OWNED BY table.column or OWNED BY NONE.")
+                    .into(),
+            ),
         }
     }
 
@@ -79,11 +81,11 @@ impl Reader<'_, '_> {
         let error = match text.parse() {
             Ok(number) => return Ok(number),
             Err(_) if is_whole => Error::new(
-                "22003",
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 format!("value \"{text}\" is out of range for type bigint"),
             ),
             Err(_) => Error::new(
-                "22P02",
+                sqlstate::INVALID_TEXT_REPRESENTATION,
                 format!("invalid input syntax for type bigint: \"{text}\""),
             ),
         };

@@ -166,7 +166,7 @@ impl Parser<'_> {
                     token.start,
                     &format!("unrecognized exception condition \"{name}\""),
                 )
-                .recode("42704")),
+                .recode(sqlstate::UNDEFINED_OBJECT)),
         }
     }
 

@@ -212,7 +212,7 @@ impl Parser<'_> {
     fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= MAX_DEPTH {
             return Err(Error::new(
-                "54001",
+                sqlstate::STATEMENT_TOO_COMPLEX,
                 format!("more than {MAX_DEPTH} nested statements"),
             ));
         }

@@ -58,7 +58,8 @@ impl Parser<'_> {
                         &format!("unrecognized exception condition \"{word}\""),
                     )
                 };
-                raise.state = Some(state.ok_or_else(|| unknown().recode("42704"))?);
+                raise.state =
+                    Some(state.ok_or_else(|| unknown().recode(sqlstate::UNDEFINED_OBJECT))?);
                 raise.name = Some(word);
             }
             _ => {}

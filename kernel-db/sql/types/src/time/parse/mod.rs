@@ -24,11 +24,17 @@ impl Invalid {
     fn error(self, text: &str, type_name: &str) -> Error {
         let (sqlstate, problem) = match self {
             Self::Syntax => (
-                "22007",
+                sqlstate::INVALID_DATETIME_FORMAT,
                 format!("invalid input syntax for type {type_name}"),
             ),
-            Self::Field => ("22008", "date/time field value out of range".to_string()),
-            Self::Offset => ("22009", "time zone displacement out of range".to_string()),
+            Self::Field => (
+                sqlstate::DATETIME_FIELD_OVERFLOW,
+                "date/time field value out of range".to_string(),
+            ),
+            Self::Offset => (
+                sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+                "time zone displacement out of range".to_string(),
+            ),
             Self::Zone(name) => return super::zone::unknown_zone(&name),
         };
         Error::new(sqlstate, format!("{problem}: \"{text}\""))
@@ -36,7 +42,10 @@ impl Invalid {
 }
 
 fn beyond_range(type_name: &str, text: &str) -> Error {
-    Error::new("22008", format!("{type_name} out of range: \"{text}\""))
+    Error::new(
+        sqlstate::DATETIME_FIELD_OVERFLOW,
+        format!("{type_name} out of range: \"{text}\""),
+    )
 }
 
 pub fn parse_date(text: &str, now: Option<i64>) -> Result<i32> {

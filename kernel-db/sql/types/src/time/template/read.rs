@@ -20,7 +20,10 @@ pub fn read_timestamp(text: &str, template: &str) -> Result<i64> {
             let (hours, minutes) = (hours.unwrap_or(0), minutes.unwrap_or(0));
             if !(0..16).contains(&hours) || !(0..60).contains(&minutes) {
                 let message = format!("time zone displacement out of range: \"{text}\"");
-                return Err(Error::new("22009", message));
+                return Err(Error::new(
+                    sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+                    message,
+                ));
             }
             let size = (hours * 3600 + minutes * 60) as i32;
             Zone::fixed(if reader.west { -size } else { size })
@@ -43,7 +46,7 @@ struct Reader<'a> {
 }
 
 fn invalid(message: String) -> Error {
-    Error::new("22007", message)
+    Error::new(sqlstate::INVALID_DATETIME_FORMAT, message)
 }
 
 fn is_separator(character: char) -> bool {
@@ -119,7 +122,7 @@ impl<'a> Reader<'a> {
                     "formatting field \"{}\" is only supported in to_char",
                     pattern.name
                 );
-                return Err(Error::new("0A000", message));
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             Era(true) => (Era(false), self.name(pattern, &["A.D.", "B.C."], 4)?),
             Era(false) => (Era(false), self.name(pattern, &["AD", "BC"], 2)?),
@@ -235,7 +238,7 @@ impl<'a> Reader<'a> {
         self.rest = rest;
         let value = number.parse::<i32>().map_err(|_| {
             Error::new(
-                "22008",
+                sqlstate::DATETIME_FIELD_OVERFLOW,
                 format!("value for \"{name}\" in source string is out of range"),
             )
         })?;
@@ -269,7 +272,7 @@ impl<'a> Reader<'a> {
         match (date, self.time()?) {
             (Some(date), Some(time)) => Ok(Civil { time, ..date }),
             _ => Err(Error::new(
-                "22008",
+                sqlstate::DATETIME_FIELD_OVERFLOW,
                 format!("date/time field value out of range: \"{text}\""),
             )),
         }

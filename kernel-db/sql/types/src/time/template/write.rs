@@ -86,7 +86,7 @@ impl Subject {
         );
         if self.is_interval && needs_date {
             return Err(Error::new(
-                "22007",
+                sqlstate::INVALID_DATETIME_FORMAT,
                 "invalid format specification for an interval value",
             )
             .hint("Intervals are not tied to specific calendar dates."));
