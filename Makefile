@@ -36,7 +36,7 @@ TEST_PROFILE ?= ci
 CARGO_TARGET_DIR ?= $(CURDIR)/target
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export CARGO_TARGET_DIR
-export ROCKSDB_LIB_DIR = $(shell scripts/build-rocksdb.sh --where)
+export ROCKSDB_LIB_DIR = $(shell scripts/build/rocksdb.sh --where)
 export ROCKSDB_STATIC = 1
 # Most tests wait for a cluster instead of computing, so two run per processor.
 export RUST_TEST_THREADS ?= $(shell expr 2 \* $$(nproc))
@@ -46,7 +46,7 @@ unexport PROTOC
 
 # Every command selects the whole workspace: with -p, dependencies get other features and are compiled again.
 TEST = $(CARGO) test --locked --workspace
-CI_CARGO = CARGO="$(CARGO)" scripts/ci-cargo.sh
+CI_CARGO = CARGO="$(CARGO)" scripts/build/ci-cargo.sh
 CI_TEST = $(CI_CARGO) test --locked --workspace --profile ci
 TEST_CARGO = $(if $(filter ci,$(TEST_PROFILE)),$(CI_CARGO),$(CARGO))
 BUILD_TESTS = $(TEST_CARGO) test --locked --workspace --profile $(TEST_PROFILE) --no-run
@@ -98,7 +98,7 @@ setup-long:
 	$(CARGO) build $(TRANSACT_CRATE)
 
 rocksdb: setup
-	@scripts/build-rocksdb.sh
+	@scripts/build/rocksdb.sh
 
 build: rocksdb
 	$(CARGO) build --release --locked --bin dbos
@@ -233,9 +233,9 @@ repro-publish:
 check: setup-check
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/mount scripts/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/mount scripts/build/notices.py ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs

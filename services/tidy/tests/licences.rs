@@ -73,14 +73,14 @@ fn every_source_is_the_registry_or_this_workspace() {
 
 #[test]
 fn the_third_party_notices_match_the_lock_files() {
-    let generated = Command::new(root().join("scripts/notices.py")).output();
+    let generated = Command::new(root().join("scripts/build/notices.py")).output();
     let generated = generated.expect("the script runs");
     let errors = String::from_utf8_lossy(&generated.stderr);
     assert!(generated.status.success(), "{errors}");
     let stored = std::fs::read(root().join("docs/third-party-notices.txt")).unwrap();
     assert!(
         generated.stdout == stored,
-        "run: scripts/notices.py > docs/third-party-notices.txt"
+        "run: scripts/build/notices.py > docs/third-party-notices.txt"
     );
     let text = String::from_utf8_lossy(&stored);
     for required in ["rocksdb/LICENSE.leveldb", "\nring ", "Apache DataFusion"] {

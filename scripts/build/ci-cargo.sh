@@ -10,7 +10,7 @@ set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 
 # The crate's version is 0.19.0+11.8.1 for RocksDB 11.8.1.
-version=$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p}' "$scripts/../Cargo.lock")
+version=$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p}' "$scripts/../../Cargo.lock")
 prebuilt=${XDG_CACHE_HOME:-$HOME/.cache}/dbos/rocksdb/conda-$version
 
 install_prebuilt() {
@@ -27,8 +27,8 @@ if { flock 9 && install_prebuilt; } 9>"$prebuilt.lock"; then
   export ROCKSDB_LIB_DIR=$prebuilt/lib
   unset ROCKSDB_STATIC
 else
-  "$scripts/build-rocksdb.sh"
-  ROCKSDB_LIB_DIR=$("$scripts/build-rocksdb.sh" --where)
+  "$scripts/rocksdb.sh"
+  ROCKSDB_LIB_DIR=$("$scripts/rocksdb.sh" --where)
   export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 fi
 

@@ -8,7 +8,7 @@
 # Transparent huge pages make rustc faster, and do not change its output. Its allocator is jemalloc.
 export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
 
-is_test= is_simulator= is_benchmark= is_ci_profile=
+is_test='' is_simulator='' is_benchmark='' is_ci_profile=''
 for argument; do
   case $argument in
     --test) is_test=1 ;;
@@ -24,7 +24,7 @@ flags=()
 if [[ ($is_test && ! $is_simulator) || ($is_benchmark && $is_ci_profile) ]]; then
   flags+=(-C opt-level=0 -C debug-assertions=off)
 fi
-# A prebuilt RocksDB is a shared library outside the loader's path (scripts/ci-cargo.sh).
+# A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/ci-cargo.sh).
 if [[ ${ROCKSDB_LIB_DIR-} && ! ${ROCKSDB_STATIC-} ]]; then
   flags+=(-C "link-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR")
 fi

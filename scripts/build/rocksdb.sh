@@ -7,9 +7,9 @@
 # The library is built once for all checkouts, into ~/.cache/dbos/rocksdb. With --where, the script
 # only prints its directory.
 #
-# usage: build-rocksdb.sh [--where]
+# usage: rocksdb.sh [--where]
 set -euo pipefail
-here=$(cd "$(dirname "$0")/.." && pwd)
+here=$(cd "$(dirname "$0")/../.." && pwd)
 jobs=${JOBS:-$(nproc)}
 files_per_unit=10
 
@@ -52,7 +52,7 @@ rm -rf "$out.tmp"
 mkdir -p "$out.tmp"
 { grep -v '^util/build_version.cc$' "$src/rocksdb_lib_sources.txt" | sed "s#^#$src/rocksdb/#"; echo "$src/build_version.cc"; } |
   sed 's/.*/#include "&"/' | split -l "$files_per_unit" -d -a 3 --additional-suffix=.cc - "$out.tmp/unit"
-units=$(ls "$out.tmp"/unit*.cc | wc -l)
+units=$(printf '%s\n' "$out.tmp"/unit*.cc | wc -l)
 echo "rocksdb: compiling $units units with $jobs jobs (once; 8 minutes or so on two cores)" >&2
 export CXX=${CXX:-g++}
 printf '%s\n' "${flags[@]}" > "$out.tmp/flags"

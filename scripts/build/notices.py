@@ -15,7 +15,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = ["services/dbos", "services/history"]
 PLATFORMS = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu"]
 VENDORED = ROOT / "services/dashboard/web/vendor/licences.txt"
@@ -34,7 +34,7 @@ The programs dbos and dbos-history contain the code listed here, and the Rust st
 https://crates.io/crates/NAME. Where a crate offers a choice of licences, all its permissive
 ones are reproduced.
 
-scripts/notices.py generates this file from Cargo.lock and services/history/Cargo.lock.
+scripts/build/notices.py generates this file from Cargo.lock and services/history/Cargo.lock.
 """
 
 
