@@ -197,9 +197,17 @@ long-services: long-build
 	  --skip live_upgrade::long_ --skip boot::long_
 	$(HISTORY_TEST) -- --ignored long_
 
-long-upgrade: setup-long rocksdb
+LAST_RELEASE = ee1f47e2
+RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
+$(CARGO_TARGET_DIR)/released/%/release/dbos: | rocksdb
+	mkdir -p "$(CARGO_TARGET_DIR)/released/$*/source"
+	git archive $* | tar -x -C "$(CARGO_TARGET_DIR)/released/$*/source"
+	cd "$(CARGO_TARGET_DIR)/released/$*/source" && $(CARGO) build --release --locked --bin dbos --target-dir ..
+
+long-upgrade: setup-long rocksdb $(RELEASED)
 	$(CARGO) build --release --locked --workspace --features kernel-node/next-version --bin dbos
 	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
+	cp "$(RELEASED)" "$(CARGO_TARGET_DIR)/release/dbos-released"
 	$(LONG) --test commands -- --ignored live_upgrade::long_
 
 long-boot: long-build

@@ -36,6 +36,14 @@ async fn another_version_another_cluster_and_noise_are_refused() {
     let cluster = Cluster::start(1, 1, 1, Durability::Memory);
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
+    let current = format!("SELECT node_id FROM dbos.versions WHERE active = {PROTOCOL}");
+    let switched = async {
+        while client.query(&current, &[]).await.unwrap().is_empty() {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    };
+    let patience = std::time::Duration::from_secs(30);
+    tokio::time::timeout(patience, switched).await.unwrap();
     let hello = |protocol| Hello {
         event_loop: 0,
         disk: 0,
@@ -63,7 +71,6 @@ async fn another_version_another_cluster_and_noise_are_refused() {
     };
     let (state, text) = refusal(&cluster, next).await;
     assert_eq!(state, "08004", "{text}");
-    let current = format!("SELECT node_id FROM dbos.versions WHERE active = {PROTOCOL}");
     assert_eq!(client.query(&current, &[]).await.unwrap().len(), 1);
 
     let noise = [

@@ -16,6 +16,8 @@ use crate::{background, cores, local_users, machines, node_failure, process, sec
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// and as much more for each node that starts: the first time it fills 96 MiB of log files, all nodes on one disk.
 const FILL_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long `up` waits for the nodes to switch to their program's protocol version.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a machine's `up` waits for the other machines before it reports their absence.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -237,10 +239,26 @@ async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<(
     for node in nodes {
         process::start(spec, *node)?;
     }
-    if created || spec.machine.is_none() {
-        return wait_ready(spec, nodes).await;
+    if !created && spec.machine.is_some() {
+        return wait_for_machines(spec).await;
     }
-    wait_for_machines(spec).await
+    wait_ready(spec, nodes).await?;
+    if nodes.len() == spec.ids().len() {
+        // A node that stops meanwhile delays the switch, but not the use of the cluster.
+        let _ = tokio::time::timeout(SWITCH_TIMEOUT, wait_switched(spec)).await;
+    }
+    Ok(())
+}
+
+/// Waits until the nodes write their program's formats, which some statements require.
+async fn wait_switched(spec: &ClusterSpec) -> Option<()> {
+    let urls = [spec.command_url(spec.first_node())];
+    let client = db::log_in(&urls).await.ok()?;
+    let behind = "SELECT node_id FROM dbos.versions WHERE active < newest";
+    while !db::text_rows(&client, behind).await.ok()?.is_empty() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Some(())
 }
 
 /// Waits for this machine's node, and briefly for leaders. The first machine that returns after an

@@ -18,10 +18,10 @@ pub use value::{decode_values, encode_values};
 
 /// The newest version that this program knows. The feature `next-version` makes the successor for
 /// the test of live upgrades.
-pub const PROTOCOL: u32 = 13 + cfg!(feature = "next-version") as u32;
+pub const PROTOCOL: u32 = 14 + cfg!(feature = "next-version") as u32;
 
-/// The oldest version that this program can write: `PROTOCOL`, or the one before it.
-pub const PROTOCOL_OLDEST: u32 = 13;
+/// The oldest version that this program can write.
+pub const PROTOCOL_OLDEST: u32 = PROTOCOL - 1;
 
 /// Number of the answer to a `Hello` that is refused; no call has it.
 pub const REFUSAL_ID: u64 = u64::MAX;

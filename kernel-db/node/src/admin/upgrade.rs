@@ -13,7 +13,10 @@ use crate::system_tables::{ClusterStatus, VERSIONS};
 use kernel_base::error::Result;
 use kernel_sql::Value;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between polls doubles from the first to the last. A new cluster starts at the older
+/// version too, because a node cannot tell it from a mixed one, and should switch at once.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The task that finishes a rolling upgrade on this node.
 pub struct Upgrade {
@@ -37,10 +40,18 @@ impl Upgrade {
 
     /// Runs on the first loop, and ends when the program's version is active.
     pub async fn run(self: Rc<Self>) {
-        while self.cluster.event_loop.loops().versions.get().active < PROTOCOL {
-            tokio::time::sleep(POLL_INTERVAL).await;
+        let stored = &self.cluster.event_loop.loops().versions;
+        let mut pause = PAUSE_MIN;
+        while stored.get().active < PROTOCOL {
+            let before = stored.get();
             if let Err(error) = self.poll_versions().await {
-                tracing::warn!("cannot switch to protocol version {PROTOCOL} yet: {error}");
+                tracing::info!("cannot switch to protocol version {PROTOCOL} yet: {error}");
+            }
+            if stored.get() == before {
+                tokio::time::sleep(pause).await;
+                pause = PAUSE_MAX.min(pause * 2);
+            } else {
+                pause = PAUSE_MIN;
             }
         }
     }
@@ -62,7 +73,7 @@ impl Upgrade {
         let before = stored.get();
         let next = before.after(&others);
         stored.raise(next.floor, next.active)?;
-        if next.active > before.active {
+        if next.active > before.active && !stored.is_new {
             let detail = format!("node {own} uses protocol version {}", next.active);
             self.cluster
                 .record_event(EventKind::Membership, own, &detail);

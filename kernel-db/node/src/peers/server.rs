@@ -172,7 +172,9 @@ impl PeerServer {
         }
         disks.check(hello.from, hello.disk)?;
         // A new node must have the cluster's floor before it stores anything in a newer format.
-        versions.raise(hello.floor.min(PROTOCOL), 0)?;
+        if hello.from != 0 {
+            versions.raise(hello.floor.min(PROTOCOL), 0)?;
+        }
         Ok(hello.from)
     }
 

@@ -52,6 +52,8 @@ impl Versions {
 pub struct StoredVersions {
     path: PathBuf,
     current: Mutex<Versions>,
+    /// The directory had no file `PROTOCOL` when this program opened it.
+    pub is_new: bool,
 }
 
 impl StoredVersions {
@@ -64,7 +66,11 @@ impl StoredVersions {
             floor,
             active,
         });
-        let stored = Self { path, current };
+        let stored = Self {
+            path,
+            current,
+            is_new: floor == 0,
+        };
         stored.raise(PROTOCOL_OLDEST, PROTOCOL_OLDEST)?;
         Ok(stored)
     }
@@ -84,10 +90,12 @@ impl StoredVersions {
         Ok(())
     }
 
-    /// Checks the versions in the handshake of node `from`.
+    /// Checks the versions in the handshake of node `from`, or of the admin client if that is 0.
     pub fn admit(&self, from: u64, newest: u32, floor: u32) -> Result<()> {
         let own = self.get();
-        if own.accepts(newest, floor) {
+        // The admin client stores nothing, so that of the last release works after an upgrade too.
+        let is_adjacent_client = from == 0 && own.newest.abs_diff(newest) <= 1;
+        if is_adjacent_client || own.accepts(newest, floor) {
             return Ok(());
         }
         let message = format!(

@@ -34,6 +34,17 @@ fn a_silent_node_delays_the_switch_unless_it_has_happened() {
     assert_eq!(waiting.after(&[]).after(&[]), node(6, 6, 6));
 }
 
+#[test]
+fn the_admin_client_of_the_last_release_is_admitted_after_the_switch() {
+    let dir = tempfile::tempdir().unwrap();
+    let stored = StoredVersions::open(dir.path()).unwrap();
+    stored.raise(PROTOCOL, PROTOCOL).unwrap();
+    let last = PROTOCOL - 1;
+    assert!(stored.admit(0, last, last).is_ok());
+    assert!(stored.admit(0, last - 1, last - 1).is_err());
+    assert!(stored.admit(2, last, last).is_err());
+}
+
 /// Three nodes, and what each has last heard of each other.
 type World = ([Versions; 3], [[Option<Versions>; 2]; 3]);
 

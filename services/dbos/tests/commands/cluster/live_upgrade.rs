@@ -1,4 +1,5 @@
-//! Two builds in one cluster, under load. `make test-long` builds the second, `dbos-next-version`.
+//! Two builds in one cluster, under load. `make test-long` puts the last release and a successor
+//! beside `dbos`, as `dbos-released` and `dbos-next-version`.
 
 use std::process::Output;
 
@@ -6,10 +7,18 @@ use serde_json::json;
 
 use super::*;
 
-/// Runs a command with the next version, which then also runs the nodes that it starts.
 fn with_next(cluster: &LocalCluster, args: &[&str]) -> Output {
+    with_program("dbos-next-version", cluster, args)
+}
+
+fn with_released(cluster: &LocalCluster, args: &[&str]) -> String {
+    String::from_utf8(with_program("dbos-released", cluster, args).stdout).unwrap()
+}
+
+/// Runs a command with another build, which then also runs the nodes that it starts.
+fn with_program(name: &str, cluster: &LocalCluster, args: &[&str]) -> Output {
     let current = cluster.command(args);
-    let next = std::path::Path::new(current.get_program()).with_file_name("dbos-next-version");
+    let next = std::path::Path::new(current.get_program()).with_file_name(name);
     let variables = current.get_envs();
     let output = Command::new(&next)
         .args(current.get_args())
@@ -21,8 +30,8 @@ fn with_next(cluster: &LocalCluster, args: &[&str]) -> Output {
 }
 
 /// Waits for each node's `[newest, floor, active]`, where 0 is the current program's version.
-fn assert_versions(cluster: &LocalCluster, expected: [[u32; 3]; 3]) {
-    let base = kernel_db::node::protocol::PROTOCOL;
+fn assert_versions(cluster: &LocalCluster, expected: [[i64; 3]; 3]) {
+    let base = i64::from(kernel_db::node::protocol::PROTOCOL);
     let rows = expected.map(|[newest, floor, active]| {
         json!({"newest": base + newest, "floor": base + floor, "active": base + active})
     });
@@ -79,4 +88,63 @@ fn long_two_versions_run_side_by_side_and_switch_when_all_nodes_have_the_new_one
         let rows = sql(&cluster, 2, "SELECT count(*) AS n FROM mixed").unwrap();
         assert_eq!(rows[0]["n"], 9);
     });
+}
+
+/// Replaces the cluster by one that the last release creates, with its workers and an opt-out.
+fn released_cluster() -> LocalCluster {
+    let cluster = LocalCluster::start(&["--nodes", "3"]).unwrap();
+    cluster.dbos(&["cluster", "destroy", "--yes"]).unwrap();
+    let url = cluster.url(1);
+    let (_, port) = url.rsplit_once(':').unwrap();
+    let (port, _) = port.split_once('/').unwrap();
+    for command in [
+        &format!("cluster up --nodes 3 --partitions 4 --port {port}"),
+        "up --no-dashboard",
+        "governance purpose marketing",
+    ] {
+        with_released(&cluster, &command.split(' ').collect::<Vec<_>>());
+    }
+    cluster
+}
+
+#[test]
+#[ignore = "needs the last release, which make test-long builds"]
+fn long_a_cluster_of_the_last_release_upgrades_under_load() {
+    let cluster = released_cluster();
+    let new_format = "CREATE TABLE ticket (k int4 PRIMARY KEY) WITH (dbos.cluster_local = true)";
+    let view = "SELECT count(*) AS n FROM pairs";
+    runtime().block_on(async {
+        let (first, told, workers) = begin(&cluster).await;
+        let (old, ready, new) = ([-1, -1, -1], [0, -1, -1], [0, 0, 0]);
+        for node in ["1", "2"] {
+            cluster.dbos(&["cluster", "restart", node]).unwrap();
+            keep_working(&told);
+        }
+        assert_versions(&cluster, [ready, ready, old]);
+        let refused = format!("{:?}", sql(&cluster, 1, new_format).unwrap_err());
+        assert!(refused.contains("needs protocol version 14"), "{refused}");
+        let create = "CREATE VIEW pairs AS \
+            SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
+        sql(&cluster, 1, create).unwrap();
+        assert_eq!(sql(&cluster, 3, view).unwrap()[0]["n"], 3);
+
+        with_released(&cluster, &["cluster", "restart", "2"]);
+        keep_working(&told);
+        assert_versions(&cluster, [ready, old, old]);
+
+        cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
+        assert_versions(&cluster, [new; 3]);
+        sql(&cluster, 2, new_format).unwrap();
+        cluster.dbos(&["up", "--no-dashboard"]).unwrap();
+        keep_working(&told);
+        end(&told, workers).await;
+        told.nothing_failed();
+        check(&first, &told).await;
+    });
+    // The release's workers are still running, and its commands still work.
+    let job = ["run", "--", "echo", "upgraded"];
+    assert!(cluster.dbos(&job).unwrap().contains("upgraded"));
+    assert!(with_released(&cluster, &job).contains("upgraded"));
+    assert!(with_released(&cluster, &["governance", "status"]).contains("marketing"));
+    assert_eq!(sql(&cluster, 3, view).unwrap()[0]["n"], 3);
 }
