@@ -56,7 +56,7 @@ units=$(printf '%s\n' "$out.tmp"/unit*.cc | wc -l)
 echo "rocksdb: compiling $units units with $jobs jobs (once; 8 minutes or so on two cores)" >&2
 export CXX=${CXX:-g++}
 printf '%s\n' "${flags[@]}" > "$out.tmp/flags"
-ls "$out.tmp"/unit*.cc | xargs -P "$jobs" -I{} sh -c \
+printf '%s\n' "$out.tmp"/unit*.cc | xargs -P "$jobs" -I{} sh -c \
   '"$CXX" @"$1/flags" -c "$2" -o "$2.o" && echo "rocksdb: $(ls "$1" | grep -c "\.o$") of '"$units"'" >&2' sh "$out.tmp" {}
 ar crs "$out.tmp/librocksdb.a" "$out.tmp"/unit*.o
 rm -f "$out.tmp"/unit*
