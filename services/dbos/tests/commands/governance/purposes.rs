@@ -181,7 +181,7 @@ fn no_schema_change_makes_a_personal_column_impossible_to_erase() {
     );
     let marks = "SELECT personal_columns::text, subject_column FROM dbos.personal_tables";
     assert_eq!(rows(&site, DEFAULT, marks), "{z,f},who");
-    site.sql_fails(DEFAULT, &for_ads("SELECT * FROM t"), "governance purpose");
+    site.sql_fails(DEFAULT, &for_ads("SELECT * FROM t"), "the first purpose");
     site.refused("forget 1", 2, "--yes");
     site.refused("forget 1 --yes", 2, "no subject column can hold");
     site.sql(DEFAULT, "CREATE ROLE clerk");
