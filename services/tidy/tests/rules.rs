@@ -181,7 +181,9 @@ fn sqlstates_are_named_constants() {
     let is_code = |text: &str| {
         let bytes = text.as_bytes();
         let is_symbol = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
-        bytes.len() == 5 && bytes.iter().all(is_symbol) && bytes[3].is_ascii_digit()
+        let has_shape = bytes.len() == 5 && bytes.iter().all(is_symbol);
+        // No class starts with 6, but the values of some settings do.
+        has_shape && bytes[3].is_ascii_digit() && bytes[0] != b'6'
     };
     let mut found = Vec::new();
     for source in rust_sources() {
@@ -195,7 +197,8 @@ fn sqlstates_are_named_constants() {
         let lines = source.text.lines();
         for (number, line) in lines.take_while(|l| *l != "#[cfg(test)]").enumerate() {
             let mut literals = line.split('"').skip(1).step_by(2);
-            if !line.contains("const ") && !line.contains("//") && literals.any(is_code) {
+            let is_exempt = ["const ", "//", "b\""].iter().any(|s| line.contains(s));
+            if !is_exempt && literals.any(is_code) {
                 found.push(format!("{path}:{}: {}", number + 1, line.trim()));
             }
         }

@@ -383,6 +383,7 @@ async fn client(cluster: &LocalCluster) -> Client {
         .unwrap()
 }
 
+/// The load uses the keys from 1. Real workers take the tasks of key 0.
 const KEYS: i64 = 16;
 
 /// Even numbers are tasks, odd ones messages.
@@ -390,7 +391,7 @@ async fn work(client: Client, told: Arc<Told>) {
     let (scheduler, messages) = (Scheduler::new(client.clone()), Messages::new(client));
     while !told.stop.load(Ordering::Relaxed) {
         let number = told.next.fetch_add(1, Ordering::Relaxed);
-        let key = number / 2 % KEYS;
+        let key = 1 + number / 2 % KEYS;
         if number % 2 == 0 {
             told.note(
                 number,
@@ -408,7 +409,7 @@ async fn begin(cluster: &LocalCluster) -> (Client, Arc<Told>, Vec<JoinHandle<()>
     scheduler::install(&first).await.unwrap();
     ipc::install(&first).await.unwrap();
     let scheduler = Scheduler::new(first.clone());
-    for key in 0..KEYS as i32 {
+    for key in 1..=KEYS as i32 {
         let worker = Registration {
             key,
             worker_id: 1,
