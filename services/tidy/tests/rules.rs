@@ -82,8 +82,8 @@ fn no_type_is_spread_over_many_files() {
             paths.insert(&source.path);
         }
     }
-    // These have one method for each form of SQL's grammar: of queries, and of DDL.
-    let is_exempt = |name: &str| ["Binder", "Change"].contains(&name);
+    // The binder has one method for each form in the grammar of queries.
+    let is_exempt = |name: &str| name == "Binder";
     let found: Vec<String> = (files.iter())
         .filter(|((_, name), paths)| !is_exempt(name) && paths.len() > IMPL_FILES_MAX)
         .map(|((package, name), paths)| format!("{package}: {name} in {} files", paths.len()))

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::statement::prepare_internal;
+use super::tables::drop_replaced_key_indexes;
 use super::{Change, DdlStatement};
 use kernel_base::error::Result;
-use kernel_sql_engine::catalog::Catalog;
+use kernel_sql_engine::catalog::{Catalog, IndexState, Table};
 use kernel_sql_engine::prepare::Prepared;
 
 #[derive(Debug)]
@@ -20,11 +21,11 @@ impl DdlStatement for BackfillEnd {
         // Writers maintain an index in the same way whether or not it is readable.
         change.spares_writers = !self.failed;
         match self.failed {
-            true => change.index_failed(self.table, self.index),
-            false => change.index_ready(self.table, self.index),
+            true => index_failed(change, self.table, self.index),
+            false => index_ready(change, self.table, self.index),
         }
         // Writers must stop using a hidden index before it is dropped.
-        if !self.failed && change.drop_replaced_key_indexes(self.table)? {
+        if !self.failed && drop_replaced_key_indexes(change, self.table)? {
             change.spares_writers = false;
         }
         Ok("ALTER INDEX".to_string())
@@ -45,4 +46,32 @@ pub fn end_backfill(
         failed,
     };
     prepare_internal(catalog, statement, "end index backfill")
+}
+
+/// A copy of the table, unless the backfill of its index has ended. Two nodes may fill one index.
+fn table_being_filled(catalog: &Catalog, table: u32, index: u16) -> Option<Table> {
+    let table = catalog.table_by_id(table)?;
+    let mut indexes = table.indexes.iter();
+    let is_unfinished = indexes.any(|i| i.id == index && i.state == IndexState::WriteOnly);
+    is_unfinished.then(|| Table::clone(table))
+}
+
+/// An index could not be filled.
+fn index_failed(change: &mut Change<'_>, table: u32, index: u16) {
+    if let Some(mut changed) = table_being_filled(&change.catalog, table, index) {
+        changed.indexes.retain(|i| i.id != index);
+        change.catalog.put(changed);
+        change.drop_storage(table, Some(index));
+    }
+}
+
+/// Every partition has filled the index.
+pub(super) fn index_ready(change: &mut Change<'_>, table: u32, index: u16) {
+    if let Some(mut changed) = table_being_filled(&change.catalog, table, index) {
+        for i in changed.indexes.iter_mut().filter(|i| i.id == index) {
+            i.state = IndexState::Ready;
+            i.since = Some(change.next_version());
+        }
+        change.catalog.put(changed);
+    }
 }

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use sqlparser::ast::Statement;
 
 use super::DdlStatement;
+use super::access::audit_access;
+use super::backfill_end::index_ready;
+use super::namespace::{follow_changes, report_temporary_schema};
+use super::tables::{check_personal_tables, note_former_columns};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{
@@ -22,7 +26,8 @@ const BACKFILL_ROWS: usize = 2000;
 /// A transaction may commit this long after its TRUNCATE ran without shortening the history.
 const COMMIT_DELAY_US: i64 = 60_000_000;
 
-/// One run of a DDL statement.
+/// One run of a DDL statement: its catalogue, locks, store and notices. The statements themselves
+/// are functions that take a change.
 pub struct Change<'a> {
     /// The transaction's catalogue, with the statement's changes so far.
     pub catalog: Catalog,
@@ -82,11 +87,11 @@ pub(super) fn run(
     };
     let (tag, read) = Dependencies::record(&before, || {
         let tag = statement.apply(&mut change)?;
-        change.follow_changes(&before)?;
-        change.note_former_columns(&before);
-        change.check_personal_tables()?;
-        change.audit_access(&before, &plan.text)?;
-        change.report_temporary_schema();
+        follow_changes(&mut change, &before)?;
+        note_former_columns(&mut change, &before);
+        check_personal_tables(&change.catalog)?;
+        audit_access(&mut change, &before, &plan.text)?;
+        report_temporary_schema(&mut change);
         Ok(tag)
     });
     let tag = tag.map_err(|error| kernel_sql_syntax::parser::at_unknown_type(&plan.text, error));
@@ -245,6 +250,20 @@ impl Change<'_> {
         Arc::new(self.catalog.clone())
     }
 
+    /// The current definition of a table.
+    pub(super) fn definition(&self, oid: u32) -> Result<Arc<Table>> {
+        let found = self.catalog.table_by_oid(oid).cloned();
+        found.ok_or_else(|| Error::internal("a table vanished while it was changed"))
+    }
+
+    /// Changes the definition of a table.
+    pub(super) fn revise<T>(&mut self, oid: u32, edit: impl FnOnce(&mut Table) -> T) -> Result<T> {
+        let mut table = Table::clone(&*self.definition(oid)?);
+        let result = edit(&mut table);
+        self.catalog.put(table);
+        Ok(result)
+    }
+
     /// Stands for the schema version that the transaction will commit.
     pub fn next_version(&self) -> u64 {
         PENDING
@@ -252,8 +271,16 @@ impl Change<'_> {
 
     /// Adds a notice to the statement's response.
     pub fn tell(&mut self, sqlstate: &str, message: String) {
+        self.add_notice("NOTICE", sqlstate, message);
+    }
+
+    pub fn warn(&mut self, sqlstate: &str, message: String) {
+        self.add_notice("WARNING", sqlstate, message);
+    }
+
+    fn add_notice(&mut self, severity: &str, sqlstate: &str, message: String) {
         self.notify(Notice {
-            severity: "NOTICE".to_string(),
+            severity: severity.to_string(),
             sqlstate: sqlstate.to_string(),
             message,
             detail: None,
@@ -385,7 +412,7 @@ impl Change<'_> {
             while let Some(next) = exec::backfill(&step, self.store, self.env)? {
                 step.after = Some(next);
             }
-            self.index_ready(table.id, index.id);
+            index_ready(self, table.id, index.id);
         }
         Ok(())
     }

@@ -3,10 +3,11 @@
 //! A function that another function calls is not kept: its body is text, as in PostgreSQL.
 
 use super::Change;
-use super::tables::Target;
+use super::namespace::drop_views_on;
 use super::tables::texts::References;
+use super::tables::{Target, complete, drop_column, drop_index_of, remove_foreign_key};
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Object, Table};
+use kernel_sql_engine::catalog::{Catalog, Object, Table};
 
 /// An object, or a part of the table with the given oid, that needs another object.
 pub(super) enum Dependent {
@@ -37,143 +38,140 @@ impl Dependent {
     }
 }
 
-impl Change<'_> {
-    /// Makes an object free to be dropped: drops what needs it under `cascade`, else 2BP01.
-    pub(super) fn release(&mut self, oid: u32, what: &str, cascade: bool) -> Result<()> {
-        self.drop_views_on(oid, None, cascade)?;
-        self.remove_dependents(self.dependents_of(oid), what, cascade)
-    }
+/// Makes an object free to be dropped: drops what needs it under `cascade`, else 2BP01.
+pub(super) fn release(change: &mut Change<'_>, oid: u32, what: &str, cascade: bool) -> Result<()> {
+    drop_views_on(change, oid, None, cascade)?;
+    remove_dependents(change, dependents_of(change, oid), what, cascade)
+}
 
-    /// What needs an object. Views, and the sequences that a table owns, are not listed.
-    pub(super) fn dependents_of(&self, oid: u32) -> Vec<Dependent> {
-        let mut found = Vec::new();
-        for object in self.catalog.dependents(oid) {
-            match object {
-                Object::Table(table) => self.parts_using(table, oid, &mut found),
-                Object::Sequence(_) | Object::View(_) => {}
-                other => found.push(Dependent::Object(other.oid())),
-            }
-        }
-        found
-    }
-
-    fn parts_using(&self, table: &Table, oid: u32, found: &mut Vec<Dependent>) {
-        let (catalog, own) = (self.shared(), table.meta.oid);
-        let uses = |references: References| references.objects.contains(&oid);
-        let keys = table.foreign_keys.iter().filter(|key| key.parent == oid);
-        found.extend(keys.map(|key| Dependent::ForeignKey(own, key.id)));
-        let checks = table.checks.iter();
-        let checks = checks.filter(|check| uses(References::of_text(&catalog, table, &check.expr)));
-        found.extend(checks.map(|check| Dependent::Check(own, check.name.clone())));
-        let indexes = table.indexes.iter();
-        let indexes = indexes.filter(|index| uses(References::of_index(&catalog, table, index)));
-        found.extend(indexes.map(|index| Dependent::Index(own, index.id)));
-        let triggers = table.triggers.iter();
-        let triggers = triggers.filter(|trigger| uses(References::of_trigger(&catalog, trigger)));
-        found.extend(triggers.map(|trigger| Dependent::Trigger(own, trigger.name.clone())));
-        let policies = table.row_security.policies.iter();
-        let policies = policies.filter(|policy| uses(References::of_policy(&catalog, policy)));
-        found.extend(policies.map(|policy| Dependent::Policy(own, policy.name.clone())));
-        for (position, column) in table.visible_columns().iter().enumerate() {
-            if uses(References::of_column(&catalog, table, column)) {
-                found.push(Dependent::Column(own, table.number_of(position)));
-            } else if uses(References::of_default(&catalog, column)) {
-                found.push(Dependent::Default(own, table.number_of(position)));
-            }
+/// What needs an object. Views, and the sequences that a table owns, are not listed.
+pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
+    let mut found = Vec::new();
+    for object in change.catalog.dependents(oid) {
+        match object {
+            Object::Table(table) => parts_using(change, table, oid, &mut found),
+            Object::Sequence(_) | Object::View(_) => {}
+            other => found.push(Dependent::Object(other.oid())),
         }
     }
+    found
+}
 
-    /// Drops `dependents` under `cascade`. Otherwise, if there are any, `what` cannot be dropped.
-    pub(super) fn remove_dependents(
-        &mut self,
-        dependents: Vec<Dependent>,
-        what: &str,
-        cascade: bool,
-    ) -> Result<()> {
-        if !dependents.is_empty() && !cascade {
-            let shown = dependents
-                .iter()
-                .filter_map(|dependent| self.describe(dependent));
-            let lines: Vec<String> = shown
-                .map(|own| format!("{own} depends on {what}"))
-                .collect();
-            let message = format!("cannot drop {what} because other objects depend on it");
-            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                .detail(lines.join("\n"))
-                .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+fn parts_using(change: &Change<'_>, table: &Table, oid: u32, found: &mut Vec<Dependent>) {
+    let (catalog, own) = (change.shared(), table.meta.oid);
+    let uses = |references: References| references.objects.contains(&oid);
+    let keys = table.foreign_keys.iter().filter(|key| key.parent == oid);
+    found.extend(keys.map(|key| Dependent::ForeignKey(own, key.id)));
+    let checks = table.checks.iter();
+    let checks = checks.filter(|check| uses(References::of_text(&catalog, table, &check.expr)));
+    found.extend(checks.map(|check| Dependent::Check(own, check.name.clone())));
+    let indexes = table.indexes.iter();
+    let indexes = indexes.filter(|index| uses(References::of_index(&catalog, table, index)));
+    found.extend(indexes.map(|index| Dependent::Index(own, index.id)));
+    let triggers = table.triggers.iter();
+    let triggers = triggers.filter(|trigger| uses(References::of_trigger(&catalog, trigger)));
+    found.extend(triggers.map(|trigger| Dependent::Trigger(own, trigger.name.clone())));
+    let policies = table.row_security.policies.iter();
+    let policies = policies.filter(|policy| uses(References::of_policy(&catalog, policy)));
+    found.extend(policies.map(|policy| Dependent::Policy(own, policy.name.clone())));
+    for (position, column) in table.visible_columns().iter().enumerate() {
+        if uses(References::of_column(&catalog, table, column)) {
+            found.push(Dependent::Column(own, table.number_of(position)));
+        } else if uses(References::of_default(&catalog, column)) {
+            found.push(Dependent::Default(own, table.number_of(position)));
         }
-        for dependent in dependents {
-            // An earlier one may have taken it along.
-            if let Some(shown) = self.describe(&dependent) {
-                self.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("drop cascades to {shown}"),
-                );
-                stacker::maybe_grow(256 << 10, 2 << 20, || {
-                    self.remove_dependent(&dependent, &shown)
-                })?;
-            }
-        }
-        Ok(())
     }
+}
 
-    fn remove_dependent(&mut self, dependent: &Dependent, shown: &str) -> Result<()> {
-        let target = Target::existing(dependent.oid());
-        match dependent {
-            Dependent::Object(oid) => {
-                self.release(*oid, shown, true)?;
-                self.catalog.remove(*oid);
-                return Ok(());
-            }
-            Dependent::Column(_, number) => self.drop_column(target, *number, true)?,
-            Dependent::Default(oid, number) => self.revise(*oid, |table| {
-                if let Some(position) = table.position_of(*number) {
-                    table.columns[position].default = None;
-                }
-            })?,
-            Dependent::Check(oid, name) => {
-                self.revise(*oid, |table| {
-                    table.checks.retain(|check| check.name != *name)
-                })?;
-            }
-            Dependent::Trigger(oid, name) => {
-                self.revise(*oid, |table| table.triggers.retain(|own| own.name != *name))?;
-            }
-            Dependent::Policy(oid, name) => self.revise(*oid, |table| {
-                table.row_security.policies.retain(|own| own.name != *name);
-            })?,
-            Dependent::Index(_, id) => self.drop_index_of(target, *id, shown, true)?,
-            Dependent::ForeignKey(oid, id) => self.remove_foreign_key(*oid, *id)?,
+/// Drops `dependents` under `cascade`. Otherwise, if there are any, `what` cannot be dropped.
+pub(super) fn remove_dependents(
+    change: &mut Change<'_>,
+    dependents: Vec<Dependent>,
+    what: &str,
+    cascade: bool,
+) -> Result<()> {
+    if !dependents.is_empty() && !cascade {
+        let shown = dependents
+            .iter()
+            .filter_map(|dependent| describe(&change.catalog, dependent));
+        let lines: Vec<String> = shown
+            .map(|own| format!("{own} depends on {what}"))
+            .collect();
+        let message = format!("cannot drop {what} because other objects depend on it");
+        return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+            .detail(lines.join("\n"))
+            .hint("Use DROP ... CASCADE to drop the dependent objects too."));
+    }
+    for dependent in dependents {
+        // An earlier one may have taken it along.
+        if let Some(shown) = describe(&change.catalog, &dependent) {
+            change.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("drop cascades to {shown}"),
+            );
+            stacker::maybe_grow(256 << 10, 2 << 20, || {
+                remove_dependent(change, &dependent, &shown)
+            })?;
         }
-        self.complete(target)
     }
+    Ok(())
+}
 
-    /// A dependent as messages name it; none if it does not exist.
-    fn describe(&self, dependent: &Dependent) -> Option<String> {
-        let object = self.catalog.object(dependent.oid())?;
-        let whole = format!("{} {}", object.kind(), object.name());
-        let table = object.as_table();
-        let column =
-            |number: u16| table.and_then(|t| Some(&t.columns[t.position_of(number)?].name));
-        Some(match dependent {
-            Dependent::Object(_) => whole,
-            Dependent::Column(_, number) => format!("column {} of {whole}", column(*number)?),
-            Dependent::Default(_, number) => {
-                format!("default value for column {} of {whole}", column(*number)?)
+fn remove_dependent(change: &mut Change<'_>, dependent: &Dependent, shown: &str) -> Result<()> {
+    let target = Target::existing(dependent.oid());
+    match dependent {
+        Dependent::Object(oid) => {
+            release(change, *oid, shown, true)?;
+            change.catalog.remove(*oid);
+            return Ok(());
+        }
+        Dependent::Column(_, number) => drop_column(change, target, *number, true)?,
+        Dependent::Default(oid, number) => change.revise(*oid, |table| {
+            if let Some(position) = table.position_of(*number) {
+                table.columns[position].default = None;
             }
-            Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
-            Dependent::Trigger(_, name) => format!("trigger {name} on {whole}"),
-            Dependent::Policy(_, name) => format!("policy {name} on {whole}"),
-            Dependent::Index(_, id) => {
-                format!(
-                    "index {}",
-                    table?.indexes.iter().find(|index| index.id == *id)?.name
-                )
-            }
-            Dependent::ForeignKey(_, id) => {
-                let key = table?.foreign_keys.iter().find(|key| key.id == *id)?;
-                format!("constraint {} on {whole}", key.name)
-            }
-        })
+        })?,
+        Dependent::Check(oid, name) => {
+            change.revise(*oid, |table| {
+                table.checks.retain(|check| check.name != *name)
+            })?;
+        }
+        Dependent::Trigger(oid, name) => {
+            change.revise(*oid, |table| table.triggers.retain(|own| own.name != *name))?;
+        }
+        Dependent::Policy(oid, name) => change.revise(*oid, |table| {
+            table.row_security.policies.retain(|own| own.name != *name);
+        })?,
+        Dependent::Index(_, id) => drop_index_of(change, target, *id, shown, true)?,
+        Dependent::ForeignKey(oid, id) => remove_foreign_key(change, *oid, *id)?,
     }
+    complete(change, target)
+}
+
+/// A dependent as messages name it; none if it does not exist.
+fn describe(catalog: &Catalog, dependent: &Dependent) -> Option<String> {
+    let object = catalog.object(dependent.oid())?;
+    let whole = format!("{} {}", object.kind(), object.name());
+    let table = object.as_table();
+    let column = |number: u16| table.and_then(|t| Some(&t.columns[t.position_of(number)?].name));
+    Some(match dependent {
+        Dependent::Object(_) => whole,
+        Dependent::Column(_, number) => format!("column {} of {whole}", column(*number)?),
+        Dependent::Default(_, number) => {
+            format!("default value for column {} of {whole}", column(*number)?)
+        }
+        Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
+        Dependent::Trigger(_, name) => format!("trigger {name} on {whole}"),
+        Dependent::Policy(_, name) => format!("policy {name} on {whole}"),
+        Dependent::Index(_, id) => {
+            format!(
+                "index {}",
+                table?.indexes.iter().find(|index| index.id == *id)?.name
+            )
+        }
+        Dependent::ForeignKey(_, id) => {
+            let key = table?.foreign_keys.iter().find(|key| key.id == *id)?;
+            format!("constraint {} on {whole}", key.name)
+        }
+    })
 }

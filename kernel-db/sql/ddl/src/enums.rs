@@ -2,9 +2,10 @@
 
 use sqlparser::ast::ObjectName;
 
+use super::dependents::release;
 use super::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{AclKind, ColumnDef, EnumDef, Object, Table};
+use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, EnumDef, Object, Table};
 use kernel_sql_syntax::ddl::enums::Statement;
 use kernel_sql_syntax::object_name;
 use kernel_sql_types::quote::quoted_identifier;
@@ -12,7 +13,7 @@ use kernel_sql_types::quote::quoted_identifier;
 impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let (tag, done) = match self {
-            Self::Create(name, labels) => ("CREATE TYPE", change.create_enum(name, labels)),
+            Self::Create(name, labels) => ("CREATE TYPE", create_enum(change, name, labels)),
             Self::CreateOther => return Err(Error::unsupported("CREATE TYPE other than AS ENUM")),
             Self::Add {
                 name,
@@ -21,15 +22,15 @@ impl DdlStatement for Statement {
                 neighbor,
             } => (
                 "ALTER TYPE",
-                change.add_label(name, label, *if_not_exists, neighbor.as_ref()),
+                add_label(change, name, label, *if_not_exists, neighbor.as_ref()),
             ),
-            Self::Rename { name, old, new } => ("ALTER TYPE", change.rename_label(name, old, new)),
+            Self::Rename { name, old, new } => ("ALTER TYPE", rename_label(change, name, old, new)),
             Self::Drop {
                 names,
                 if_exists,
                 cascade,
             } => {
-                let drop = |name| change.drop_enum(name, *if_exists, *cascade);
+                let drop = |name| drop_enum(change, name, *if_exists, *cascade);
                 ("DROP TYPE", names.iter().try_for_each(drop))
             }
         };
@@ -50,143 +51,146 @@ fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
-impl Change<'_> {
-    fn create_enum(&mut self, name: &ObjectName, labels: &[String]) -> Result<()> {
-        let (schema, name) = object_name(name)?;
-        let schema = self.catalog.creation_schema(schema.as_deref())?;
-        // A table or a view has a row type of its name.
-        let within = Some(schema.name.as_str());
-        if self.catalog.enum_type(within, &name).is_some()
-            || self.catalog.table(within, &name).is_some()
-            || self.catalog.view(within, &name).is_some()
+fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) -> Result<()> {
+    let (schema, name) = object_name(name)?;
+    let schema = change.catalog.creation_schema(schema.as_deref())?;
+    // A table or a view has a row type of its name.
+    let within = Some(schema.name.as_str());
+    if change.catalog.enum_type(within, &name).is_some()
+        || change.catalog.table(within, &name).is_some()
+        || change.catalog.view(within, &name).is_some()
+    {
+        return Err(Error::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("type \"{name}\" already exists"),
+        ));
+    }
+    let oid = change.catalog.take_id();
+    let meta = change.catalog.new_meta(oid, schema.meta.oid, AclKind::Type);
+    let mut def = EnumDef {
+        meta,
+        name,
+        labels: Vec::new(),
+    };
+    for (at, label) in labels.iter().enumerate() {
+        // PostgreSQL finds a repeated label through a unique index of its catalogue.
+        def.insert(at, label)
+            .map_err(|error| match error.sqlstate() {
+                sqlstate::DUPLICATE_OBJECT => error.recode(sqlstate::UNIQUE_VIOLATION),
+                _ => error,
+            })?;
+    }
+    change.catalog.put(def);
+    Ok(())
+}
+
+fn named_enum(catalog: &Catalog, name: &ObjectName) -> Result<EnumDef> {
+    let (schema, plain) = object_name(name)?;
+    let found = catalog.enum_type(schema.as_deref(), &plain);
+    let missing = || {
+        Error::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("type \"{plain}\" does not exist"),
+        )
+    };
+    found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
+}
+
+fn add_label(
+    change: &mut Change<'_>,
+    name: &ObjectName,
+    label: &str,
+    if_not_exists: bool,
+    neighbor: Option<&(String, bool)>,
+) -> Result<()> {
+    let mut def = named_enum(&change.catalog, name)?;
+    change.catalog.require_owner(def.secured())?;
+    if if_not_exists && def.position(label).is_some() {
+        change.tell(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("enum label \"{label}\" already exists, skipping"),
+        );
+        return Ok(());
+    }
+    let at = match neighbor {
+        Some((neighbor, after)) => existing_label(&def, neighbor)? + usize::from(*after),
+        None => def.labels.len(),
+    };
+    def.insert(at, label)?;
+    change.catalog.put(def);
+    Ok(())
+}
+
+/// Rows hold their labels, so the rows with this one are rewritten.
+fn rename_label(change: &mut Change<'_>, name: &ObjectName, old: &str, new: &str) -> Result<()> {
+    let mut def = named_enum(&change.catalog, name)?;
+    change.catalog.require_owner(def.secured())?;
+    let at = existing_label(&def, old)?;
+    def.check_label(new)?;
+    def.labels[at].name = new.to_string();
+    let users: Vec<Object> = change.catalog.dependents(def.meta.oid).cloned().collect();
+    for table in users.iter().filter_map(Object::as_table) {
+        // The table's triggers will run as its owner.
+        change.catalog.require_owner(table.secured())?;
+        change.lock_table(table)?;
+    }
+    let (data_type, old, new) = (def.data_type(), literal(old), literal(new));
+    change.catalog.put(def);
+    let has_type = |column: &ColumnDef| column.data_type.scalar() == data_type;
+    for user in &users {
+        let Object::Table(table) = user else {
+            check_unmentioned(user, &old)?;
+            continue;
+        };
+        let mut table = Table::clone(table);
+        for column in table.columns.iter_mut().filter(|column| has_type(column)) {
+            let Some(default) = &mut column.default else {
+                continue;
+            };
+            let rest = default.strip_prefix(&old);
+            if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with("::")) {
+                *default = format!("{new}{rest}");
+            }
+        }
+        for view in change
+            .catalog
+            .dependents(table.meta.oid)
+            .filter(|o| o.as_view().is_some())
         {
-            return Err(Error::new(
-                sqlstate::DUPLICATE_OBJECT,
-                format!("type \"{name}\" already exists"),
-            ));
+            check_unmentioned(view, &old)?;
         }
-        let oid = self.catalog.take_id();
-        let meta = self.catalog.new_meta(oid, schema.meta.oid, AclKind::Type);
-        let mut def = EnumDef {
-            meta,
-            name,
-            labels: Vec::new(),
-        };
-        for (at, label) in labels.iter().enumerate() {
-            // PostgreSQL finds a repeated label through a unique index of its catalogue.
-            def.insert(at, label)
-                .map_err(|error| match error.sqlstate() {
-                    sqlstate::DUPLICATE_OBJECT => error.recode(sqlstate::UNIQUE_VIOLATION),
-                    _ => error,
-                })?;
+        let changed = Object::from(table);
+        check_unmentioned(&changed, &old)?;
+        change.catalog.put(changed);
+    }
+    for table in users.iter().filter_map(Object::as_table) {
+        for column in table.columns.iter().filter(|column| has_type(column)) {
+            change.execute_on(table, &relabeling(table, column, &new))?;
         }
-        self.catalog.put(def);
-        Ok(())
     }
+    Ok(())
+}
 
-    fn named_enum(&self, name: &ObjectName) -> Result<EnumDef> {
-        let (schema, plain) = object_name(name)?;
-        let found = self.catalog.enum_type(schema.as_deref(), &plain);
-        let missing = || {
-            Error::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("type \"{plain}\" does not exist"),
-            )
-        };
-        found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
-    }
-
-    fn add_label(
-        &mut self,
-        name: &ObjectName,
-        label: &str,
-        if_not_exists: bool,
-        neighbor: Option<&(String, bool)>,
-    ) -> Result<()> {
-        let mut def = self.named_enum(name)?;
-        self.catalog.require_owner(def.secured())?;
-        if if_not_exists && def.position(label).is_some() {
-            self.tell(
-                sqlstate::DUPLICATE_OBJECT,
-                format!("enum label \"{label}\" already exists, skipping"),
+fn drop_enum(
+    change: &mut Change<'_>,
+    name: &ObjectName,
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    let def = match named_enum(&change.catalog, name) {
+        Err(error) if if_exists && error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
+            change.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("{}, skipping", error.message()),
             );
             return Ok(());
         }
-        let at = match neighbor {
-            Some((neighbor, after)) => existing_label(&def, neighbor)? + usize::from(*after),
-            None => def.labels.len(),
-        };
-        def.insert(at, label)?;
-        self.catalog.put(def);
-        Ok(())
-    }
-
-    /// Rows hold their labels, so the rows with this one are rewritten.
-    fn rename_label(&mut self, name: &ObjectName, old: &str, new: &str) -> Result<()> {
-        let mut def = self.named_enum(name)?;
-        self.catalog.require_owner(def.secured())?;
-        let at = existing_label(&def, old)?;
-        def.check_label(new)?;
-        def.labels[at].name = new.to_string();
-        let users: Vec<Object> = self.catalog.dependents(def.meta.oid).cloned().collect();
-        for table in users.iter().filter_map(Object::as_table) {
-            // The table's triggers will run as its owner.
-            self.catalog.require_owner(table.secured())?;
-            self.lock_table(table)?;
-        }
-        let (data_type, old, new) = (def.data_type(), literal(old), literal(new));
-        self.catalog.put(def);
-        let has_type = |column: &ColumnDef| column.data_type.scalar() == data_type;
-        for user in &users {
-            let Object::Table(table) = user else {
-                check_unmentioned(user, &old)?;
-                continue;
-            };
-            let mut table = Table::clone(table);
-            for column in table.columns.iter_mut().filter(|column| has_type(column)) {
-                let Some(default) = &mut column.default else {
-                    continue;
-                };
-                let rest = default.strip_prefix(&old);
-                if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with("::")) {
-                    *default = format!("{new}{rest}");
-                }
-            }
-            for view in self
-                .catalog
-                .dependents(table.meta.oid)
-                .filter(|o| o.as_view().is_some())
-            {
-                check_unmentioned(view, &old)?;
-            }
-            let changed = Object::from(table);
-            check_unmentioned(&changed, &old)?;
-            self.catalog.put(changed);
-        }
-        for table in users.iter().filter_map(Object::as_table) {
-            for column in table.columns.iter().filter(|column| has_type(column)) {
-                self.execute_on(table, &relabeling(table, column, &new))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn drop_enum(&mut self, name: &ObjectName, if_exists: bool, cascade: bool) -> Result<()> {
-        let def = match self.named_enum(name) {
-            Err(error) if if_exists && error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
-                self.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("{}, skipping", error.message()),
-                );
-                return Ok(());
-            }
-            found => found?,
-        };
-        self.catalog.require_droppable(def.secured())?;
-        self.release(def.meta.oid, &format!("type {}", def.name), cascade)?;
-        self.catalog.remove(def.meta.oid);
-        Ok(())
-    }
+        found => found?,
+    };
+    change.catalog.require_droppable(def.secured())?;
+    release(change, def.meta.oid, &format!("type {}", def.name), cascade)?;
+    change.catalog.remove(def.meta.oid);
+    Ok(())
 }
 
 /// Views, checks and index predicates are stored as text, in which a renamed label would go stale.

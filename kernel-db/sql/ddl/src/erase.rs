@@ -31,46 +31,48 @@ impl DdlStatement for EraseSubject {
         tables.sort_by_key(|table| !table.referenced_by.is_empty());
         let mut rows = 0;
         for table in tables {
-            rows += change.erase_rows(Table::clone(&table), &[&self.0])?;
+            rows += erase_rows(change, Table::clone(&table), &[&self.0])?;
         }
         Ok(format!("ERASE {rows}"))
     }
 }
 
-impl Change<'_> {
-    pub(super) fn database_of(&self, table: &Table) -> Result<u32> {
-        let schema = self.catalog.object(table.meta.parent);
-        let database = schema.map(|schema| schema.meta().parent);
-        database.ok_or_else(|| Error::internal("a table without a schema"))
-    }
+pub(super) fn database_of(catalog: &Catalog, table: &Table) -> Result<u32> {
+    let schema = catalog.object(table.meta.parent);
+    let database = schema.map(|schema| schema.meta().parent);
+    database.ok_or_else(|| Error::internal("a table without a schema"))
+}
 
-    /// The catalogue as the table's owner sees it in the table's database.
-    pub(super) fn catalog_of_owner(&self, table: &Table) -> Result<Catalog> {
-        let mut catalog = self.catalog.clone();
-        catalog.set_scope(Arc::new(NameScope {
-            database: self.database_of(table)?,
-            actor: Actor {
-                exempt: Some(table.meta.oid),
-                ..Actor::definer(table.meta.owner)
-            },
-            ..NameScope::default()
-        }));
-        Ok(catalog)
-    }
+/// The catalogue as the table's owner sees it in the table's database.
+pub(super) fn catalog_of_owner(change: &Change<'_>, table: &Table) -> Result<Catalog> {
+    let mut catalog = change.catalog.clone();
+    catalog.set_scope(Arc::new(NameScope {
+        database: database_of(&change.catalog, table)?,
+        actor: Actor {
+            exempt: Some(table.meta.oid),
+            ..Actor::definer(table.meta.owner)
+        },
+        ..NameScope::default()
+    }));
+    Ok(catalog)
+}
 
-    /// Returns the number of the subjects' rows.
-    pub(super) fn erase_rows(&mut self, mut table: Table, subjects: &[&str]) -> Result<u64> {
-        let Some(sql) = statement(&table, subjects) else {
-            return Ok(0);
-        };
-        let mut catalog = self.catalog_of_owner(&table)?;
-        (table.triggers, table.capture) = (Vec::new(), None);
-        catalog.install(table.into());
-        let catalog = Arc::new(catalog);
-        let prepared = prepare(&catalog, &sql, &[])?;
-        let done = self.with_executor_in(&catalog, |ctx| prepared.run_quiet(ctx, &[]))?;
-        Ok(done.count)
-    }
+/// Returns the number of the subjects' rows.
+pub(super) fn erase_rows(
+    change: &mut Change<'_>,
+    mut table: Table,
+    subjects: &[&str],
+) -> Result<u64> {
+    let Some(sql) = statement(&table, subjects) else {
+        return Ok(0);
+    };
+    let mut catalog = catalog_of_owner(change, &table)?;
+    (table.triggers, table.capture) = (Vec::new(), None);
+    catalog.install(table.into());
+    let catalog = Arc::new(catalog);
+    let prepared = prepare(&catalog, &sql, &[])?;
+    let done = change.with_executor_in(&catalog, |ctx| prepared.run_quiet(ctx, &[]))?;
+    Ok(done.count)
 }
 
 /// True only in a backup from before the table was marked. Such rows cannot stay.

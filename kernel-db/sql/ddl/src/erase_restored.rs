@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Change;
-use super::erase::has_personal_key;
+use super::erase::{catalog_of_owner, database_of, erase_rows, has_personal_key};
 use super::tables::texts::References;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{ForeignKey, Meta, Personal, ReferentialAction, Table, oid};
@@ -16,74 +16,77 @@ use kernel_sql_types::quote::qualified;
 
 const SUBJECTS_AT_ONCE: usize = 1_000;
 
-impl Change<'_> {
-    /// Both the marks that the backup has and those of an erasure's time apply.
-    pub(super) fn repeat_erasures(&mut self, erasures: &[Erasure]) -> Result<()> {
-        let mut tables: Vec<Arc<Table>> = self.catalog.all_tables().cloned().collect();
-        tables.sort_by_key(|table| !table.referenced_by.is_empty());
-        for table in tables {
-            let database = self.database_of(&table)?;
-            let mut subjects: BTreeMap<Personal, BTreeSet<&str>> = BTreeMap::new();
-            for erasure in erasures.iter().filter(|own| is_in(own, database)) {
-                let later = marks_of(erasure, &table).into_iter();
-                for marks in later.chain(table.personal.clone()) {
-                    subjects.entry(marks).or_default().insert(&erasure.subject);
-                }
-            }
-            for (marks, subjects) in subjects {
-                self.revise(table.meta.oid, |own| allow_nulls(own, &marks))?;
-                self.erase_restored(table.meta.oid, &marks, &Vec::from_iter(subjects))?;
+/// Both the marks that the backup has and those of an erasure's time apply.
+pub(super) fn repeat_erasures(change: &mut Change<'_>, erasures: &[Erasure]) -> Result<()> {
+    let mut tables: Vec<Arc<Table>> = change.catalog.all_tables().cloned().collect();
+    tables.sort_by_key(|table| !table.referenced_by.is_empty());
+    for table in tables {
+        let database = database_of(&change.catalog, &table)?;
+        let mut subjects: BTreeMap<Personal, BTreeSet<&str>> = BTreeMap::new();
+        for erasure in erasures.iter().filter(|own| is_in(own, database)) {
+            let later = marks_of(erasure, &table).into_iter();
+            for marks in later.chain(table.personal.clone()) {
+                subjects.entry(marks).or_default().insert(&erasure.subject);
             }
         }
-        Ok(())
+        for (marks, subjects) in subjects {
+            change.revise(table.meta.oid, |own| allow_nulls(own, &marks))?;
+            erase_restored(change, table.meta.oid, &marks, &Vec::from_iter(subjects))?;
+        }
     }
+    Ok(())
+}
 
-    /// Suspends the constraints that could refuse the erasure. If it finds rows, they become NOT VALID.
-    fn erase_restored(&mut self, oid: u32, marks: &Personal, subjects: &[&str]) -> Result<()> {
-        let marked = self.with_marks(oid, marks)?;
-        let checks = self.checks_of_personal_columns(&marked)?;
-        let mut saved = Vec::new();
-        for own in BTreeSet::from_iter(marked.referenced_by.iter().chain([&oid])) {
-            saved.push(Table::clone(&*self.definition(*own)?));
-            self.revise(*own, |table| {
-                let keys = &mut table.foreign_keys;
-                keys.retain(|key| !may_refuse(*own, key, &marked));
-                let is_suspended = |name: &String| *own == oid && checks.contains(name);
-                table.checks.retain(|check| !is_suspended(&check.name));
-            })?;
-        }
-        let mut has_rows = false;
-        for some in subjects.chunks(SUBJECTS_AT_ONCE) {
-            has_rows |= self.erase_rows(self.with_marks(oid, marks)?, some)? > 0;
-        }
-        for mut table in saved {
-            let own = table.meta.oid;
-            for key in &mut table.foreign_keys {
-                key.not_valid |= has_rows && may_refuse(own, key, &marked);
-            }
-            for check in &mut table.checks {
-                check.not_valid |= has_rows && own == oid && checks.contains(&check.name);
-            }
-            self.catalog.put(table);
-        }
-        Ok(())
+/// Suspends the constraints that could refuse the erasure. If it finds rows, they become NOT VALID.
+fn erase_restored(
+    change: &mut Change<'_>,
+    oid: u32,
+    marks: &Personal,
+    subjects: &[&str],
+) -> Result<()> {
+    let marked = with_marks(change, oid, marks)?;
+    let checks = checks_of_personal_columns(change, &marked)?;
+    let mut saved = Vec::new();
+    for own in BTreeSet::from_iter(marked.referenced_by.iter().chain([&oid])) {
+        saved.push(Table::clone(&*change.definition(*own)?));
+        change.revise(*own, |table| {
+            let keys = &mut table.foreign_keys;
+            keys.retain(|key| !may_refuse(*own, key, &marked));
+            let is_suspended = |name: &String| *own == oid && checks.contains(name);
+            table.checks.retain(|check| !is_suspended(&check.name));
+        })?;
     }
+    let mut has_rows = false;
+    for some in subjects.chunks(SUBJECTS_AT_ONCE) {
+        has_rows |= erase_rows(change, with_marks(change, oid, marks)?, some)? > 0;
+    }
+    for mut table in saved {
+        let own = table.meta.oid;
+        for key in &mut table.foreign_keys {
+            key.not_valid |= has_rows && may_refuse(own, key, &marked);
+        }
+        for check in &mut table.checks {
+            check.not_valid |= has_rows && own == oid && checks.contains(&check.name);
+        }
+        change.catalog.put(table);
+    }
+    Ok(())
+}
 
-    fn with_marks(&self, oid: u32, marks: &Personal) -> Result<Table> {
-        let mut table = Table::clone(&*self.definition(oid)?);
-        table.personal = Some(marks.clone());
-        Ok(table)
-    }
+fn with_marks(change: &Change<'_>, oid: u32, marks: &Personal) -> Result<Table> {
+    let mut table = Table::clone(&*change.definition(oid)?);
+    table.personal = Some(marks.clone());
+    Ok(table)
+}
 
-    fn checks_of_personal_columns(&self, table: &Table) -> Result<Vec<String>> {
-        let catalog = Arc::new(self.catalog_of_owner(table)?);
-        let changes = |at: &usize| table.is_personal(*at) || table.columns[*at].generated.is_some();
-        let affected = table.checks.iter().filter(|check| {
-            let used = References::of_text(&catalog, table, &check.expr);
-            used.columns.iter().any(changes)
-        });
-        Ok(affected.map(|check| check.name.clone()).collect())
-    }
+fn checks_of_personal_columns(change: &Change<'_>, table: &Table) -> Result<Vec<String>> {
+    let catalog = Arc::new(catalog_of_owner(change, table)?);
+    let changes = |at: &usize| table.is_personal(*at) || table.columns[*at].generated.is_some();
+    let affected = table.checks.iter().filter(|check| {
+        let used = References::of_text(&catalog, table, &check.expr);
+        used.columns.iter().any(changes)
+    });
+    Ok(affected.map(|check| check.name.clone()).collect())
 }
 
 /// A column may have been NOT NULL before it was marked.

@@ -3,312 +3,312 @@
 use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 
 use super::Change;
+use super::dependents::release;
+use super::namespace::checked_clause;
 use super::options::function_options;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
-    AclKind, ArgMode, BOOTSTRAP_ROLE, ColumnType, DO_BLOCK, FunctionArg, FunctionDef, Language,
-    Meta, PUBLIC, Returns,
+    AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnType, DO_BLOCK, FunctionArg, FunctionDef,
+    Language, Meta, PUBLIC, Returns,
 };
 use kernel_sql_engine::functions::is_built_in;
 use kernel_sql_syntax::{ident, object_name, parser};
 use kernel_sql_types::{DataType, settings};
 
-impl Change<'_> {
-    /// `text` is the statement's.
-    pub(super) fn create_function(
-        &mut self,
-        create: &ast::CreateFunction,
-        text: &str,
-    ) -> Result<()> {
-        let mut def = self.function_def(create, text)?;
-        let types = def.arg_types();
-        // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
-        // function for servers that do not have it.
-        if self.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
-            let name = &def.name;
-            let message = format!("function \"{name}\" is built in, skipping");
-            self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
-            return Ok(());
-        }
-        let schema = self.catalog.schema_name(&def.meta);
-        let overloads = self.catalog.functions_in(Some(schema), &def.name);
-        if let Some(existing) = overloads.iter().find(|f| f.arg_types() == types) {
-            if !create.or_replace {
-                let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
-                return Err(Error::new(
-                    sqlstate::DUPLICATE_FUNCTION,
-                    format!(
-                        "function \"{}({})\" already exists with same argument types",
-                        def.name,
-                        shown.join(", ")
-                    ),
-                ));
-            }
-            self.catalog.require_owner(existing.secured())?;
-            if existing.returns != def.returns
-                || existing.options.is_trigger != def.options.is_trigger
-            {
-                return Err(Error::new(
-                    sqlstate::INVALID_FUNCTION_DEFINITION,
-                    "cannot change return type of existing function",
-                )
-                .hint(format!("Use DROP FUNCTION {} first.", def.name)));
-            }
-            def.options.is_recorded = existing.options.is_recorded;
-            let depends = std::mem::take(&mut def.meta.depends);
-            (def.id, def.meta) = (
-                existing.id,
-                Meta {
-                    depends,
-                    ..existing.meta.clone()
-                },
-            );
-            if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
-                def.options.owner.clone_from(&existing.options.owner);
-            }
-        }
-        let is_new = self.catalog.object(def.meta.oid).is_none();
-        let before = (is_new && !overloads.is_empty()).then(|| self.shared());
-        self.catalog.put(def.clone());
-        if let Some(before) = before {
-            super::overloads::check_calls_stay(&before, &self.shared(), &overloads)?;
-        }
-        let checks = settings::shown(self.env.context.as_deref(), "check_function_bodies");
-        if checks.as_deref() != Some("off") {
-            self.check_body(&def, text)?;
-            if def.language == Language::Plpgsql && def.name != DO_BLOCK {
-                let warnings =
-                    kernel_sql_engine::plpgsql::check_shadowing(&def, self.env.context.as_deref())?;
-                self.notices.extend(warnings);
-            }
-        }
-        Ok(())
+/// `text` is the statement's.
+pub(super) fn create_function(
+    change: &mut Change<'_>,
+    create: &ast::CreateFunction,
+    text: &str,
+) -> Result<()> {
+    let mut def = function_def(change, create, text)?;
+    let types = def.arg_types();
+    // As in PostgreSQL, whose own functions are found before those of schema public. So a script can bring a
+    // function for servers that do not have it.
+    if change.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
+        let name = &def.name;
+        let message = format!("function \"{name}\" is built in, skipping");
+        change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+        return Ok(());
     }
-
-    fn function_def(&mut self, create: &ast::CreateFunction, text: &str) -> Result<FunctionDef> {
-        if create.temporary || create.if_not_exists {
-            let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-        }
-        let (schema, name) = object_name(&create.name)?;
-        let schema = match name.as_str() {
-            DO_BLOCK => 0,
-            _ => self.catalog.creation_schema(schema.as_deref())?.meta.oid,
-        };
-        let mut args = Vec::new();
-        for arg in create.args.iter().flatten() {
-            args.push(self.argument(arg)?);
-        }
-        let returns = self.returns(create.return_type.as_ref(), &mut args)?;
-        let language = language(create)?;
-        let body = body(create.function_body.as_ref())?;
-        parser::check_body(&body).map_err(|e| parser::position_in(text, &body, e))?;
-        let strict = matches!(
-            create.called_on_null,
-            Some(
-                ast::FunctionCalledOnNull::Strict
-                    | ast::FunctionCalledOnNull::ReturnsNullOnNullInput
-            )
-        );
-        let oid = self.catalog.take_id();
-        let meta = self.catalog.new_meta(oid, schema, AclKind::Function);
-        let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
-        def.options = function_options(create, def.returns.set)?;
-        def.options.variadic = is_variadic(create, &def)?;
-        def.options.is_trigger = is_trigger(create, &def)?;
-        for clause in &mut def.options.settings {
-            *clause = self.checked_clause(clause)?;
-        }
-        for default in def.args.iter_mut().filter_map(|arg| arg.default.as_mut()) {
-            let (text, named) = stored::renamed(&self.catalog, &self.catalog, default);
-            *default = text;
-            def.meta.depends.extend(named);
-        }
-        let columns = def.returns.columns.iter().map(|column| column.1.0);
-        let types = def.args.iter().map(|arg| arg.data_type).chain(columns);
-        for data_type in types.chain([def.returns.data_type]) {
-            if let DataType::Enum(oid) = data_type.scalar() {
-                def.meta.depends.push(oid);
-            }
-        }
-        def.meta.depends.sort_unstable();
-        def.meta.depends.dedup();
-        let has_no_role = self.catalog.scope().actor.is_anonymous();
-        def.options.owner = has_no_role.then(|| self.env.user().to_string());
-        Ok(def)
-    }
-
-    /// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
-    fn check_body(&self, def: &FunctionDef, text: &str) -> Result<()> {
-        if def.options.is_trigger {
-            let checked = kernel_sql_engine::plpgsql::check_syntax(&def.body);
-            return checked.map_err(|e| parser::position_in(text, &def.body, e));
-        }
-        if def.check_alone(&self.catalog).is_ok() {
-            return Ok(());
-        }
-        // An error is not certain if a callee runs DDL, and only the callees' code tells.
-        let catalog = self.shared();
-        let def = catalog.callable(def);
-        match def.compiled(&catalog) {
-            Err(e)
-                if def.language == Language::Plpgsql
-                    && matches!(
-                        e.sqlstate(),
-                        sqlstate::UNDEFINED_TABLE
-                            | sqlstate::UNDEFINED_FUNCTION
-                            | sqlstate::UNDEFINED_COLUMN
-                    ) =>
-            {
-                Ok(())
-            }
-            // Privileges count when the function is called.
-            Err(e) if e.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE => Ok(()),
-            Err(e) => Err(parser::position_in(text, &def.body, e)),
-            Ok(_) => Ok(()),
-        }
-    }
-
-    fn argument(&self, arg: &ast::OperateFunctionArg) -> Result<FunctionArg> {
-        let mode = match arg.mode {
-            None | Some(ast::ArgMode::In | ast::ArgMode::Variadic) => ArgMode::In,
-            Some(ast::ArgMode::Out) => ArgMode::Out,
-            Some(ast::ArgMode::InOut) => ArgMode::InOut,
-        };
-        let (data_type, _) = self.catalog.data_type(&arg.data_type)?;
-        let default = arg.default_expr.as_ref().map(ToString::to_string);
-        if let Some(default) = &default {
-            let mut value = kernel_sql_engine::catalog::ColumnDef::new("default", data_type);
-            value.default = Some(default.clone());
-            bind_default(&self.shared(), &value)?;
-        }
-        Ok(FunctionArg {
-            name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
-            data_type,
-            mode,
-            default,
-        })
-    }
-
-    fn returns(
-        &self,
-        declared: Option<&FunctionReturnType>,
-        args: &mut Vec<FunctionArg>,
-    ) -> Result<Returns> {
-        let outs = args.iter().filter(|a| a.mode != ArgMode::In);
-        let outs: Vec<(String, ColumnType)> = outs
-            .map(|a| (a.name.clone(), ColumnType(a.data_type)))
-            .collect();
-        let (sql, set) = match declared {
-            None if outs.is_empty() => {
-                return Err(Error::new(
-                    sqlstate::INVALID_FUNCTION_DEFINITION,
-                    "function result type must be specified",
-                ));
-            }
-            None => return Ok(row_type(outs, false)),
-            Some(FunctionReturnType::DataType(sql)) => (sql, false),
-            Some(FunctionReturnType::SetOf(sql)) => (sql, true),
-        };
-        if let ast::DataType::Table(Some(columns)) = sql {
-            let mut list = Vec::with_capacity(columns.len());
-            for column in columns {
-                let (data_type, _) = self.catalog.data_type(&column.data_type)?;
-                let name = ident(&column.name);
-                args.push(FunctionArg {
-                    name: name.clone(),
-                    data_type,
-                    mode: ArgMode::Table,
-                    default: None,
-                });
-                list.push((name, ColumnType(data_type)));
-            }
-            return Ok(row_type(list, true));
-        }
-        if let ast::DataType::Custom(name, _) = sql
-            && let Ok((schema, plain)) = object_name(name)
-            && let Some(table) = self.catalog.table(schema.as_deref(), &plain)
-        {
-            let columns = table
-                .visible_columns()
-                .iter()
-                .map(|c| (c.name.clone(), ColumnType(c.data_type)));
-            return Ok(Returns {
-                data_type: DataType::Record,
-                set,
-                columns: columns.collect(),
-            });
-        }
-        let data_type = match names_trigger(sql) && !set {
-            true => DataType::Void,
-            false => self.catalog.data_type(sql)?.0,
-        };
-        if !outs.is_empty() {
-            return Ok(row_type(outs, set));
-        }
-        if data_type == DataType::Record {
-            return Err(Error::unsupported("RETURNS record without OUT parameters")
-                .hint("use RETURNS TABLE (...)"));
-        }
-        Ok(Returns {
-            data_type,
-            set,
-            columns: Vec::new(),
-        })
-    }
-
-    pub(super) fn drop_function(&mut self, drop: &ast::DropFunction) -> Result<()> {
-        for desc in &drop.func_desc {
-            let (schema, name) = object_name(&desc.name)?;
-            let mut types = None;
-            if let Some(args) = &desc.args {
-                let inputs = args
-                    .iter()
-                    .filter(|a| !matches!(a.mode, Some(ast::ArgMode::Out)));
-                let list: Result<Vec<DataType>> = inputs
-                    .map(|a| Ok(self.catalog.data_type(&a.data_type)?.0))
-                    .collect();
-                types = Some(list?);
-            }
-            let overloads = self.catalog.functions_in(schema.as_deref(), &name);
-            let matching: Vec<(u32, Vec<DataType>)> = overloads
-                .iter()
-                .map(|f| (f.id, f.arg_types()))
-                .filter(|(_, t)| types.as_ref().is_none_or(|wanted| wanted == t))
-                .collect();
-            match matching.as_slice() {
-                [(id, types)] => {
-                    let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
-                    let what = format!("function {name}({})", shown.join(", "));
-                    let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
-                    for def in overloads.iter().filter(|def| def.id == *id) {
-                        self.catalog.require_droppable(def.secured())?;
-                    }
-                    self.release(*id, &what, cascade)?;
-                    self.catalog.remove(*id);
-                }
-                [] if drop.if_exists => self.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("function {name} does not exist, skipping"),
+    let schema = change.catalog.schema_name(&def.meta);
+    let overloads = change.catalog.functions_in(Some(schema), &def.name);
+    if let Some(existing) = overloads.iter().find(|f| f.arg_types() == types) {
+        if !create.or_replace {
+            let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
+            return Err(Error::new(
+                sqlstate::DUPLICATE_FUNCTION,
+                format!(
+                    "function \"{}({})\" already exists with same argument types",
+                    def.name,
+                    shown.join(", ")
                 ),
-                [] => {
-                    return Err(Error::new(
-                        sqlstate::UNDEFINED_FUNCTION,
-                        format!("function {name} does not exist"),
-                    ));
+            ));
+        }
+        change.catalog.require_owner(existing.secured())?;
+        if existing.returns != def.returns || existing.options.is_trigger != def.options.is_trigger
+        {
+            return Err(Error::new(
+                sqlstate::INVALID_FUNCTION_DEFINITION,
+                "cannot change return type of existing function",
+            )
+            .hint(format!("Use DROP FUNCTION {} first.", def.name)));
+        }
+        def.options.is_recorded = existing.options.is_recorded;
+        let depends = std::mem::take(&mut def.meta.depends);
+        (def.id, def.meta) = (
+            existing.id,
+            Meta {
+                depends,
+                ..existing.meta.clone()
+            },
+        );
+        if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
+            def.options.owner.clone_from(&existing.options.owner);
+        }
+    }
+    let is_new = change.catalog.object(def.meta.oid).is_none();
+    let before = (is_new && !overloads.is_empty()).then(|| change.shared());
+    change.catalog.put(def.clone());
+    if let Some(before) = before {
+        super::overloads::check_calls_stay(&before, &change.shared(), &overloads)?;
+    }
+    let checks = settings::shown(change.env.context.as_deref(), "check_function_bodies");
+    if checks.as_deref() != Some("off") {
+        check_body(change, &def, text)?;
+        if def.language == Language::Plpgsql && def.name != DO_BLOCK {
+            let warnings =
+                kernel_sql_engine::plpgsql::check_shadowing(&def, change.env.context.as_deref())?;
+            change.notices.extend(warnings);
+        }
+    }
+    Ok(())
+}
+
+fn function_def(
+    change: &mut Change<'_>,
+    create: &ast::CreateFunction,
+    text: &str,
+) -> Result<FunctionDef> {
+    if create.temporary || create.if_not_exists {
+        let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+    }
+    let (schema, name) = object_name(&create.name)?;
+    let schema = match name.as_str() {
+        DO_BLOCK => 0,
+        _ => change.catalog.creation_schema(schema.as_deref())?.meta.oid,
+    };
+    let mut args = Vec::new();
+    for arg in create.args.iter().flatten() {
+        args.push(argument(change, arg)?);
+    }
+    let returns = returns(&change.catalog, create.return_type.as_ref(), &mut args)?;
+    let language = language(create)?;
+    let body = body(create.function_body.as_ref())?;
+    parser::check_body(&body).map_err(|e| parser::position_in(text, &body, e))?;
+    let strict = matches!(
+        create.called_on_null,
+        Some(ast::FunctionCalledOnNull::Strict | ast::FunctionCalledOnNull::ReturnsNullOnNullInput)
+    );
+    let oid = change.catalog.take_id();
+    let meta = change.catalog.new_meta(oid, schema, AclKind::Function);
+    let mut def = FunctionDef::new(meta, name, args, returns, language, body, strict);
+    def.options = function_options(create, def.returns.set)?;
+    def.options.variadic = is_variadic(create, &def)?;
+    def.options.is_trigger = is_trigger(create, &def)?;
+    for clause in &mut def.options.settings {
+        *clause = checked_clause(change, clause)?;
+    }
+    for default in def.args.iter_mut().filter_map(|arg| arg.default.as_mut()) {
+        let (text, named) = stored::renamed(&change.catalog, &change.catalog, default);
+        *default = text;
+        def.meta.depends.extend(named);
+    }
+    let columns = def.returns.columns.iter().map(|column| column.1.0);
+    let types = def.args.iter().map(|arg| arg.data_type).chain(columns);
+    for data_type in types.chain([def.returns.data_type]) {
+        if let DataType::Enum(oid) = data_type.scalar() {
+            def.meta.depends.push(oid);
+        }
+    }
+    def.meta.depends.sort_unstable();
+    def.meta.depends.dedup();
+    let has_no_role = change.catalog.scope().actor.is_anonymous();
+    def.options.owner = has_no_role.then(|| change.env.user().to_string());
+    Ok(def)
+}
+
+/// Compiles the new function. As in PostgreSQL, a plpgsql body may name what does not exist yet.
+fn check_body(change: &Change<'_>, def: &FunctionDef, text: &str) -> Result<()> {
+    if def.options.is_trigger {
+        let checked = kernel_sql_engine::plpgsql::check_syntax(&def.body);
+        return checked.map_err(|e| parser::position_in(text, &def.body, e));
+    }
+    if def.check_alone(&change.catalog).is_ok() {
+        return Ok(());
+    }
+    // An error is not certain if a callee runs DDL, and only the callees' code tells.
+    let catalog = change.shared();
+    let def = catalog.callable(def);
+    match def.compiled(&catalog) {
+        Err(e)
+            if def.language == Language::Plpgsql
+                && matches!(
+                    e.sqlstate(),
+                    sqlstate::UNDEFINED_TABLE
+                        | sqlstate::UNDEFINED_FUNCTION
+                        | sqlstate::UNDEFINED_COLUMN
+                ) =>
+        {
+            Ok(())
+        }
+        // Privileges count when the function is called.
+        Err(e) if e.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE => Ok(()),
+        Err(e) => Err(parser::position_in(text, &def.body, e)),
+        Ok(_) => Ok(()),
+    }
+}
+
+fn argument(change: &Change<'_>, arg: &ast::OperateFunctionArg) -> Result<FunctionArg> {
+    let mode = match arg.mode {
+        None | Some(ast::ArgMode::In | ast::ArgMode::Variadic) => ArgMode::In,
+        Some(ast::ArgMode::Out) => ArgMode::Out,
+        Some(ast::ArgMode::InOut) => ArgMode::InOut,
+    };
+    let (data_type, _) = change.catalog.data_type(&arg.data_type)?;
+    let default = arg.default_expr.as_ref().map(ToString::to_string);
+    if let Some(default) = &default {
+        let mut value = kernel_sql_engine::catalog::ColumnDef::new("default", data_type);
+        value.default = Some(default.clone());
+        bind_default(&change.shared(), &value)?;
+    }
+    Ok(FunctionArg {
+        name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
+        data_type,
+        mode,
+        default,
+    })
+}
+
+fn returns(
+    catalog: &Catalog,
+    declared: Option<&FunctionReturnType>,
+    args: &mut Vec<FunctionArg>,
+) -> Result<Returns> {
+    let outs = args.iter().filter(|a| a.mode != ArgMode::In);
+    let outs: Vec<(String, ColumnType)> = outs
+        .map(|a| (a.name.clone(), ColumnType(a.data_type)))
+        .collect();
+    let (sql, set) = match declared {
+        None if outs.is_empty() => {
+            return Err(Error::new(
+                sqlstate::INVALID_FUNCTION_DEFINITION,
+                "function result type must be specified",
+            ));
+        }
+        None => return Ok(row_type(outs, false)),
+        Some(FunctionReturnType::DataType(sql)) => (sql, false),
+        Some(FunctionReturnType::SetOf(sql)) => (sql, true),
+    };
+    if let ast::DataType::Table(Some(columns)) = sql {
+        let mut list = Vec::with_capacity(columns.len());
+        for column in columns {
+            let (data_type, _) = catalog.data_type(&column.data_type)?;
+            let name = ident(&column.name);
+            args.push(FunctionArg {
+                name: name.clone(),
+                data_type,
+                mode: ArgMode::Table,
+                default: None,
+            });
+            list.push((name, ColumnType(data_type)));
+        }
+        return Ok(row_type(list, true));
+    }
+    if let ast::DataType::Custom(name, _) = sql
+        && let Ok((schema, plain)) = object_name(name)
+        && let Some(table) = catalog.table(schema.as_deref(), &plain)
+    {
+        let columns = table
+            .visible_columns()
+            .iter()
+            .map(|c| (c.name.clone(), ColumnType(c.data_type)));
+        return Ok(Returns {
+            data_type: DataType::Record,
+            set,
+            columns: columns.collect(),
+        });
+    }
+    let data_type = match names_trigger(sql) && !set {
+        true => DataType::Void,
+        false => catalog.data_type(sql)?.0,
+    };
+    if !outs.is_empty() {
+        return Ok(row_type(outs, set));
+    }
+    if data_type == DataType::Record {
+        return Err(Error::unsupported("RETURNS record without OUT parameters")
+            .hint("use RETURNS TABLE (...)"));
+    }
+    Ok(Returns {
+        data_type,
+        set,
+        columns: Vec::new(),
+    })
+}
+
+pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -> Result<()> {
+    for desc in &drop.func_desc {
+        let (schema, name) = object_name(&desc.name)?;
+        let mut types = None;
+        if let Some(args) = &desc.args {
+            let inputs = args
+                .iter()
+                .filter(|a| !matches!(a.mode, Some(ast::ArgMode::Out)));
+            let list: Result<Vec<DataType>> = inputs
+                .map(|a| Ok(change.catalog.data_type(&a.data_type)?.0))
+                .collect();
+            types = Some(list?);
+        }
+        let overloads = change.catalog.functions_in(schema.as_deref(), &name);
+        let matching: Vec<(u32, Vec<DataType>)> = overloads
+            .iter()
+            .map(|f| (f.id, f.arg_types()))
+            .filter(|(_, t)| types.as_ref().is_none_or(|wanted| wanted == t))
+            .collect();
+        match matching.as_slice() {
+            [(id, types)] => {
+                let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
+                let what = format!("function {name}({})", shown.join(", "));
+                let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
+                for def in overloads.iter().filter(|def| def.id == *id) {
+                    change.catalog.require_droppable(def.secured())?;
                 }
-                _ => {
-                    return Err(Error::new(
-                        sqlstate::AMBIGUOUS_FUNCTION,
-                        format!("function name \"{name}\" is not unique"),
-                    )
-                    .hint("Specify the argument list to select the function unambiguously."));
-                }
+                release(change, *id, &what, cascade)?;
+                change.catalog.remove(*id);
+            }
+            [] if drop.if_exists => change.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("function {name} does not exist, skipping"),
+            ),
+            [] => {
+                return Err(Error::new(
+                    sqlstate::UNDEFINED_FUNCTION,
+                    format!("function {name} does not exist"),
+                ));
+            }
+            _ => {
+                return Err(Error::new(
+                    sqlstate::AMBIGUOUS_FUNCTION,
+                    format!("function name \"{name}\" is not unique"),
+                )
+                .hint("Specify the argument list to select the function unambiguously."));
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// An argument's name: sqlparser leaves the quotes around it.

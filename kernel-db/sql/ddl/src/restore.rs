@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::erase_restored::repeat_erasures;
 use super::statement::prepare_internal;
 use super::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
@@ -32,42 +33,40 @@ struct Finish {
     erasures: Vec<Erasure>,
 }
 
-impl Change<'_> {
-    /// Any other DDL in an empty cluster locks one of these parents.
-    fn exclude_other_ddl(&mut self) -> Result<()> {
-        let lock = |oid| (Lock::Catalog(Key::object(oid)), Mode::Exclusive);
-        self.lock(&[0, DEFAULT_DATABASE, PUBLIC_SCHEMA].map(lock), false)
-    }
+/// Any other DDL in an empty cluster locks one of these parents.
+fn exclude_other_ddl(change: &mut Change<'_>) -> Result<()> {
+    let lock = |oid| (Lock::Catalog(Key::object(oid)), Mode::Exclusive);
+    change.lock(&[0, DEFAULT_DATABASE, PUBLIC_SCHEMA].map(lock), false)
+}
 
-    fn record_restore(&mut self, restore: Restore) -> Result<()> {
-        let database = self.catalog.object(DEFAULT_DATABASE);
-        let Some(database) = database.and_then(Object::as_database) else {
-            return Err(Error::internal("the default database is missing"));
-        };
-        let database = Database {
-            restore: Some(restore),
-            ..Database::clone(database)
-        };
-        self.catalog.put(database);
-        Ok(())
-    }
+fn record_restore(change: &mut Change<'_>, restore: Restore) -> Result<()> {
+    let database = change.catalog.object(DEFAULT_DATABASE);
+    let Some(database) = database.and_then(Object::as_database) else {
+        return Err(Error::internal("the default database is missing"));
+    };
+    let database = Database {
+        restore: Some(restore),
+        ..Database::clone(database)
+    };
+    change.catalog.put(database);
+    Ok(())
 }
 
 impl DdlStatement for Begin {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
-        change.exclude_other_ddl()?;
+        exclude_other_ddl(change)?;
         if change.catalog.version != self.version {
             let message = "the schema changed at the start of the restore";
             return Err(Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
         }
-        change.record_restore(self.restore.clone())?;
+        record_restore(change, self.restore.clone())?;
         Ok(TAG.to_string())
     }
 }
 
 impl DdlStatement for Finish {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
-        change.exclude_other_ddl()?;
+        exclude_other_ddl(change)?;
         let restore = change.catalog.restore().cloned();
         let Some(restore) = restore.filter(|restore| restore.backup == self.backup) else {
             return Err(Error::new(
@@ -102,11 +101,14 @@ impl DdlStatement for Finish {
             }
             change.catalog.put(object);
         }
-        change.repeat_erasures(&self.erasures)?;
-        change.record_restore(Restore {
-            finished: true,
-            ..restore
-        })?;
+        repeat_erasures(change, &self.erasures)?;
+        record_restore(
+            change,
+            Restore {
+                finished: true,
+                ..restore
+            },
+        )?;
         Ok(TAG.to_string())
     }
 }

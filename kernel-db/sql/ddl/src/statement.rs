@@ -3,10 +3,12 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use sqlparser::ast::CreateFunction;
+use sqlparser::ast::{CreateFunction, Statement};
 
 use crate::change::{self, Change};
-use kernel_base::error::Result;
+use crate::function::{create_function, drop_function};
+use crate::tables::select_into;
+use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::extensions::{DdlExtension, DdlPlan, SchemaChange};
@@ -23,7 +25,7 @@ pub(crate) trait DdlStatement: Debug + Send + Sync {
 impl DdlStatement for Syntax {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let ddl = match self {
-            Self::Standard(statement) => return change.statement(statement, change.text),
+            Self::Standard(statement) => return statement.apply(change),
             Self::Ddl(ddl) => ddl,
         };
         match &**ddl {
@@ -39,6 +41,29 @@ impl DdlStatement for Syntax {
             Ddl::LockTable(statement) => statement.apply(change),
             Ddl::EraseSubject(statement) => statement.apply(change),
             Ddl::Refused(error) => Err(error.clone()),
+        }
+    }
+}
+
+impl DdlStatement for Statement {
+    fn apply(&self, change: &mut Change<'_>) -> Result<String> {
+        match self {
+            Self::Query(query) => select_into(change, query),
+            Self::CreateFunction(create) => {
+                create_function(change, create, change.text)?;
+                Ok("CREATE FUNCTION".to_string())
+            }
+            Self::DropFunction(drop) => {
+                drop_function(change, drop)?;
+                Ok("DROP FUNCTION".to_string())
+            }
+            Self::Drop { object_type, .. } => {
+                Err(Error::unsupported(format!("DROP {object_type}")))
+            }
+            other => Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                format!("{other} does not change the catalogue"),
+            )),
         }
     }
 }
@@ -75,6 +100,6 @@ impl DdlExtension for DdlExecutor {
         create: &CreateFunction,
         text: &str,
     ) -> Result<Catalog> {
-        Change::detached(catalog, |change| change.create_function(create, text))
+        Change::detached(catalog, |change| create_function(change, create, text))
     }
 }

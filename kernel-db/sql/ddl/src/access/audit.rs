@@ -33,69 +33,68 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
     }
 }
 
-impl Change<'_> {
-    /// The captured tables that the statement has dropped or no longer captures. No provenance
-    /// event says so. The detail is a JSON object, because alerts and undo read it.
-    fn ended_captures(&self, before: &Catalog) -> Vec<(AuditEvent, String)> {
-        let context = self.env.context.as_deref();
-        let job = context.and_then(|own| own.setting("dbos.job"));
-        let ended = |id| {
-            let old = before
-                .table_by_oid(id)
-                .filter(|old| old.capture.is_some())?;
-            let event = match self.catalog.table_by_oid(id) {
-                None => AuditEvent::TableDropped,
-                Some(new) if new.capture.is_none() => AuditEvent::CaptureStopped,
-                Some(_) => return None,
-            };
-            let detail = serde_json::json!({
-                "table": qualified(&old.schema, &old.name),
-                "oid": oid::table(old),
-                // The audit table cuts a long detail, which would then not be JSON.
-                "job": job.filter(|job| (1..=100).contains(&job.len())),
-            });
-            Some((event, detail.to_string()))
+/// The captured tables that the statement has dropped or no longer captures. No provenance
+/// event says so. The detail is a JSON object, because alerts and undo read it.
+fn ended_captures(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, String)> {
+    let context = change.env.context.as_deref();
+    let job = context.and_then(|own| own.setting("dbos.job"));
+    let ended = |id| {
+        let old = before
+            .table_by_oid(id)
+            .filter(|old| old.capture.is_some())?;
+        let event = match change.catalog.table_by_oid(id) {
+            None => AuditEvent::TableDropped,
+            Some(new) if new.capture.is_none() => AuditEvent::CaptureStopped,
+            Some(_) => return None,
         };
-        self.catalog.changed().filter_map(ended).collect()
-    }
+        let detail = serde_json::json!({
+            "table": qualified(&old.schema, &old.name),
+            "oid": oid::table(old),
+            // The audit table cuts a long detail, which would then not be JSON.
+            "job": job.filter(|job| (1..=100).contains(&job.len())),
+        });
+        Some((event, detail.to_string()))
+    };
+    change.catalog.changed().filter_map(ended).collect()
+}
 
-    /// `text` is the statement's.
-    pub(crate) fn audit_access(&mut self, before: &Catalog, text: &str) -> Result<()> {
-        let is_change = |oid| changes_access(before.object(oid), self.catalog.object(oid));
-        let mut events = self.ended_captures(before);
-        if self.catalog.changed().any(is_change) {
-            let statement = audit::without_password(text).into_owned();
-            events.push((AuditEvent::AccessChanged, statement));
-        }
-        // A read-only transaction refuses the change itself.
-        if self.is_read_only() || events.is_empty() {
-            return Ok(());
-        }
-        let (id, role) = self.with_executor(|ctx| {
-            let mut functions = ctx.functions();
-            let role = Caller::of(&functions)
-                .user()
-                .unwrap_or_default()
-                .to_string();
-            Ok((functions.next_random(), role))
-        })?;
-        let context = self.env.context.as_deref();
-        let row = |((event, detail), offset): (&(AuditEvent, String), u64)| {
-            let record = AuditRecord {
-                at_us: self.env.wall_us,
-                id: id.wrapping_add(offset).cast_signed(),
-                event: *event,
-                user: self.env.user(),
-                role: &role,
-                database: context.map_or("", |context| &context.database),
-                pid: context.map_or(0, |context| context.pid),
-                client: "",
-                detail,
-            };
-            record.row()
-        };
-        let insert = audit::insert(&events.iter().zip(0..).map(row).collect::<Vec<_>>());
-        self.execute_as(kernel_sql_engine::catalog::auditor(), &insert)
-            .map(drop)
+/// `text` is the statement's.
+pub(crate) fn audit_access(change: &mut Change<'_>, before: &Catalog, text: &str) -> Result<()> {
+    let is_change = |oid| changes_access(before.object(oid), change.catalog.object(oid));
+    let mut events = ended_captures(change, before);
+    if change.catalog.changed().any(is_change) {
+        let statement = audit::without_password(text).into_owned();
+        events.push((AuditEvent::AccessChanged, statement));
     }
+    // A read-only transaction refuses the change itself.
+    if change.is_read_only() || events.is_empty() {
+        return Ok(());
+    }
+    let (id, role) = change.with_executor(|ctx| {
+        let mut functions = ctx.functions();
+        let role = Caller::of(&functions)
+            .user()
+            .unwrap_or_default()
+            .to_string();
+        Ok((functions.next_random(), role))
+    })?;
+    let context = change.env.context.as_deref();
+    let row = |((event, detail), offset): (&(AuditEvent, String), u64)| {
+        let record = AuditRecord {
+            at_us: change.env.wall_us,
+            id: id.wrapping_add(offset).cast_signed(),
+            event: *event,
+            user: change.env.user(),
+            role: &role,
+            database: context.map_or("", |context| &context.database),
+            pid: context.map_or(0, |context| context.pid),
+            client: "",
+            detail,
+        };
+        record.row()
+    };
+    let insert = audit::insert(&events.iter().zip(0..).map(row).collect::<Vec<_>>());
+    change
+        .execute_as(kernel_sql_engine::catalog::auditor(), &insert)
+        .map(drop)
 }

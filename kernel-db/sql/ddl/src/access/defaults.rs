@@ -1,6 +1,8 @@
 //! ALTER DEFAULT PRIVILEGES.
 
 use super::grant::{acl_kind, edit_acl, named_privileges};
+use super::role::changeable_role;
+use super::{grantees, known_role, require_member};
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Acl, AclKind, DefaultAcl, no_schema};
@@ -14,7 +16,7 @@ impl DdlStatement for DefaultPrivileges {
             return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, message));
         }
         let privileges = named_privileges(&self.terms, kind.all())?;
-        let grantees = change.grantees(&self.terms.grantees)?;
+        let grantees = grantees(change, &self.terms.grantees)?;
         let database = change.catalog.scope().database;
         let mut places = Vec::from_iter(self.schemas.is_empty().then_some(database));
         for name in &self.schemas {
@@ -22,11 +24,11 @@ impl DdlStatement for DefaultPrivileges {
             places.push(schema.meta.oid);
         }
         for spec in &self.roles {
-            let Some(owner) = change.known_role(spec)? else {
+            let Some(owner) = known_role(change, spec)? else {
                 continue;
             };
-            change.require_member(owner)?;
-            let mut role = change.changeable_role(owner)?;
+            require_member(&change.catalog, owner)?;
+            let mut role = changeable_role(&change.catalog, owner)?;
             role.default_acls = change.catalog.default_acls(&role).cloned().collect();
             for &within in &places {
                 let initial = match within == database {

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use super::{grantees, role_oid};
+use crate::namespace::{find_target, stored};
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
@@ -72,15 +74,15 @@ impl DdlStatement for GrantStatement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let terms = &self.terms;
         if let Some(spec) = &terms.granted_by
-            && change.role_oid(spec)? != change.catalog.current_role()
+            && role_oid(change, spec)? != change.catalog.current_role()
         {
             return Err(Error::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "grantor must be current user",
             ));
         }
-        let oids = change.granted_objects(self)?;
-        let grantees = change.grantees(&terms.grantees)?;
+        let oids = granted_objects(change, self)?;
+        let grantees = grantees(change, &terms.grantees)?;
         // GRANT ... ON TABLE also takes sequences.
         let valid = match acl_kind(self.kind) {
             AclKind::Table => AclKind::Table.all() | AclKind::Sequence.all(),
@@ -90,107 +92,106 @@ impl DdlStatement for GrantStatement {
         // The writers of a table meet the new version at their next statement.
         change.spares_writers = true;
         for oid in oids {
-            change.grant_on(oid, terms, &grantees, wanted)?;
+            grant_on(change, oid, terms, &grantees, wanted)?;
         }
         Ok(if terms.is_grant { "GRANT" } else { "REVOKE" }.to_string())
     }
 }
 
-impl Change<'_> {
-    fn granted_objects(&mut self, statement: &GrantStatement) -> Result<Vec<u32>> {
-        let mut oids = Vec::new();
-        match &statement.objects {
-            Objects::Named(targets) => {
-                for target in targets {
-                    oids.push(self.find_target(target)?.oid());
-                }
-            }
-            Objects::InSchemas(names) => {
-                for name in names {
-                    if !self.catalog.has_schema(name) {
-                        return Err(no_schema(name));
-                    }
-                    let schema = self.catalog.schema(name).into_iter();
-                    let children = schema.flat_map(|own| self.catalog.children(own.meta.oid));
-                    let children = children.filter_map(Object::secured);
-                    let wanted = children.filter(|child| child.kind == acl_kind(statement.kind));
-                    oids.extend(wanted.map(|child| child.meta.oid));
-                }
+fn granted_objects(change: &mut Change<'_>, statement: &GrantStatement) -> Result<Vec<u32>> {
+    let mut oids = Vec::new();
+    match &statement.objects {
+        Objects::Named(targets) => {
+            for target in targets {
+                oids.push(find_target(change, target)?.oid());
             }
         }
-        Ok(oids)
+        Objects::InSchemas(names) => {
+            for name in names {
+                if !change.catalog.has_schema(name) {
+                    return Err(no_schema(name));
+                }
+                let schema = change.catalog.schema(name).into_iter();
+                let children = schema.flat_map(|own| change.catalog.children(own.meta.oid));
+                let children = children.filter_map(Object::secured);
+                let wanted = children.filter(|child| child.kind == acl_kind(statement.kind));
+                oids.extend(wanted.map(|child| child.meta.oid));
+            }
+        }
     }
+    Ok(oids)
+}
 
-    fn grant_on(
-        &mut self,
-        oid: u32,
-        terms: &Terms,
-        grantees: &[u32],
-        wanted: Privileges,
-    ) -> Result<()> {
-        let object = self.stored(oid)?;
-        let Some(secured) = object.secured() else {
-            return Ok(());
+fn grant_on(
+    change: &mut Change<'_>,
+    oid: u32,
+    terms: &Terms,
+    grantees: &[u32],
+    wanted: Privileges,
+) -> Result<()> {
+    let object = stored(&change.catalog, oid)?;
+    let Some(secured) = object.secured() else {
+        return Ok(());
+    };
+    if terms.words.is_some() && secured.kind != AclKind::Sequence {
+        named_privileges(terms, secured.kind.all())?;
+    }
+    change
+        .catalog
+        .require(secured, secured.kind.all())
+        .or_else(|error| {
+            // The owner may have revoked all of its own privileges.
+            change.catalog.require_owner(secured).map_err(|_| error)
+        })?;
+    let wanted = wanted & secured.kind.all();
+    let (grantor, allowed) = grantor(&change.catalog, secured, wanted);
+    if allowed.is_empty() || allowed != wanted && terms.words.is_some() {
+        let amount = if allowed.is_empty() { "no" } else { "not all" };
+        let (sqlstate, verb) = match terms.is_grant {
+            true => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
+            false => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
         };
-        if terms.words.is_some() && secured.kind != AclKind::Sequence {
-            named_privileges(terms, secured.kind.all())?;
-        }
-        self.catalog
-            .require(secured, secured.kind.all())
-            .or_else(|error| {
-                // The owner may have revoked all of its own privileges.
-                self.catalog.require_owner(secured).map_err(|_| error)
-            })?;
-        let wanted = wanted & secured.kind.all();
-        let (grantor, allowed) = grantor(&self.catalog, secured, wanted);
-        if allowed.is_empty() || allowed != wanted && terms.words.is_some() {
-            let amount = if allowed.is_empty() { "no" } else { "not all" };
-            let (sqlstate, verb) = match terms.is_grant {
-                true => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
-                false => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
-            };
-            let message = format!("{amount} privileges {verb} for \"{}\"", secured.name);
-            self.warn(sqlstate, message);
-        }
-        let mut acl = secured.acl().into_owned();
-        edit_acl(terms, &mut acl, grantor, grantees, allowed)?;
-        if !terms.is_grant {
-            self.revoke_dependent(secured, &mut acl, terms.cascade)?;
-        }
-        if !allowed.is_empty() && !grantees.is_empty() {
-            self.put_acl(&object, acl);
-        }
-        Ok(())
+        let message = format!("{amount} privileges {verb} for \"{}\"", secured.name);
+        change.warn(sqlstate, message);
     }
+    let mut acl = secured.acl().into_owned();
+    edit_acl(terms, &mut acl, grantor, grantees, allowed)?;
+    if !terms.is_grant {
+        revoke_dependent(&change.catalog, secured, &mut acl, terms.cascade)?;
+    }
+    if !allowed.is_empty() && !grantees.is_empty() {
+        put_acl(change, &object, acl);
+    }
+    Ok(())
+}
 
-    pub(super) fn put_acl(&mut self, object: &Object, acl: Acl) {
-        let mut changed = object.clone();
-        let meta = changed.meta_mut();
-        meta.owner = object.secured().map_or(meta.owner, Secured::owner);
-        meta.acl = Some(acl);
-        self.catalog.put(changed);
-    }
+pub(super) fn put_acl(change: &mut Change<'_>, object: &Object, acl: Acl) {
+    let mut changed = object.clone();
+    let meta = changed.meta_mut();
+    meta.owner = object.secured().map_or(meta.owner, Secured::owner);
+    meta.acl = Some(acl);
+    change.catalog.put(changed);
+}
 
-    /// Removes the grants whose grantors have lost their grant options; 2BP01 without `cascade`.
-    pub(super) fn revoke_dependent(
-        &self,
-        object: Secured<'_>,
-        acl: &mut Acl,
-        cascade: bool,
-    ) -> Result<()> {
-        let before = unsupported_grants(&self.catalog, object, &object.acl());
-        let mut lost = unsupported_grants(&self.catalog, object, acl);
-        lost.retain(|grant| !before.contains(grant));
-        if !lost.is_empty() && !cascade {
-            let error = Error::new(
-                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-                "dependent privileges exist",
-            );
-            return Err(error.hint("Use CASCADE to revoke them too."));
-        }
-        lost.into_iter().for_each(|grant| acl.revoke(grant));
-        Ok(())
+/// Removes the grants whose grantors have lost their grant options; 2BP01 without `cascade`.
+pub(super) fn revoke_dependent(
+    catalog: &Catalog,
+    object: Secured<'_>,
+    acl: &mut Acl,
+    cascade: bool,
+) -> Result<()> {
+    let before = unsupported_grants(catalog, object, &object.acl());
+    let mut lost = unsupported_grants(catalog, object, acl);
+    lost.retain(|grant| !before.contains(grant));
+    if !lost.is_empty() && !cascade {
+        let error = Error::new(
+            sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+            "dependent privileges exist",
+        );
+        return Err(error.hint("Use CASCADE to revoke them too."));
     }
+    lost.into_iter().for_each(|grant| acl.revoke(grant));
+    Ok(())
 }
 
 /// The role in whose name the current role grants, and which of the privileges that role may grant.

@@ -1,6 +1,8 @@
 //! CREATE, ALTER and DROP ROLE.
 
-use crate::namespace::describe;
+use super::membership::add_member;
+use super::{role_oid, session_actor};
+use crate::namespace::{alter_object, describe};
 use crate::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Catalog, Meta, Object, Role, denied};
@@ -21,12 +23,12 @@ impl DdlStatement for RoleStatement {
                 name,
                 login,
                 options,
-            } => ("CREATE ROLE", change.create_role(name, *login, options)),
-            Self::Alter(role, options) => ("ALTER ROLE", change.alter_role(role, options)),
-            Self::Rename(role, name) => ("ALTER ROLE", change.rename_role(role, name)),
-            Self::Setting(role, action) => ("ALTER ROLE", change.configure_role(role, action)),
+            } => ("CREATE ROLE", create_role(change, name, *login, options)),
+            Self::Alter(role, options) => ("ALTER ROLE", alter_role(change, role, options)),
+            Self::Rename(role, name) => ("ALTER ROLE", rename_role(change, role, name)),
+            Self::Setting(role, action) => ("ALTER ROLE", configure_role(change, role, action)),
             Self::Drop { if_exists, names } => {
-                let drop = |name: &String| change.drop_role(name, *if_exists);
+                let drop = |name: &String| drop_role(change, name, *if_exists);
                 ("DROP ROLE", names.iter().try_for_each(drop))
             }
         };
@@ -34,234 +36,242 @@ impl DdlStatement for RoleStatement {
     }
 }
 
-impl Change<'_> {
-    /// True if the current role has an attribute. Attributes are not inherited.
-    pub(crate) fn has_attribute(&self, attribute: impl Fn(&Role) -> bool) -> bool {
-        let role = self.catalog.role_by_oid(self.catalog.current_role());
-        self.catalog.is_superuser() || role.is_some_and(|role| attribute(role))
-    }
+/// True if the current role has an attribute. Attributes are not inherited.
+pub(crate) fn has_attribute(catalog: &Catalog, attribute: impl Fn(&Role) -> bool) -> bool {
+    let role = catalog.role_by_oid(catalog.current_role());
+    catalog.is_superuser() || role.is_some_and(|role| attribute(role))
+}
 
-    /// 42501 unless the current role may `verb` the role. CREATEROLE does not reach a superuser.
-    fn require_role_manager(&self, role: &Role, verb: &str) -> Result<()> {
-        if role.superuser {
-            return (self.catalog).require_superuser(&format!("{verb} superuser roles"));
-        }
-        match self.has_attribute(|own| own.create_role) {
-            true => Ok(()),
-            false => Err(denied(format!("permission denied to {verb} role"))),
+/// 42501 unless the current role may `verb` the role. CREATEROLE does not reach a superuser.
+fn require_role_manager(catalog: &Catalog, role: &Role, verb: &str) -> Result<()> {
+    if role.superuser {
+        return catalog.require_superuser(&format!("{verb} superuser roles"));
+    }
+    match has_attribute(catalog, |own| own.create_role) {
+        true => Ok(()),
+        false => Err(denied(format!("permission denied to {verb} role"))),
+    }
+}
+
+/// A copy of a role that statements may change.
+pub(super) fn changeable_role(catalog: &Catalog, oid: u32) -> Result<Role> {
+    let missing = || {
+        Error::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("role {oid} does not exist"),
+        )
+    };
+    let role = catalog.role_by_oid(oid).ok_or_else(missing)?;
+    match role.is_predefined() {
+        true => Err(reserved(&role.name)),
+        false => Ok(Role::clone(role)),
+    }
+}
+
+fn check_role_name(catalog: &Catalog, name: &str) -> Result<()> {
+    if name.starts_with("pg_") || matches!(name, "public" | "none") {
+        return Err(reserved(name));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        let message = format!("a role name is longer than {NAME_BYTES_MAX} bytes");
+        return Err(Error::new(sqlstate::NAME_TOO_LONG, message));
+    }
+    match catalog.role(name) {
+        None => Ok(()),
+        Some(_) => Err(Error::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("role \"{name}\" already exists"),
+        )),
+    }
+}
+
+fn create_role(
+    change: &mut Change<'_>,
+    name: &str,
+    login: bool,
+    options: &[RoleOption],
+) -> Result<()> {
+    let mut role = Role {
+        meta: Meta::new(change.catalog.take_id(), 0),
+        name: name.to_string(),
+        inherit: true,
+        login,
+        ..Role::default()
+    };
+    require_role_manager(&change.catalog, &role, "create")?;
+    if options.iter().any(|option| option.reserved() == Some(true)) {
+        change
+            .catalog
+            .require_superuser("create a role with SUPERUSER or BYPASSRLS")?;
+    }
+    check_role_name(&change.catalog, name)?;
+    set_attributes(change, &mut role, options)?;
+    let oid = role.meta.oid;
+    change.catalog.put(role);
+    options
+        .iter()
+        .try_for_each(|option| add_listed_members(change, oid, option))
+}
+
+fn add_listed_members(change: &mut Change<'_>, role: u32, option: &RoleOption) -> Result<()> {
+    let (RoleOption::InRoles(list) | RoleOption::Members(list) | RoleOption::Admins(list)) = option
+    else {
+        return Ok(());
+    };
+    for spec in list {
+        let other = role_oid(change, spec)?;
+        match option {
+            RoleOption::InRoles(_) => add_member(change, other, role, false)?,
+            _ => add_member(change, role, other, matches!(option, RoleOption::Admins(_)))?,
         }
     }
+    Ok(())
+}
 
-    /// A copy of a role that statements may change.
-    pub(super) fn changeable_role(&self, oid: u32) -> Result<Role> {
-        let missing = || {
-            Error::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("role {oid} does not exist"),
-            )
-        };
-        let role = self.catalog.role_by_oid(oid).ok_or_else(missing)?;
-        match role.is_predefined() {
-            true => Err(reserved(&role.name)),
-            false => Ok(Role::clone(role)),
-        }
+fn alter_role(change: &mut Change<'_>, spec: &RoleSpec, options: &[RoleOption]) -> Result<()> {
+    let mut role = changeable_role(&change.catalog, role_oid(change, spec)?)?;
+    if options.iter().any(|option| option.reserved().is_some()) {
+        change
+            .catalog
+            .require_superuser("change SUPERUSER or BYPASSRLS")?;
     }
-
-    fn check_role_name(&self, name: &str) -> Result<()> {
-        if name.starts_with("pg_") || matches!(name, "public" | "none") {
-            return Err(reserved(name));
-        }
-        if name.len() > NAME_BYTES_MAX {
-            let message = format!("a role name is longer than {NAME_BYTES_MAX} bytes");
-            return Err(Error::new(sqlstate::NAME_TOO_LONG, message));
-        }
-        match self.catalog.role(name) {
-            None => Ok(()),
-            Some(_) => Err(Error::new(
-                sqlstate::DUPLICATE_OBJECT,
-                format!("role \"{name}\" already exists"),
-            )),
-        }
+    let is_own = role.meta.oid == change.catalog.current_role();
+    if !(is_own && matches!(options, [RoleOption::Password(_)])) {
+        require_role_manager(&change.catalog, &role, "alter")?;
     }
-
-    fn create_role(&mut self, name: &str, login: bool, options: &[RoleOption]) -> Result<()> {
-        let mut role = Role {
-            meta: Meta::new(self.catalog.take_id(), 0),
-            name: name.to_string(),
-            inherit: true,
-            login,
-            ..Role::default()
-        };
-        self.require_role_manager(&role, "create")?;
-        if options.iter().any(|option| option.reserved() == Some(true)) {
-            (self.catalog).require_superuser("create a role with SUPERUSER or BYPASSRLS")?;
-        }
-        self.check_role_name(name)?;
-        self.set_attributes(&mut role, options)?;
-        let oid = role.meta.oid;
-        self.catalog.put(role);
-        options
-            .iter()
-            .try_for_each(|option| self.add_listed_members(oid, option))
+    let is_membership = |option: &RoleOption| {
+        use RoleOption::{Admins, InRoles, Members};
+        matches!(option, InRoles(_) | Members(_) | Admins(_))
+    };
+    if options.iter().any(is_membership) {
+        let error = Error::new(
+            sqlstate::SYNTAX_ERROR,
+            "ALTER ROLE cannot change memberships",
+        );
+        return Err(error.hint("use GRANT role TO member"));
     }
-
-    fn add_listed_members(&mut self, role: u32, option: &RoleOption) -> Result<()> {
-        let (RoleOption::InRoles(list) | RoleOption::Members(list) | RoleOption::Admins(list)) =
-            option
-        else {
-            return Ok(());
-        };
-        for spec in list {
-            let other = self.role_oid(spec)?;
-            match option {
-                RoleOption::InRoles(_) => self.add_member(other, role, false)?,
-                _ => self.add_member(role, other, matches!(option, RoleOption::Admins(_)))?,
-            }
-        }
-        Ok(())
+    set_attributes(change, &mut role, options)?;
+    if role.meta.oid == BOOTSTRAP_ROLE && !(role.superuser && role.login) {
+        let message = "the role \"dbos\" must keep SUPERUSER and LOGIN";
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
+    change.catalog.put(role);
+    Ok(())
+}
 
-    fn alter_role(&mut self, spec: &RoleSpec, options: &[RoleOption]) -> Result<()> {
-        let mut role = self.changeable_role(self.role_oid(spec)?)?;
-        if options.iter().any(|option| option.reserved().is_some()) {
-            (self.catalog).require_superuser("change SUPERUSER or BYPASSRLS")?;
-        }
-        let is_own = role.meta.oid == self.catalog.current_role();
-        if !(is_own && matches!(options, [RoleOption::Password(_)])) {
-            self.require_role_manager(&role, "alter")?;
-        }
-        let is_membership = |option: &RoleOption| {
-            use RoleOption::{Admins, InRoles, Members};
-            matches!(option, InRoles(_) | Members(_) | Admins(_))
-        };
-        if options.iter().any(is_membership) {
-            let error = Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "ALTER ROLE cannot change memberships",
-            );
-            return Err(error.hint("use GRANT role TO member"));
-        }
-        self.set_attributes(&mut role, options)?;
-        if role.meta.oid == BOOTSTRAP_ROLE && !(role.superuser && role.login) {
-            let message = "the role \"dbos\" must keep SUPERUSER and LOGIN";
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-        self.catalog.put(role);
-        Ok(())
-    }
-
-    fn set_attributes(&mut self, role: &mut Role, options: &[RoleOption]) -> Result<()> {
-        for (at, option) in options.iter().enumerate() {
-            if options[..at].iter().any(|earlier| earlier.repeats(option)) {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "conflicting or redundant options",
-                ));
-            }
-            match option {
-                RoleOption::Attribute(Attribute::Superuser, on) => role.superuser = *on,
-                RoleOption::Attribute(Attribute::CreateDb, on) => role.create_db = *on,
-                RoleOption::Attribute(Attribute::CreateRole, on) => role.create_role = *on,
-                RoleOption::Attribute(Attribute::Inherit, on) => role.inherit = *on,
-                RoleOption::Attribute(Attribute::Login, on) => role.login = *on,
-                RoleOption::Attribute(Attribute::BypassRls, on) => role.bypass_rls = *on,
-                RoleOption::Password(None) => role.password = None,
-                RoleOption::Password(Some(password)) if password.is_empty() => {
-                    let message = "empty string is not a valid password, clearing password";
-                    self.tell(sqlstate::SUCCESSFUL_COMPLETION, message.to_string());
-                    role.password = None;
-                }
-                RoleOption::Password(Some(password)) => role.password = Some(verifier(password)?),
-                RoleOption::ValidUntil(time) => {
-                    if let Value::Timestamptz(us) = text::from_text(time, DataType::Timestamptz)? {
-                        role.valid_until_us = Some(us);
-                    }
-                }
-                RoleOption::Unsupported(what) => return Err(Error::unsupported(what)),
-                RoleOption::InRoles(_) | RoleOption::Members(_) | RoleOption::Admins(_) => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// The roles that the connection is using.
-    fn is_in_use(&self, oid: u32) -> bool {
-        let actor = self.session_actor();
-        let session = self.catalog.session_role(&actor).ok();
-        let roles = [self.catalog.current_role(), self.catalog.role_of(&actor)];
-        roles.contains(&oid) || session == Some(oid) || actor.login == oid
-    }
-
-    fn rename_role(&mut self, spec: &RoleSpec, name: &str) -> Result<()> {
-        let mut role = self.changeable_role(self.role_oid(spec)?)?;
-        if role.meta.oid == BOOTSTRAP_ROLE || self.is_in_use(role.meta.oid) {
-            let message = format!("role \"{}\" is in use and cannot be renamed", role.name);
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-        self.check_role_name(name)?;
-        self.require_role_manager(&role, "rename")?;
-        role.name = name.to_string();
-        self.catalog.put(role);
-        Ok(())
-    }
-
-    fn configure_role(&mut self, spec: &RoleSpec, action: &Action) -> Result<()> {
-        let role = self.changeable_role(self.role_oid(spec)?)?;
-        if role.meta.oid != self.catalog.current_role() {
-            self.require_role_manager(&role, "alter")?;
-        }
-        self.alter_object(&role.into(), action)
-    }
-
-    fn drop_role(&mut self, name: &str, if_exists: bool) -> Result<()> {
-        self.require_role_manager(&Role::default(), "drop")?;
-        let role = match self.catalog.existing_role(name) {
-            Err(error) if if_exists => {
-                self.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("{}, skipping", error.message()),
-                );
-                return Ok(());
-            }
-            found => Role::clone(found?),
-        };
-        let oid = role.meta.oid;
-        if self.is_in_use(oid) {
+fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOption]) -> Result<()> {
+    for (at, option) in options.iter().enumerate() {
+        if options[..at].iter().any(|earlier| earlier.repeats(option)) {
             return Err(Error::new(
-                sqlstate::OBJECT_IN_USE,
-                "current user cannot be dropped",
+                sqlstate::SYNTAX_ERROR,
+                "conflicting or redundant options",
             ));
         }
-        self.require_role_manager(&role, "drop")?;
-        if oid == BOOTSTRAP_ROLE || role.is_predefined() {
-            let message = format!("cannot drop role {name} because the system requires it");
-            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
+        match option {
+            RoleOption::Attribute(Attribute::Superuser, on) => role.superuser = *on,
+            RoleOption::Attribute(Attribute::CreateDb, on) => role.create_db = *on,
+            RoleOption::Attribute(Attribute::CreateRole, on) => role.create_role = *on,
+            RoleOption::Attribute(Attribute::Inherit, on) => role.inherit = *on,
+            RoleOption::Attribute(Attribute::Login, on) => role.login = *on,
+            RoleOption::Attribute(Attribute::BypassRls, on) => role.bypass_rls = *on,
+            RoleOption::Password(None) => role.password = None,
+            RoleOption::Password(Some(password)) if password.is_empty() => {
+                let message = "empty string is not a valid password, clearing password";
+                change.tell(sqlstate::SUCCESSFUL_COMPLETION, message.to_string());
+                role.password = None;
+            }
+            RoleOption::Password(Some(password)) => role.password = Some(verifier(password)?),
+            RoleOption::ValidUntil(time) => {
+                if let Value::Timestamptz(us) = text::from_text(time, DataType::Timestamptz)? {
+                    role.valid_until_us = Some(us);
+                }
+            }
+            RoleOption::Unsupported(what) => return Err(Error::unsupported(what)),
+            RoleOption::InRoles(_) | RoleOption::Members(_) | RoleOption::Admins(_) => {}
         }
-        self.check_role_is_unused(&role)?;
-        let members = self.catalog.roles();
-        let members = members.filter(|member| member.member_of.contains_key(&oid));
-        for mut member in members.map(|own| Role::clone(own)).collect::<Vec<_>>() {
-            member.member_of.remove(&oid);
-            self.catalog.put(member);
-        }
-        self.catalog.remove(oid);
-        Ok(())
     }
+    Ok(())
+}
 
-    /// 2BP01 if an object of any database refers to the role.
-    fn check_role_is_unused(&self, role: &Role) -> Result<()> {
-        let uses = role_uses(&self.catalog, role.meta.oid);
-        let uses: Vec<String> = uses.take(LISTED_MAX).collect();
-        if uses.is_empty() {
+/// The roles that the connection is using.
+fn is_in_use(change: &Change<'_>, oid: u32) -> bool {
+    let actor = session_actor(change);
+    let session = change.catalog.session_role(&actor).ok();
+    let roles = [
+        change.catalog.current_role(),
+        change.catalog.role_of(&actor),
+    ];
+    roles.contains(&oid) || session == Some(oid) || actor.login == oid
+}
+
+fn rename_role(change: &mut Change<'_>, spec: &RoleSpec, name: &str) -> Result<()> {
+    let mut role = changeable_role(&change.catalog, role_oid(change, spec)?)?;
+    if role.meta.oid == BOOTSTRAP_ROLE || is_in_use(change, role.meta.oid) {
+        let message = format!("role \"{}\" is in use and cannot be renamed", role.name);
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    check_role_name(&change.catalog, name)?;
+    require_role_manager(&change.catalog, &role, "rename")?;
+    role.name = name.to_string();
+    change.catalog.put(role);
+    Ok(())
+}
+
+fn configure_role(change: &mut Change<'_>, spec: &RoleSpec, action: &Action) -> Result<()> {
+    let role = changeable_role(&change.catalog, role_oid(change, spec)?)?;
+    if role.meta.oid != change.catalog.current_role() {
+        require_role_manager(&change.catalog, &role, "alter")?;
+    }
+    alter_object(change, &role.into(), action)
+}
+
+fn drop_role(change: &mut Change<'_>, name: &str, if_exists: bool) -> Result<()> {
+    require_role_manager(&change.catalog, &Role::default(), "drop")?;
+    let role = match change.catalog.existing_role(name) {
+        Err(error) if if_exists => {
+            change.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("{}, skipping", error.message()),
+            );
             return Ok(());
         }
-        let name = &role.name;
-        let message =
-            format!("role \"{name}\" cannot be dropped because some objects depend on it");
-        Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
-            .detail(uses.join("\n"))
-            .hint("Run REASSIGN OWNED and DROP OWNED in each database first."))
+        found => Role::clone(found?),
+    };
+    let oid = role.meta.oid;
+    if is_in_use(change, oid) {
+        return Err(Error::new(
+            sqlstate::OBJECT_IN_USE,
+            "current user cannot be dropped",
+        ));
     }
+    require_role_manager(&change.catalog, &role, "drop")?;
+    if oid == BOOTSTRAP_ROLE || role.is_predefined() {
+        let message = format!("cannot drop role {name} because the system requires it");
+        return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
+    }
+    check_role_is_unused(&change.catalog, &role)?;
+    let members = change.catalog.roles();
+    let members = members.filter(|member| member.member_of.contains_key(&oid));
+    for mut member in members.map(|own| Role::clone(own)).collect::<Vec<_>>() {
+        member.member_of.remove(&oid);
+        change.catalog.put(member);
+    }
+    change.catalog.remove(oid);
+    Ok(())
+}
+
+/// 2BP01 if an object of any database refers to the role.
+fn check_role_is_unused(catalog: &Catalog, role: &Role) -> Result<()> {
+    let uses = role_uses(catalog, role.meta.oid);
+    let uses: Vec<String> = uses.take(LISTED_MAX).collect();
+    if uses.is_empty() {
+        return Ok(());
+    }
+    let name = &role.name;
+    let message = format!("role \"{name}\" cannot be dropped because some objects depend on it");
+    Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        .detail(uses.join("\n"))
+        .hint("Run REASSIGN OWNED and DROP OWNED in each database first."))
 }
 
 /// Describes each object that refers to a role, apart from memberships.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::target::wrong_kind;
+use super::target::{owned_target, wrong_kind};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Object, Table};
@@ -10,42 +10,44 @@ use kernel_sql_syntax::ddl::namespace::{Kind, Target};
 
 type Slot<'a> = Option<&'a mut Option<String>>;
 
-impl Change<'_> {
-    pub(super) fn comment(&mut self, target: &Target, text: Option<String>) -> Result<()> {
-        let mut object = self.owned_target(target)?;
-        let (name, relation) = (target.name(), object.name().to_string());
-        let slot = match (target.kind, &mut object) {
-            (Kind::Column, Object::Table(table)) => {
-                let columns = &mut Arc::make_mut(table).columns;
-                let found = columns.iter_mut().find(|column| column.name == name);
-                found.map(|column| &mut column.comment)
-            }
-            (Kind::Column, Object::View(view)) => {
-                let columns = &mut Arc::make_mut(view).columns;
-                let found = columns.iter_mut().find(|column| column.name == name);
-                found.map(|column| &mut column.comment)
-            }
-            (Kind::Index, Object::Table(table)) => of_index(Arc::make_mut(table), name),
-            (Kind::Constraint, Object::Table(table)) => of_constraint(Arc::make_mut(table), name),
-            (Kind::Table, Object::View(_) | Object::Sequence(_)) => {
-                return Err(wrong_kind(name, Kind::Table));
-            }
-            (_, whole) => Some(&mut whole.meta_mut().comment),
+pub(super) fn comment(
+    change: &mut Change<'_>,
+    target: &Target,
+    text: Option<String>,
+) -> Result<()> {
+    let mut object = owned_target(change, target)?;
+    let (name, relation) = (target.name(), object.name().to_string());
+    let slot = match (target.kind, &mut object) {
+        (Kind::Column, Object::Table(table)) => {
+            let columns = &mut Arc::make_mut(table).columns;
+            let found = columns.iter_mut().find(|column| column.name == name);
+            found.map(|column| &mut column.comment)
+        }
+        (Kind::Column, Object::View(view)) => {
+            let columns = &mut Arc::make_mut(view).columns;
+            let found = columns.iter_mut().find(|column| column.name == name);
+            found.map(|column| &mut column.comment)
+        }
+        (Kind::Index, Object::Table(table)) => of_index(Arc::make_mut(table), name),
+        (Kind::Constraint, Object::Table(table)) => of_constraint(Arc::make_mut(table), name),
+        (Kind::Table, Object::View(_) | Object::Sequence(_)) => {
+            return Err(wrong_kind(name, Kind::Table));
+        }
+        (_, whole) => Some(&mut whole.meta_mut().comment),
+    };
+    let Some(slot) = slot else {
+        let sqlstate = if target.kind == Kind::Column {
+            sqlstate::UNDEFINED_COLUMN
+        } else {
+            sqlstate::UNDEFINED_OBJECT
         };
-        let Some(slot) = slot else {
-            let sqlstate = if target.kind == Kind::Column {
-                sqlstate::UNDEFINED_COLUMN
-            } else {
-                sqlstate::UNDEFINED_OBJECT
-            };
-            let kind = target.kind.name();
-            let message = format!("{kind} \"{name}\" of relation \"{relation}\" does not exist");
-            return Err(Error::new(sqlstate, message));
-        };
-        *slot = text;
-        self.catalog.put(object);
-        Ok(())
-    }
+        let kind = target.kind.name();
+        let message = format!("{kind} \"{name}\" of relation \"{relation}\" does not exist");
+        return Err(Error::new(sqlstate, message));
+    };
+    *slot = text;
+    change.catalog.put(object);
+    Ok(())
 }
 
 fn of_index<'a>(table: &'a mut Table, name: &str) -> Slot<'a> {

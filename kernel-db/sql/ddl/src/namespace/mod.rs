@@ -10,26 +10,31 @@ mod target;
 mod temporary;
 mod view;
 
+pub(crate) use alter::{alter_object, checked_clause, move_object, rename_object, stored};
+pub(crate) use drop::{drop_views_grouping_by_key, drop_views_on, remove_objects, remove_schemas};
+pub(crate) use follow::{column_pairs, follow_changes};
+pub(crate) use target::{describe, find_target, is_missing};
+pub(crate) use temporary::report_temporary_schema;
+pub(crate) use view::{define_query, rename_view_column};
+
 use super::{Change, DdlStatement};
-pub(super) use follow::column_pairs;
 use kernel_base::error::Result;
-use kernel_sql_engine::exec::Notice;
 use kernel_sql_syntax::ddl::namespace::Statement;
-pub(super) use target::{describe, is_missing};
 
 impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let (tag, done) = match self {
-            Self::CreateDatabase { name, options } => {
-                ("CREATE DATABASE", change.create_database(name, options))
-            }
+            Self::CreateDatabase { name, options } => (
+                "CREATE DATABASE",
+                database::create_database(change, name, options),
+            ),
             Self::DropDatabase {
                 name,
                 if_exists,
                 force,
             } => (
                 "DROP DATABASE",
-                change.drop_database(name, *if_exists, *force),
+                database::drop_database(change, name, *if_exists, *force),
             ),
             Self::CreateSchema {
                 name,
@@ -37,16 +42,16 @@ impl DdlStatement for Statement {
                 if_not_exists,
             } => (
                 "CREATE SCHEMA",
-                change.create_schema(name.as_deref(), owner, *if_not_exists),
+                alter::create_schema(change, name.as_deref(), owner, *if_not_exists),
             ),
-            Self::CreateView(create) => ("CREATE VIEW", change.create_view(create)),
+            Self::CreateView(create) => ("CREATE VIEW", view::create_view(change, create)),
             Self::Drop {
                 kind,
                 targets,
                 if_exists,
                 cascade,
             } => {
-                change.drop_targets(targets, *if_exists, *cascade)?;
+                drop::drop_targets(change, targets, *if_exists, *cascade)?;
                 return Ok(format!("DROP {}", kind.name().to_uppercase()));
             }
             Self::Alter {
@@ -54,26 +59,16 @@ impl DdlStatement for Statement {
                 if_exists,
                 action,
             } => {
-                change.alter(target, *if_exists, action)?;
+                alter::alter(change, target, *if_exists, action)?;
                 return Ok(format!("ALTER {}", target.kind.name().to_uppercase()));
             }
-            Self::Comment { target, text } => ("COMMENT", change.comment(target, text.clone())),
-            Self::DiscardTemp => ("DISCARD TEMP", change.discard_temporary()),
-            Self::CommitActions => ("DISCARD TEMP", change.run_commit_actions()),
+            Self::Comment { target, text } => {
+                ("COMMENT", comment::comment(change, target, text.clone()))
+            }
+            Self::DiscardTemp => ("DISCARD TEMP", temporary::discard_temporary(change)),
+            Self::CommitActions => ("DISCARD TEMP", temporary::run_commit_actions(change)),
             Self::Unsupported(what) => return Err(kernel_base::Error::unsupported(what)),
         };
         done.map(|()| tag.to_string())
-    }
-}
-
-impl Change<'_> {
-    pub(super) fn warn(&mut self, sqlstate: &str, message: String) {
-        self.notify(Notice {
-            severity: "WARNING".to_string(),
-            sqlstate: sqlstate.to_string(),
-            message,
-            detail: None,
-            hint: None,
-        });
     }
 }

@@ -26,90 +26,89 @@ pub(super) fn no_database(name: &str) -> Error {
     )
 }
 
-impl Change<'_> {
-    /// The object that `target` names. For a part of a relation it is the relation.
-    pub(crate) fn find_target(&mut self, target: &Target) -> Result<Object> {
-        let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
-        let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
-            [] => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "column name must be qualified",
-                ));
-            }
-            [name] => (None, name.as_str()),
-            [schema, name] => (Some(schema.as_str()), name.as_str()),
-            [.., database, schema, name] => {
-                self.catalog.check_database(database)?;
-                (Some(schema.as_str()), name.as_str())
-            }
-        };
-        if let Some(schema) = schema.filter(|schema| !self.catalog.has_schema(schema)) {
-            return Err(no_schema(schema));
+/// The object that `target` names. For a part of a relation it is the relation.
+pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Object> {
+    let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
+    let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
+        [] => {
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "column name must be qualified",
+            ));
         }
-        match target.kind {
-            Kind::Database => {
-                let found = self.catalog.database(name).cloned();
-                found.map(Object::Database).ok_or_else(|| no_database(name))
-            }
-            Kind::Schema if name == KERNEL_SCHEMA && self.catalog.schema(name).is_none() => {
-                self.catalog.creation_schema(Some(name)).map(Object::Schema)
-            }
-            Kind::Schema if is_built_in_schema(name) && name != KERNEL_SCHEMA => {
-                Err(system_object(name))
-            }
-            Kind::Schema => {
-                let found = self.catalog.schema(name).cloned();
-                found.map(Object::Schema).ok_or_else(|| no_schema(name))
-            }
-            Kind::Type => {
-                let found = self.catalog.enum_type(schema, name).cloned();
-                let missing = || {
-                    Error::new(
-                        sqlstate::UNDEFINED_OBJECT,
-                        format!("type \"{name}\" does not exist"),
-                    )
-                };
-                found.map(Object::Enum).ok_or_else(missing)
-            }
-            Kind::Function => self.find_overload(schema, name, target.args.as_deref()),
-            kind => find_relation(&self.catalog, kind, schema, name),
+        [name] => (None, name.as_str()),
+        [schema, name] => (Some(schema.as_str()), name.as_str()),
+        [.., database, schema, name] => {
+            change.catalog.check_database(database)?;
+            (Some(schema.as_str()), name.as_str())
         }
+    };
+    if let Some(schema) = schema.filter(|schema| !change.catalog.has_schema(schema)) {
+        return Err(no_schema(schema));
     }
-
-    /// As `find_target`; 42501 unless the current role owns the object.
-    pub(super) fn owned_target(&mut self, target: &Target) -> Result<Object> {
-        let object = self.find_target(target)?;
-        if let Some(secured) = object.secured() {
-            self.catalog.require_owner(secured)?;
+    match target.kind {
+        Kind::Database => {
+            let found = change.catalog.database(name).cloned();
+            found.map(Object::Database).ok_or_else(|| no_database(name))
         }
-        Ok(object)
+        Kind::Schema if name == KERNEL_SCHEMA && change.catalog.schema(name).is_none() => change
+            .catalog
+            .creation_schema(Some(name))
+            .map(Object::Schema),
+        Kind::Schema if is_built_in_schema(name) && name != KERNEL_SCHEMA => {
+            Err(system_object(name))
+        }
+        Kind::Schema => {
+            let found = change.catalog.schema(name).cloned();
+            found.map(Object::Schema).ok_or_else(|| no_schema(name))
+        }
+        Kind::Type => {
+            let found = change.catalog.enum_type(schema, name).cloned();
+            let missing = || {
+                Error::new(
+                    sqlstate::UNDEFINED_OBJECT,
+                    format!("type \"{name}\" does not exist"),
+                )
+            };
+            found.map(Object::Enum).ok_or_else(missing)
+        }
+        Kind::Function => find_overload(&change.catalog, schema, name, target.args.as_deref()),
+        kind => find_relation(&change.catalog, kind, schema, name),
     }
+}
 
-    fn find_overload(
-        &self,
-        schema: Option<&str>,
-        name: &str,
-        args: Option<&[ast::DataType]>,
-    ) -> Result<Object> {
-        let mut overloads = self.catalog.functions_in(schema, name);
-        if let Some(args) = args {
-            let types = args.iter().map(|sql| Ok(self.catalog.data_type(sql)?.0));
-            let types = types.collect::<Result<Vec<DataType>>>()?;
-            overloads.retain(|def| def.arg_types() == types);
-        }
-        match overloads.as_slice() {
-            [only] => Ok(Object::Function(only.clone())),
-            [] => Err(Error::new(
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("function {name} does not exist"),
-            )),
-            _ => Err(Error::new(
-                sqlstate::AMBIGUOUS_FUNCTION,
-                format!("function name \"{name}\" is not unique"),
-            )
-            .hint("Specify the argument list to select the function unambiguously.")),
-        }
+/// As `find_target`; 42501 unless the current role owns the object.
+pub(super) fn owned_target(change: &mut Change<'_>, target: &Target) -> Result<Object> {
+    let object = find_target(change, target)?;
+    if let Some(secured) = object.secured() {
+        change.catalog.require_owner(secured)?;
+    }
+    Ok(object)
+}
+
+fn find_overload(
+    catalog: &Catalog,
+    schema: Option<&str>,
+    name: &str,
+    args: Option<&[ast::DataType]>,
+) -> Result<Object> {
+    let mut overloads = catalog.functions_in(schema, name);
+    if let Some(args) = args {
+        let types = args.iter().map(|sql| Ok(catalog.data_type(sql)?.0));
+        let types = types.collect::<Result<Vec<DataType>>>()?;
+        overloads.retain(|def| def.arg_types() == types);
+    }
+    match overloads.as_slice() {
+        [only] => Ok(Object::Function(only.clone())),
+        [] => Err(Error::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function {name} does not exist"),
+        )),
+        _ => Err(Error::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("function name \"{name}\" is not unique"),
+        )
+        .hint("Specify the argument list to select the function unambiguously.")),
     }
 }
 

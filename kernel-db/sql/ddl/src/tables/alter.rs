@@ -2,13 +2,23 @@
 
 use std::sync::Arc;
 
-use super::super::Change;
+use super::alter_column::alter_column;
 use super::capture::{reset_capture, set_capture};
+use super::columns::add_column;
+use super::constraints::{add_constraint, drop_constraint, validate_constraint};
+use super::drop::drop_named_column;
 use super::duties::{reset_duties, set_duties};
+use super::foreign_keys::alter_constraint;
 use super::personal::{reset_personal, set_personal};
-use super::retype::is_conversion_input;
+use super::rename::{move_relation, rename_column, rename_constraint, rename_relation};
+use super::retype::{is_conversion_input, retype_columns};
+use super::sequence::alter_sequence;
 use super::storage::{reset_options, set_options};
-use super::{Target, system_table, wrong_kind};
+use super::{
+    Target, check_no_pending, complete, find_relation, no_relation, system_table, wrong_kind,
+};
+use crate::Change;
+use crate::namespace::rename_view_column;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Relation, Sequence, Table};
 use kernel_sql_syntax::ddl::tables::{
@@ -66,179 +76,175 @@ fn pass_of(action: &Action, actions: &[Action]) -> Pass {
     }
 }
 
-impl Change<'_> {
-    pub(super) fn alter_relation(&mut self, alter: &Alter) -> Result<()> {
-        let Some(subject) = self.subject(alter)? else {
-            return Ok(());
-        };
-        // An index has the owner of its table.
-        let is_index = matches!(subject, Subject::Index(..));
-        let is_idle = |own: &Action| {
-            matches!(own, Action::Nothing) || is_index && matches!(own, Action::Owner)
-        };
-        match (&alter.change, subject) {
-            (Alteration::Rename(name), subject) => self.rename_relation(subject, name),
-            (Alteration::SetSchema(schema), subject) => self.move_relation(subject, schema),
-            (Alteration::RenameColumn(old, new), Subject::Table(table)) => {
-                self.rename_column(&table, old, new)
-            }
-            (Alteration::RenameConstraint(old, new), Subject::Table(table)) => {
-                self.rename_constraint(&table, old, new)
-            }
-            (Alteration::Sequence(options), Subject::Sequence(sequence)) => {
-                self.alter_sequence(&sequence, options)
-            }
-            (Alteration::Actions(actions), _) if actions.iter().all(is_idle) => Ok(()),
-            (Alteration::Actions(actions), Subject::Table(table))
-                if alter.kind == RelationKind::Table =>
-            {
-                self.alter_table(&table, actions)
-            }
-            (Alteration::Actions(actions), Subject::Index(table, Some(i))) => {
-                self.revise(table.meta.oid, |table| {
-                    let options = &mut table.indexes[i].options;
-                    actions
-                        .iter()
-                        .try_for_each(|action| change_options(options, action, true))
-                })?
-            }
-            (Alteration::RenameColumn(old, new), Subject::View(oid)) => {
-                self.rename_view_column(oid, old, new)
-            }
-            (_, Subject::Index(_, None)) => {
-                Err(Error::unsupported("altering the index of a primary key"))
-            }
-            _ => Err(wrong_kind(&alter.name, alter.kind)),
+pub(super) fn alter_relation(change: &mut Change<'_>, alter: &Alter) -> Result<()> {
+    let Some(subject) = subject(change, alter)? else {
+        return Ok(());
+    };
+    // An index has the owner of its table.
+    let is_index = matches!(subject, Subject::Index(..));
+    let is_idle =
+        |own: &Action| matches!(own, Action::Nothing) || is_index && matches!(own, Action::Owner);
+    match (&alter.change, subject) {
+        (Alteration::Rename(name), subject) => rename_relation(change, subject, name),
+        (Alteration::SetSchema(schema), subject) => move_relation(change, subject, schema),
+        (Alteration::RenameColumn(old, new), Subject::Table(table)) => {
+            rename_column(change, &table, old, new)
         }
+        (Alteration::RenameConstraint(old, new), Subject::Table(table)) => {
+            rename_constraint(change, &table, old, new)
+        }
+        (Alteration::Sequence(options), Subject::Sequence(sequence)) => {
+            alter_sequence(change, &sequence, options)
+        }
+        (Alteration::Actions(actions), _) if actions.iter().all(is_idle) => Ok(()),
+        (Alteration::Actions(actions), Subject::Table(table))
+            if alter.kind == RelationKind::Table =>
+        {
+            alter_table(change, &table, actions)
+        }
+        (Alteration::Actions(actions), Subject::Index(table, Some(i))) => {
+            change.revise(table.meta.oid, |table| {
+                let options = &mut table.indexes[i].options;
+                actions
+                    .iter()
+                    .try_for_each(|action| change_options(options, action, true))
+            })?
+        }
+        (Alteration::RenameColumn(old, new), Subject::View(oid)) => {
+            rename_view_column(change, oid, old, new)
+        }
+        (_, Subject::Index(_, None)) => {
+            Err(Error::unsupported("altering the index of a primary key"))
+        }
+        _ => Err(wrong_kind(&alter.name, alter.kind)),
     }
+}
 
-    /// None, after a notice, if IF EXISTS finds no relation.
-    fn subject(&mut self, alter: &Alter) -> Result<Option<Subject>> {
-        let found = self.find_relation(&alter.name);
-        if let Some(secured) = found.and_then(Relation::secured) {
-            self.catalog.require_owner(secured)?;
-        }
-        let subject = match found {
-            Some(Relation::Table(table)) if table.is_system => return Err(system_table(table)),
-            Some(Relation::Table(table)) => Subject::Table(Arc::clone(table)),
-            Some(Relation::View(view)) => Subject::View(view.meta.oid),
-            Some(Relation::Sequence(sequence)) => Subject::Sequence(Arc::clone(sequence)),
-            Some(Relation::Index(table, index)) => {
-                let position =
-                    index.and_then(|own| table.indexes.iter().position(|i| i.id == own.id));
-                Subject::Index(Arc::clone(table), position)
-            }
-            None if alter.if_exists => {
-                let name = &alter.name.name;
-                self.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("relation \"{name}\" does not exist, skipping"),
-                );
-                return Ok(None);
-            }
-            None => return Err(self.no_relation(&alter.name, "relation")),
-        };
-        if alter.kind == RelationKind::Sequence && !matches!(subject, Subject::Sequence(_)) {
-            return Err(wrong_kind(&alter.name, alter.kind));
-        }
-        Ok(Some(subject))
+/// None, after a notice, if IF EXISTS finds no relation.
+fn subject(change: &mut Change<'_>, alter: &Alter) -> Result<Option<Subject>> {
+    let found = find_relation(&change.catalog, &alter.name);
+    if let Some(secured) = found.and_then(Relation::secured) {
+        change.catalog.require_owner(secured)?;
     }
+    let subject = match found {
+        Some(Relation::Table(table)) if table.is_system => return Err(system_table(table)),
+        Some(Relation::Table(table)) => Subject::Table(Arc::clone(table)),
+        Some(Relation::View(view)) => Subject::View(view.meta.oid),
+        Some(Relation::Sequence(sequence)) => Subject::Sequence(Arc::clone(sequence)),
+        Some(Relation::Index(table, index)) => {
+            let position = index.and_then(|own| table.indexes.iter().position(|i| i.id == own.id));
+            Subject::Index(Arc::clone(table), position)
+        }
+        None if alter.if_exists => {
+            let name = &alter.name.name;
+            change.tell(
+                sqlstate::SUCCESSFUL_COMPLETION,
+                format!("relation \"{name}\" does not exist, skipping"),
+            );
+            return Ok(None);
+        }
+        None => return Err(no_relation(&change.catalog, &alter.name, "relation")),
+    };
+    if alter.kind == RelationKind::Sequence && !matches!(subject, Subject::Sequence(_)) {
+        return Err(wrong_kind(&alter.name, alter.kind));
+    }
+    Ok(Some(subject))
+}
 
-    fn alter_table(&mut self, table: &Table, actions: &[Action]) -> Result<()> {
-        self.check_no_pending(table, "ALTER TABLE")?;
-        let target = Target::existing(table.meta.oid);
-        // The constraints of the added columns.
-        let mut implied: Vec<&ConstraintSpec> = Vec::new();
-        for pass in [
-            Pass::Drop,
-            Pass::DropConverted,
-            Pass::AddColumn,
-            Pass::NotNull,
-            Pass::AddKey,
-            Pass::AddOther,
-            Pass::Last,
-        ] {
-            for constraint in implied.iter().filter(|c| pass_of_constraint(c) == pass) {
-                self.add_constraint(target, constraint)?;
-            }
-            for action in actions
-                .iter()
-                .filter(|action| pass_of(action, actions) == pass)
-            {
-                implied.extend(self.run_action(target, action)?);
-            }
-            if pass == Pass::Drop {
-                self.retype_columns(target, actions)?;
-            }
+fn alter_table(change: &mut Change<'_>, table: &Table, actions: &[Action]) -> Result<()> {
+    check_no_pending(change, table, "ALTER TABLE")?;
+    let target = Target::existing(table.meta.oid);
+    // The constraints of the added columns.
+    let mut implied: Vec<&ConstraintSpec> = Vec::new();
+    for pass in [
+        Pass::Drop,
+        Pass::DropConverted,
+        Pass::AddColumn,
+        Pass::NotNull,
+        Pass::AddKey,
+        Pass::AddOther,
+        Pass::Last,
+    ] {
+        for constraint in implied.iter().filter(|c| pass_of_constraint(c) == pass) {
+            add_constraint(change, target, constraint)?;
         }
-        self.complete(target)
+        for action in actions
+            .iter()
+            .filter(|action| pass_of(action, actions) == pass)
+        {
+            implied.extend(run_action(change, target, action)?);
+        }
+        if pass == Pass::Drop {
+            retype_columns(change, target, actions)?;
+        }
     }
+    complete(change, target)
+}
 
-    /// Returns the constraints that the action implies.
-    fn run_action<'s>(
-        &mut self,
-        target: Target,
-        action: &'s Action,
-    ) -> Result<&'s [ConstraintSpec]> {
-        match action {
-            Action::AddColumn {
-                column,
-                if_not_exists,
-            } => {
-                if self.add_column(target, column, *if_not_exists)? {
-                    return Ok(&column.constraints);
-                }
-            }
-            Action::DropColumn(removal) => self.drop_named_column(target, removal)?,
-            Action::AlterColumn(name, action) => self.alter_column(target, name, action)?,
-            Action::AddConstraint(constraint) => self.add_constraint(target, constraint)?,
-            Action::DropConstraint(removal) => self.drop_constraint(target, removal)?,
-            Action::ValidateConstraint(name) => self.validate_constraint(target, name)?,
-            Action::AlterConstraint(name, deferral) => {
-                self.alter_constraint(target, name, *deferral)?
-            }
-            Action::SetUnlogged(unlogged) => self.revise(target.oid, |t| t.unlogged = *unlogged)?,
-            Action::EnableRowSecurity(on) => {
-                self.revise(target.oid, |t| t.row_security.is_enabled = *on)?
-            }
-            Action::ForceRowSecurity(on) => {
-                self.revise(target.oid, |t| t.row_security.is_forced = *on)?
-            }
-            Action::Owner => {
-                let error = Error::unsupported("OWNER TO beside other actions");
-                return Err(error.hint("use an ALTER TABLE of its own"));
-            }
-            Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
-                self.change_table_options(target, action)?;
+/// Returns the constraints that the action implies.
+fn run_action<'s>(
+    change: &mut Change<'_>,
+    target: Target,
+    action: &'s Action,
+) -> Result<&'s [ConstraintSpec]> {
+    match action {
+        Action::AddColumn {
+            column,
+            if_not_exists,
+        } => {
+            if add_column(change, target, column, *if_not_exists)? {
+                return Ok(&column.constraints);
             }
         }
-        Ok(&[])
+        Action::DropColumn(removal) => drop_named_column(change, target, removal)?,
+        Action::AlterColumn(name, action) => alter_column(change, target, name, action)?,
+        Action::AddConstraint(constraint) => add_constraint(change, target, constraint)?,
+        Action::DropConstraint(removal) => drop_constraint(change, target, removal)?,
+        Action::ValidateConstraint(name) => validate_constraint(change, target, name)?,
+        Action::AlterConstraint(name, deferral) => {
+            alter_constraint(change, target, name, *deferral)?
+        }
+        Action::SetUnlogged(unlogged) => change.revise(target.oid, |t| t.unlogged = *unlogged)?,
+        Action::EnableRowSecurity(on) => {
+            change.revise(target.oid, |t| t.row_security.is_enabled = *on)?
+        }
+        Action::ForceRowSecurity(on) => {
+            change.revise(target.oid, |t| t.row_security.is_forced = *on)?
+        }
+        Action::Owner => {
+            let error = Error::unsupported("OWNER TO beside other actions");
+            return Err(error.hint("use an ALTER TABLE of its own"));
+        }
+        Action::SetOptions(_) | Action::ResetOptions(_) | Action::Nothing => {
+            change_table_options(change, target, action)?;
+        }
     }
+    Ok(&[])
+}
 
-    fn change_table_options(&mut self, target: Target, action: &Action) -> Result<()> {
-        let old = self.definition(target.oid)?;
-        let mut new = Table::clone(&old);
-        change_options(&mut new.options, action, false)?;
-        match action {
-            Action::SetOptions(added) => {
-                set_capture(&mut new, added)?;
-                set_personal(&mut new, added)?;
-                set_duties(self, &mut new, added)?;
-            }
-            Action::ResetOptions(removed) => {
-                reset_capture(&mut new, removed);
-                reset_personal(&mut new, removed);
-                reset_duties(self, &mut new, removed)?;
-            }
-            _ => {}
+fn change_table_options(change: &mut Change<'_>, target: Target, action: &Action) -> Result<()> {
+    let old = change.definition(target.oid)?;
+    let mut new = Table::clone(&old);
+    change_options(&mut new.options, action, false)?;
+    match action {
+        Action::SetOptions(added) => {
+            set_capture(&mut new, added)?;
+            set_personal(&mut new, added)?;
+            set_duties(change, &mut new, added)?;
         }
-        if new.capture != old.capture {
-            // A transaction that has written under the old setting must end first.
-            self.lock_table(&old)?;
+        Action::ResetOptions(removed) => {
+            reset_capture(&mut new, removed);
+            reset_personal(&mut new, removed);
+            reset_duties(change, &mut new, removed)?;
         }
-        self.catalog.put(new);
-        Ok(())
+        _ => {}
     }
+    if new.capture != old.capture {
+        // A transaction that has written under the old setting must end first.
+        change.lock_table(&old)?;
+    }
+    change.catalog.put(new);
+    Ok(())
 }
 
 fn change_options(options: &mut Vec<String>, action: &Action, of_index: bool) -> Result<()> {

@@ -1,8 +1,11 @@
 //! ALTER COLUMN, except for a change of type: defaults, NOT NULL and identity.
 
-use super::super::Change;
-use super::sequence::identity_type;
+use super::columns::default_text;
+use super::drop::drop_sequence;
+use super::sequence::{add_column_sequence, alter_sequence, identity_sequence, identity_type};
+use super::storage::validate_rows;
 use super::{Target, column_of};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::Table;
 use kernel_sql_syntax::ddl::tables::ColumnAction;
@@ -53,63 +56,62 @@ fn obstacle(
     })
 }
 
-impl Change<'_> {
-    pub(super) fn alter_column(
-        &mut self,
-        target: Target,
-        name: &str,
-        action: &ColumnAction,
-    ) -> Result<()> {
-        let table = self.definition(target.oid)?;
-        let position = column_of(&table, name)?;
-        if matches!(action, ColumnAction::AddIdentity(..)) {
-            identity_type(table.columns[position].data_type)?;
+pub(super) fn alter_column(
+    change: &mut Change<'_>,
+    target: Target,
+    name: &str,
+    action: &ColumnAction,
+) -> Result<()> {
+    let table = change.definition(target.oid)?;
+    let position = column_of(&table, name)?;
+    if matches!(action, ColumnAction::AddIdentity(..)) {
+        identity_type(table.columns[position].data_type)?;
+    }
+    if let Some((code, why)) = obstacle(&table, position, action) {
+        let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
+        let (ColumnAction::DropIdentity { if_exists: true }
+        | ColumnAction::DropExpression { if_exists: true }) = action
+        else {
+            return Err(Error::new(code, message));
+        };
+        change.tell(
+            sqlstate::SUCCESSFUL_COMPLETION,
+            format!("{message}, skipping"),
+        );
+        return Ok(());
+    }
+    let mut column = table.columns[position].clone();
+    match action {
+        ColumnAction::SetDefault(expr) => {
+            column.default = default_text(&change.catalog, expr);
+            kernel_sql_engine::bind::bind_default(&change.shared(), &column)?;
         }
-        if let Some((code, why)) = obstacle(&table, position, action) {
-            let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
-            let (ColumnAction::DropIdentity { if_exists: true }
-            | ColumnAction::DropExpression { if_exists: true }) = action
-            else {
-                return Err(Error::new(code, message));
-            };
-            self.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("{message}, skipping"),
-            );
-            return Ok(());
+        ColumnAction::DropDefault => column.default = None,
+        ColumnAction::SetNotNull => column.not_null = true,
+        ColumnAction::DropNotNull => column.not_null = false,
+        ColumnAction::DropExpression { .. } => column.generated = None,
+        ColumnAction::AddIdentity(identity, options) => {
+            return add_column_sequence(change, target, position, options, Some(*identity));
         }
-        let mut column = table.columns[position].clone();
-        match action {
-            ColumnAction::SetDefault(expr) => {
-                column.default = self.default_text(expr);
-                kernel_sql_engine::bind::bind_default(&self.shared(), &column)?;
-            }
-            ColumnAction::DropDefault => column.default = None,
-            ColumnAction::SetNotNull => column.not_null = true,
-            ColumnAction::DropNotNull => column.not_null = false,
-            ColumnAction::DropExpression { .. } => column.generated = None,
-            ColumnAction::AddIdentity(identity, options) => {
-                return self.add_column_sequence(target, position, options, Some(*identity));
-            }
-            ColumnAction::SetIdentity(identity, options) => {
-                self.alter_sequence(&*self.identity_sequence(&table, position)?, options)?;
-                column.identity = identity.or(column.identity);
-            }
-            ColumnAction::DropIdentity { .. } => {
-                let sequence = self.identity_sequence(&table, position)?;
-                self.revise(target.oid, |table| {
-                    let column = &mut table.columns[position];
-                    (column.identity, column.default) = (None, None);
-                })?;
-                return self.drop_sequence(&sequence, false);
-            }
-            ColumnAction::SetType(..) | ColumnAction::Nothing => return Ok(()),
+        ColumnAction::SetIdentity(identity, options) => {
+            let sequence = identity_sequence(change, &table, position)?;
+            alter_sequence(change, &sequence, options)?;
+            column.identity = identity.or(column.identity);
         }
-        let must_validate = column.not_null && !table.columns[position].not_null;
-        self.revise(target.oid, |table| table.columns[position] = column)?;
-        match must_validate {
-            true => self.validate_rows(target, None),
-            false => Ok(()),
+        ColumnAction::DropIdentity { .. } => {
+            let sequence = identity_sequence(change, &table, position)?;
+            change.revise(target.oid, |table| {
+                let column = &mut table.columns[position];
+                (column.identity, column.default) = (None, None);
+            })?;
+            return drop_sequence(change, &sequence, false);
         }
+        ColumnAction::SetType(..) | ColumnAction::Nothing => return Ok(()),
+    }
+    let must_validate = column.not_null && !table.columns[position].not_null;
+    change.revise(target.oid, |table| table.columns[position] = column)?;
+    match must_validate {
+        true => validate_rows(change, target, None),
+        false => Ok(()),
     }
 }

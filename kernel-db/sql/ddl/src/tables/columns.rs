@@ -2,11 +2,13 @@
 
 use sqlparser::ast;
 
-use super::super::Change;
 use super::Target;
-use super::storage::same_columns;
+use super::sequence::add_column_sequence;
+use super::storage::{rewrite, same_columns, validate_rows};
+use super::texts::{immutable, stored_text};
+use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{ColumnDef, Table};
+use kernel_sql_engine::catalog::{Catalog, ColumnDef, Table};
 use kernel_sql_engine::{bind, exec};
 use kernel_sql_syntax::ddl::tables::{ColumnSpec, SequenceOptions, ValueSource};
 use kernel_sql_types::{DataType, codec};
@@ -86,128 +88,127 @@ pub(super) fn add_row_id(table: &mut Table) {
     });
 }
 
-impl Change<'_> {
-    /// A column without its sequence and its constraints other than NOT NULL.
-    pub(super) fn column_def(&self, spec: &ColumnSpec) -> Result<ColumnDef> {
-        let name = &spec.name;
-        let serial = serial(&spec.data_type);
-        let (data_type, max_len) = match serial {
-            Some(data_type) => (data_type, None),
-            None => bind::named_type(&self.shared(), &spec.data_type)?,
+/// A column without its sequence and its constraints other than NOT NULL.
+pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<ColumnDef> {
+    let name = &spec.name;
+    let serial = serial(&spec.data_type);
+    let (data_type, max_len) = match serial {
+        Some(data_type) => (data_type, None),
+        None => bind::named_type(&change.shared(), &spec.data_type)?,
+    };
+    let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
+    let conflict = |what: &str| {
+        Err(Error::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("{what} for column \"{name}\""),
+        ))
+    };
+    if serial.is_some() && spec.value.is_some() {
+        return conflict("multiple default values specified");
+    }
+    if is_counted && spec.not_null == Some(false) {
+        return conflict("conflicting NULL/NOT NULL declarations");
+    }
+    let mut column = ColumnDef {
+        max_len,
+        not_null: is_counted || spec.not_null == Some(true),
+        ..ColumnDef::new(name, data_type)
+    };
+    check_storable(&column)?;
+    match &spec.value {
+        Some(ValueSource::Default(expr)) => column.default = default_text(&change.catalog, expr),
+        Some(ValueSource::Generated(expr)) => {
+            column.generated = Some(stored_text(&change.catalog, expr))
+        }
+        Some(ValueSource::Identity(..)) | None => {}
+    }
+    Ok(column)
+}
+
+/// None for DEFAULT NULL, which is the same as no default.
+pub(super) fn default_text(catalog: &Catalog, expr: &ast::Expr) -> Option<String> {
+    let is_null = matches!(expr, ast::Expr::Value(v) if v.value == ast::Value::Null);
+    (!is_null).then(|| stored_text(catalog, expr))
+}
+
+/// Creates the sequence of a serial or identity column. Does nothing for other columns.
+pub(super) fn create_column_sequence(
+    change: &mut Change<'_>,
+    target: Target,
+    position: usize,
+    spec: &ColumnSpec,
+) -> Result<()> {
+    match &spec.value {
+        Some(ValueSource::Identity(identity, options)) => {
+            add_column_sequence(change, target, position, options, Some(*identity))
+        }
+        _ if serial(&spec.data_type).is_some() => {
+            add_column_sequence(change, target, position, &SequenceOptions::default(), None)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the defaults and the generation expressions of `table`.
+pub(super) fn check_values(change: &Change<'_>, table: &Table) -> Result<()> {
+    let catalog = change.shared();
+    for column in &table.columns {
+        if column.default.is_some() {
+            bind::bind_default(&catalog, column)?;
+        }
+        let Some(text) = &column.generated else {
+            continue;
         };
-        let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
-        let conflict = |what: &str| {
-            Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("{what} for column \"{name}\""),
-            ))
-        };
-        if serial.is_some() && spec.value.is_some() {
-            return conflict("multiple default values specified");
+        let bound = immutable(change, table, text, Some(column), "a generation expression")?;
+        let mut columns = table.columns.iter().enumerate();
+        if let Some((_, used)) =
+            columns.find(|(i, c)| c.generated.is_some() && bound.expr.reads(*i))
+        {
+            let name = &used.name;
+            let message =
+                format!("cannot use generated column \"{name}\" in column generation expression");
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
-        if is_counted && spec.not_null == Some(false) {
-            return conflict("conflicting NULL/NOT NULL declarations");
-        }
-        let mut column = ColumnDef {
-            max_len,
-            not_null: is_counted || spec.not_null == Some(true),
-            ..ColumnDef::new(name, data_type)
-        };
-        check_storable(&column)?;
-        match &spec.value {
-            Some(ValueSource::Default(expr)) => column.default = self.default_text(expr),
-            Some(ValueSource::Generated(expr)) => column.generated = Some(self.stored_text(expr)),
-            Some(ValueSource::Identity(..)) | None => {}
-        }
-        Ok(column)
     }
+    Ok(())
+}
 
-    /// None for DEFAULT NULL, which is the same as no default.
-    pub(super) fn default_text(&self, expr: &ast::Expr) -> Option<String> {
-        let is_null = matches!(expr, ast::Expr::Value(v) if v.value == ast::Value::Null);
-        (!is_null).then(|| self.stored_text(expr))
+/// ADD COLUMN without the column's constraints. Returns false if IF NOT EXISTS skips it.
+pub(super) fn add_column(
+    change: &mut Change<'_>,
+    target: Target,
+    spec: &ColumnSpec,
+    if_not_exists: bool,
+) -> Result<bool> {
+    let old = change.definition(target.oid)?;
+    match check_column_name(&old, &spec.name) {
+        Err(error) if if_not_exists => {
+            change.tell(
+                sqlstate::DUPLICATE_COLUMN,
+                format!("{}, skipping", error.message()),
+            );
+            return Ok(false);
+        }
+        checked => checked.and_then(|()| check_room(&old))?,
     }
-
-    /// Creates the sequence of a serial or identity column. Does nothing for other columns.
-    pub(super) fn create_column_sequence(
-        &mut self,
-        target: Target,
-        position: usize,
-        spec: &ColumnSpec,
-    ) -> Result<()> {
-        match &spec.value {
-            Some(ValueSource::Identity(identity, options)) => {
-                self.add_column_sequence(target, position, options, Some(*identity))
-            }
-            _ if serial(&spec.data_type).is_some() => {
-                self.add_column_sequence(target, position, &SequenceOptions::default(), None)
-            }
-            _ => Ok(()),
-        }
+    let column = column_def(change, spec)?;
+    let position = change.revise(target.oid, |table| table.add_column(column))?;
+    create_column_sequence(change, target, position, spec)?;
+    let mut table = Table::clone(&*change.definition(target.oid)?);
+    check_values(change, &table)?;
+    let column = &table.columns[position];
+    let default = bind::bind_default(&change.shared(), column)?;
+    if default.is_volatile() || column.generated.is_some() {
+        let mut columns = same_columns(&table);
+        columns[position] = default.expr;
+        return rewrite(change, target, table, &columns).map(|()| true);
     }
-
-    /// Checks the defaults and the generation expressions of `table`.
-    pub(super) fn check_values(&self, table: &Table) -> Result<()> {
-        let catalog = self.shared();
-        for column in &table.columns {
-            if column.default.is_some() {
-                bind::bind_default(&catalog, column)?;
-            }
-            let Some(text) = &column.generated else {
-                continue;
-            };
-            let bound = self.immutable(table, text, Some(column), "a generation expression")?;
-            let mut columns = table.columns.iter().enumerate();
-            if let Some((_, used)) =
-                columns.find(|(i, c)| c.generated.is_some() && bound.expr.reads(*i))
-            {
-                let name = &used.name;
-                let message = format!(
-                    "cannot use generated column \"{name}\" in column generation expression"
-                );
-                return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
-            }
-        }
-        Ok(())
+    let value = change.with_executor(|ctx| exec::eval_expr(&default.expr, ctx, &[]))?;
+    if !value.is_null() {
+        table.set_missing(position, codec::row::encode(&[value])?);
+        change.catalog.put(table);
+    } else if column.not_null {
+        validate_rows(change, target, None)?;
     }
-
-    /// ADD COLUMN without the column's constraints. Returns false if IF NOT EXISTS skips it.
-    pub(super) fn add_column(
-        &mut self,
-        target: Target,
-        spec: &ColumnSpec,
-        if_not_exists: bool,
-    ) -> Result<bool> {
-        let old = self.definition(target.oid)?;
-        match check_column_name(&old, &spec.name) {
-            Err(error) if if_not_exists => {
-                self.tell(
-                    sqlstate::DUPLICATE_COLUMN,
-                    format!("{}, skipping", error.message()),
-                );
-                return Ok(false);
-            }
-            checked => checked.and_then(|()| check_room(&old))?,
-        }
-        let column = self.column_def(spec)?;
-        let position = self.revise(target.oid, |table| table.add_column(column))?;
-        self.create_column_sequence(target, position, spec)?;
-        let mut table = Table::clone(&*self.definition(target.oid)?);
-        self.check_values(&table)?;
-        let column = &table.columns[position];
-        let default = bind::bind_default(&self.shared(), column)?;
-        if default.is_volatile() || column.generated.is_some() {
-            let mut columns = same_columns(&table);
-            columns[position] = default.expr;
-            return self.rewrite(target, table, &columns).map(|()| true);
-        }
-        let value = self.with_executor(|ctx| exec::eval_expr(&default.expr, ctx, &[]))?;
-        if !value.is_null() {
-            table.set_missing(position, codec::row::encode(&[value])?);
-            self.catalog.put(table);
-        } else if column.not_null {
-            self.validate_rows(target, None)?;
-        }
-        Ok(true)
-    }
+    Ok(true)
 }

@@ -1,107 +1,106 @@
 //! CREATE TABLE.
 
-use super::super::Change;
 use super::capture::set_capture;
-use super::columns::{add_row_id, push_column};
+use super::columns::{add_row_id, check_values, column_def, create_column_sequence, push_column};
+use super::constraints::{add_constraint, add_key};
+use super::create_as::create_from_query;
 use super::duties::set_duties;
+use super::like::{copy_definitions, model};
+use super::naming::{may_create, schema_for};
 use super::personal::set_personal;
 use super::storage::set_options;
-use super::{Target, is_temporary};
+use super::{Target, complete, is_temporary};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{AclKind, Table};
 use kernel_sql_syntax::ddl::tables::{
     ConstraintKind, ConstraintSpec, CreateTable, Element, KeySpec,
 };
 
-impl Change<'_> {
-    /// Returns the command tag.
-    pub(super) fn create_table(&mut self, create: &CreateTable) -> Result<String> {
-        let schema = self.schema_for(&create.name, create.temporary)?;
-        let tag = match create.query {
-            Some(_) => "CREATE TABLE AS",
-            None => "CREATE TABLE",
-        };
-        if !self.may_create(schema.meta.oid, &create.name.name, create.if_not_exists)? {
-            return Ok(tag.to_string());
-        }
-        if create.on_commit.is_some() && !is_temporary(&schema.name) {
-            let message = "ON COMMIT can only be used on temporary tables";
-            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-        }
-        let id = self.catalog.take_id();
-        let mut table = Table {
-            meta: self.catalog.new_meta(id, schema.meta.oid, AclKind::Table),
-            id,
-            schema: schema.name.clone(),
-            name: create.name.name.clone(),
-            next_index_id: 1,
-            unlogged: create.unlogged,
-            on_commit: create.on_commit.unwrap_or_default(),
-            since: Some(self.next_version()),
-            ..Table::default()
-        };
-        set_options(&mut table.options, &create.options, false)?;
-        set_duties(self, &mut table, &create.options)?;
-        let count = match &create.query {
-            Some(source) => self.create_from_query(table, source)?,
-            None => self
-                .create_from_elements(table, &create.elements)
-                .map(|()| None)?,
-        };
-        self.revise(id, |table| set_capture(table, &create.options))??;
-        self.revise(id, |table| set_personal(table, &create.options))??;
-        self.complete(Target {
-            oid: id,
-            is_new: true,
-        })?;
-        Ok(count.map_or_else(|| tag.to_string(), |count| format!("SELECT {count}")))
+/// Returns the command tag.
+pub(super) fn create_table(change: &mut Change<'_>, create: &CreateTable) -> Result<String> {
+    let name = &create.name.name;
+    let schema = schema_for(change, &create.name, create.temporary)?;
+    let tag = match create.query {
+        Some(_) => "CREATE TABLE AS",
+        None => "CREATE TABLE",
+    };
+    if !may_create(change, schema.meta.oid, name, create.if_not_exists)? {
+        return Ok(tag.to_string());
     }
+    if create.on_commit.is_some() && !is_temporary(&schema.name) {
+        let message = "ON COMMIT can only be used on temporary tables";
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    let id = change.catalog.take_id();
+    let mut table = Table {
+        meta: change.catalog.new_meta(id, schema.meta.oid, AclKind::Table),
+        id,
+        schema: schema.name.clone(),
+        name: name.clone(),
+        next_index_id: 1,
+        unlogged: create.unlogged,
+        on_commit: create.on_commit.unwrap_or_default(),
+        since: Some(change.next_version()),
+        ..Table::default()
+    };
+    set_options(&mut table.options, &create.options, false)?;
+    set_duties(change, &mut table, &create.options)?;
+    let count = match &create.query {
+        Some(source) => create_from_query(change, table, source)?,
+        None => create_from_elements(change, table, &create.elements).map(|()| None)?,
+    };
+    change.revise(id, |table| set_capture(table, &create.options))??;
+    change.revise(id, |table| set_personal(table, &create.options))??;
+    complete(change, Target::created(id))?;
+    Ok(count.map_or_else(|| tag.to_string(), |count| format!("SELECT {count}")))
+}
 
-    fn create_from_elements(&mut self, mut table: Table, elements: &[Element]) -> Result<()> {
-        let target = Target {
-            oid: table.meta.oid,
-            is_new: true,
-        };
-        let (mut columns, mut constraints, mut models) = (Vec::new(), Vec::new(), Vec::new());
-        for element in elements {
-            match element {
-                Element::Column(spec) => {
-                    columns.push((table.columns.len(), spec));
-                    constraints.extend(&spec.constraints);
-                    push_column(&mut table, self.column_def(spec)?)?;
-                }
-                Element::Constraint(constraint) => constraints.push(constraint),
-                Element::Like(name, including) => {
-                    let model = self.model(name)?;
-                    let first = table.columns.len();
-                    super::like::copy_columns(&model, *including, &mut table)?;
-                    models.push((model, first, *including));
-                }
+fn create_from_elements(
+    change: &mut Change<'_>,
+    mut table: Table,
+    elements: &[Element],
+) -> Result<()> {
+    let target = Target::created(table.meta.oid);
+    let (mut columns, mut constraints, mut models) = (Vec::new(), Vec::new(), Vec::new());
+    for element in elements {
+        match element {
+            Element::Column(spec) => {
+                columns.push((table.columns.len(), spec));
+                constraints.extend(&spec.constraints);
+                push_column(&mut table, column_def(change, spec)?)?;
+            }
+            Element::Constraint(constraint) => constraints.push(constraint),
+            Element::Like(name, including) => {
+                let model = model(&change.catalog, name)?;
+                let first = table.columns.len();
+                super::like::copy_columns(&model, *including, &mut table)?;
+                models.push((model, first, *including));
             }
         }
-        add_row_id(&mut table);
-        self.catalog.put(table);
-        for (position, spec) in columns {
-            self.create_column_sequence(target, position, spec)?;
-        }
-        self.check_values(&*self.definition(target.oid)?)?;
-        let of_kind = |wanted: fn(&ConstraintKind) -> bool| {
-            constraints.iter().copied().filter(move |c| wanted(&c.kind))
-        };
-        for check in of_kind(|kind| matches!(kind, ConstraintKind::Check(_))) {
-            self.add_constraint(target, check)?;
-        }
-        for (name, key) in distinct_keys(&constraints) {
-            self.add_key(target, name, key)?;
-        }
-        for (model, first, including) in models {
-            self.copy_definitions(target, &model, first, including)?;
-        }
-        for key in of_kind(|kind| matches!(kind, ConstraintKind::ForeignKey(_))) {
-            self.add_constraint(target, key)?;
-        }
-        Ok(())
     }
+    add_row_id(&mut table);
+    change.catalog.put(table);
+    for (position, spec) in columns {
+        create_column_sequence(change, target, position, spec)?;
+    }
+    check_values(change, &*change.definition(target.oid)?)?;
+    let of_kind = |wanted: fn(&ConstraintKind) -> bool| {
+        constraints.iter().copied().filter(move |c| wanted(&c.kind))
+    };
+    for check in of_kind(|kind| matches!(kind, ConstraintKind::Check(_))) {
+        add_constraint(change, target, check)?;
+    }
+    for (name, key) in distinct_keys(&constraints) {
+        add_key(change, target, name, key)?;
+    }
+    for (model, first, including) in models {
+        copy_definitions(change, target, &model, first, including)?;
+    }
+    for key in of_kind(|kind| matches!(kind, ConstraintKind::ForeignKey(_))) {
+        add_constraint(change, target, key)?;
+    }
+    Ok(())
 }
 
 /// The keys among `constraints` with their names, the primary key first. As in PostgreSQL, a

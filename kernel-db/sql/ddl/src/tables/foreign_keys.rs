@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
-use super::super::Change;
 use super::index::check_key_count;
 use super::naming::{Constraint, constraint_name};
-use super::storage::take_index_id;
-use super::{Target, is_temporary};
+use super::storage::{build_index, take_index_id};
+use super::{Target, is_temporary, permitted_table};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    Deferral, ForeignKey, Index, IndexColumn, IndexState, Privileges, ReferentialAction, Table,
+    Catalog, Deferral, ForeignKey, Index, IndexColumn, IndexState, Privileges, ReferentialAction,
+    Table,
 };
 use kernel_sql_engine::exec;
 use kernel_sql_engine::plan::{Link, index_for};
@@ -124,237 +125,235 @@ fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Res
     Ok(())
 }
 
-impl Change<'_> {
-    pub(super) fn add_foreign_key(
-        &mut self,
-        target: Target,
-        constraint: &ConstraintSpec,
-        spec: &ForeignKeySpec,
-        not_valid: bool,
-    ) -> Result<()> {
-        let mut child = Table::clone(&*self.definition(target.oid)?);
-        let name = constraint_name(&child, constraint.name.as_deref(), &spec.columns, "fkey")?;
-        let parent = self.permitted_table(&spec.parent, Privileges::REFERENCES)?;
-        if is_temporary(&child.schema) != is_temporary(&parent.schema) {
-            let message = "constraints may not link a temporary table and a permanent table";
-            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+pub(super) fn add_foreign_key(
+    change: &mut Change<'_>,
+    target: Target,
+    constraint: &ConstraintSpec,
+    spec: &ForeignKeySpec,
+    not_valid: bool,
+) -> Result<()> {
+    let mut child = Table::clone(&*change.definition(target.oid)?);
+    let name = constraint_name(&child, constraint.name.as_deref(), &spec.columns, "fkey")?;
+    let parent = permitted_table(&change.catalog, &spec.parent, Privileges::REFERENCES)?;
+    if is_temporary(&child.schema) != is_temporary(&parent.schema) {
+        let message = "constraints may not link a temporary table and a permanent table";
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    let columns = named_columns(&child, &spec.columns)?;
+    let cleared = named_columns(&child, &spec.delete_sets)?;
+    check_actions(&child, &columns, spec)?;
+    let (parent_columns, parent_index) = referenced_key(&parent, &spec.parent_columns)?;
+    if columns.len() != parent_columns.len() {
+        return invalid("number of referencing and referenced columns for foreign key disagree");
+    }
+    if has_duplicates(&columns) {
+        return Err(Error::unsupported(
+            "a foreign key that lists a column twice",
+        ));
+    }
+    let numbers = |table: &Table, positions: &[usize]| -> Vec<u16> {
+        positions.iter().map(|c| table.number_of(*c)).collect()
+    };
+    let id = take_index_id(&mut child)?;
+    child.foreign_keys.push(ForeignKey {
+        id,
+        name,
+        columns: numbers(&child, &columns),
+        parent: parent.meta.oid,
+        parent_columns: numbers(&parent, &parent_columns),
+        parent_index,
+        on_delete: spec.on_delete,
+        on_update: spec.on_update,
+        delete_sets: numbers(&child, &cleared),
+        match_full: spec.match_full,
+        deferral: constraint.deferral,
+        not_valid,
+        comment: None,
+    });
+    change.catalog.put(child);
+    change.revise(parent.meta.oid, |parent| {
+        if !parent.referenced_by.contains(&target.oid) {
+            parent.referenced_by.push(target.oid);
         }
-        let columns = named_columns(&child, &spec.columns)?;
-        let cleared = named_columns(&child, &spec.delete_sets)?;
-        check_actions(&child, &columns, spec)?;
-        let (parent_columns, parent_index) = referenced_key(&parent, &spec.parent_columns)?;
-        if columns.len() != parent_columns.len() {
-            return invalid(
-                "number of referencing and referenced columns for foreign key disagree",
-            );
+    })?;
+    match not_valid {
+        true => checked_link(change, target, id).map(drop),
+        false => validate_foreign_key(change, target, id),
+    }
+}
+
+/// Resolves a foreign key of the target, and checks the types of its columns.
+pub(super) fn checked_link(change: &mut Change<'_>, target: Target, id: u16) -> Result<Link> {
+    maintain_key_indexes(change, target)?;
+    let child = change.definition(target.oid)?;
+    let key = child.foreign_keys.iter().find(|key| key.id == id);
+    let key = key.ok_or_else(|| Error::internal("a foreign key vanished"))?;
+    let link = Link::new(&child, key, &change.definition(key.parent)?)?;
+    check_types(&link).map(|()| link)
+}
+
+pub(super) fn validate_foreign_key(change: &mut Change<'_>, target: Target, id: u16) -> Result<()> {
+    let link = checked_link(change, target, id)?;
+    if target.is_new {
+        return Ok(());
+    }
+    change.lock_table(&link.child.table)?;
+    change.lock_table(&link.parent.table)?;
+    change.with_executor(|ctx| exec::validate_foreign_key(&link, ctx))
+}
+
+pub(crate) fn remove_foreign_key(change: &mut Change<'_>, child: u32, id: u16) -> Result<()> {
+    let unreferenced = change.revise(child, |table| {
+        let position = table.foreign_keys.iter().position(|key| key.id == id)?;
+        let parent = table.foreign_keys.remove(position).parent;
+        let mut others = table.foreign_keys.iter();
+        others.all(|key| key.parent != parent).then_some(parent)
+    })?;
+    match unreferenced {
+        Some(parent) => change.revise(parent, |p| p.referenced_by.retain(|oid| *oid != child)),
+        None => Ok(()),
+    }
+}
+
+/// The foreign keys to `parent` that are `wanted`, each as its table's oid and its id.
+pub(super) fn keys_referring_to(
+    change: &Change<'_>,
+    parent: &Table,
+    wanted: impl Fn(&ForeignKey) -> bool,
+) -> Result<Vec<(u32, u16)>> {
+    let mut found = Vec::new();
+    for oid in &parent.referenced_by {
+        let child = change.definition(*oid)?;
+        let keys = child.foreign_keys.iter();
+        let keys = keys.filter(|key| key.parent == parent.meta.oid && wanted(key));
+        found.extend(keys.map(|key| (*oid, key.id)));
+    }
+    Ok(found)
+}
+
+/// Builds a hidden index for each foreign key that lacks one, and drops those not needed.
+pub(super) fn maintain_key_indexes(change: &mut Change<'_>, target: Target) -> Result<()> {
+    let old = change.definition(target.oid)?;
+    if old.foreign_keys.is_empty() && old.key_indexes.is_empty() {
+        return Ok(());
+    }
+    let mut table = Table::clone(&old);
+    let mut unused = std::mem::take(&mut table.key_indexes);
+    let mut added = Vec::new();
+    for key in &old.foreign_keys {
+        let columns = table.positions_of(&key.columns).unwrap_or_default();
+        if index_for(&table, &columns).is_some() {
+            continue;
         }
-        if has_duplicates(&columns) {
-            return Err(Error::unsupported(
-                "a foreign key that lists a column twice",
-            ));
+        let columns: Vec<IndexColumn> = columns.into_iter().map(IndexColumn::of).collect();
+        if let Some(position) = unused.iter().position(|index| index.columns == columns) {
+            table.key_indexes.push(unused.remove(position));
+            continue;
         }
-        let numbers = |table: &Table, positions: &[usize]| -> Vec<u16> {
-            positions.iter().map(|c| table.number_of(*c)).collect()
-        };
-        let id = take_index_id(&mut child)?;
-        child.foreign_keys.push(ForeignKey {
+        let id = take_index_id(&mut table)?;
+        let index = Index {
             id,
-            name,
-            columns: numbers(&child, &columns),
-            parent: parent.meta.oid,
-            parent_columns: numbers(&parent, &parent_columns),
-            parent_index,
-            on_delete: spec.on_delete,
-            on_update: spec.on_update,
-            delete_sets: numbers(&child, &cleared),
-            match_full: spec.match_full,
-            deferral: constraint.deferral,
-            not_valid,
-            comment: None,
-        });
-        self.catalog.put(child);
-        self.revise(parent.meta.oid, |parent| {
-            if !parent.referenced_by.contains(&target.oid) {
-                parent.referenced_by.push(target.oid);
-            }
-        })?;
-        match not_valid {
-            true => self.checked_link(target, id).map(drop),
-            false => self.validate_foreign_key(target, id),
-        }
-    }
-
-    /// Resolves a foreign key of the target, and checks the types of its columns.
-    pub(super) fn checked_link(&mut self, target: Target, id: u16) -> Result<Link> {
-        self.maintain_key_indexes(target)?;
-        let child = self.definition(target.oid)?;
-        let key = child.foreign_keys.iter().find(|key| key.id == id);
-        let key = key.ok_or_else(|| Error::internal("a foreign key vanished"))?;
-        let link = Link::new(&child, key, &self.definition(key.parent)?)?;
-        check_types(&link).map(|()| link)
-    }
-
-    pub(super) fn validate_foreign_key(&mut self, target: Target, id: u16) -> Result<()> {
-        let link = self.checked_link(target, id)?;
-        if target.is_new {
-            return Ok(());
-        }
-        self.lock_table(&link.child.table)?;
-        self.lock_table(&link.parent.table)?;
-        self.with_executor(|ctx| exec::validate_foreign_key(&link, ctx))
-    }
-
-    pub(in super::super) fn remove_foreign_key(&mut self, child: u32, id: u16) -> Result<()> {
-        let unreferenced = self.revise(child, |table| {
-            let position = table.foreign_keys.iter().position(|key| key.id == id)?;
-            let parent = table.foreign_keys.remove(position).parent;
-            let mut others = table.foreign_keys.iter();
-            others.all(|key| key.parent != parent).then_some(parent)
-        })?;
-        match unreferenced {
-            Some(parent) => self.revise(parent, |p| p.referenced_by.retain(|oid| *oid != child)),
-            None => Ok(()),
-        }
-    }
-
-    /// The foreign keys to `parent` that are `wanted`, each as its table's oid and its id.
-    pub(super) fn keys_referring_to(
-        &self,
-        parent: &Table,
-        wanted: impl Fn(&ForeignKey) -> bool,
-    ) -> Result<Vec<(u32, u16)>> {
-        let mut found = Vec::new();
-        for oid in &parent.referenced_by {
-            let child = self.definition(*oid)?;
-            let keys = child.foreign_keys.iter();
-            let keys = keys.filter(|key| key.parent == parent.meta.oid && wanted(key));
-            found.extend(keys.map(|key| (*oid, key.id)));
-        }
-        Ok(found)
-    }
-
-    /// Builds a hidden index for each foreign key that lacks one, and drops those not needed.
-    pub(super) fn maintain_key_indexes(&mut self, target: Target) -> Result<()> {
-        let old = self.definition(target.oid)?;
-        if old.foreign_keys.is_empty() && old.key_indexes.is_empty() {
-            return Ok(());
-        }
-        let mut table = Table::clone(&old);
-        let mut unused = std::mem::take(&mut table.key_indexes);
-        let mut added = Vec::new();
-        for key in &old.foreign_keys {
-            let columns = table.positions_of(&key.columns).unwrap_or_default();
-            if index_for(&table, &columns).is_some() {
-                continue;
-            }
-            let columns: Vec<IndexColumn> = columns.into_iter().map(IndexColumn::of).collect();
-            if let Some(position) = unused.iter().position(|index| index.columns == columns) {
-                table.key_indexes.push(unused.remove(position));
-                continue;
-            }
-            let id = take_index_id(&mut table)?;
-            let index = Index {
-                id,
-                name: key.name.clone(),
-                columns,
-                ..Index::default()
-            };
-            table.key_indexes.push(index.clone());
-            added.push(index);
-        }
-        self.catalog.put(table);
-        for index in unused {
-            self.drop_storage(old.id, Some(index.id));
-        }
-        added
-            .iter()
-            .try_for_each(|index| self.build_index(target, index))
-    }
-
-    /// Drops the hidden indexes that a declared index of the table with this storage id has made
-    /// unnecessary. Returns true if there were any.
-    pub(in super::super) fn drop_replaced_key_indexes(&mut self, id: u32) -> Result<bool> {
-        let table = self.catalog.table_by_id(id).cloned();
-        let Some(table) = table.filter(|table| !table.key_indexes.is_empty()) else {
-            return Ok(false);
+            name: key.name.clone(),
+            columns,
+            ..Index::default()
         };
-        self.maintain_key_indexes(Target::existing(table.meta.oid))?;
-        Ok(self.definition(table.meta.oid)?.key_indexes != table.key_indexes)
+        table.key_indexes.push(index.clone());
+        added.push(index);
     }
-
-    pub(super) fn alter_constraint(
-        &mut self,
-        target: Target,
-        name: &str,
-        deferral: Deferral,
-    ) -> Result<()> {
-        let table = self.definition(target.oid)?;
-        let Constraint::ForeignKey(i) = Constraint::required(&table, name)? else {
-            let table = &table.name;
-            let message = format!(
-                "constraint \"{name}\" of relation \"{table}\" is not a foreign key constraint"
-            );
-            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-        };
-        self.revise(target.oid, |table| {
-            table.foreign_keys[i].deferral = deferral
-        })
+    change.catalog.put(table);
+    for index in unused {
+        change.drop_storage(old.id, Some(index.id));
     }
+    added
+        .iter()
+        .try_for_each(|index| build_index(change, target, index))
+}
 
-    pub(super) fn set_constraints(&mut self, names: Option<&[Name]>, deferred: bool) -> Result<()> {
-        if let Some([name]) = names
-            && name.schema.as_deref() == Some("pg_catalog")
-        {
-            if name.name == "self_references" {
-                return self
-                    .with_executor(|ctx| exec::Deferred::set_self_references(deferred, ctx));
-            } else if name.name == "copy_triggers" {
-                return self.with_executor(|ctx| exec::set_copying(deferred, ctx));
-            }
+/// Drops the hidden indexes that a declared index of the table with this storage id has made
+/// unnecessary. Returns true if there were any.
+pub(crate) fn drop_replaced_key_indexes(change: &mut Change<'_>, id: u32) -> Result<bool> {
+    let table = change.catalog.table_by_id(id).cloned();
+    let Some(table) = table.filter(|table| !table.key_indexes.is_empty()) else {
+        return Ok(false);
+    };
+    maintain_key_indexes(change, Target::existing(table.meta.oid))?;
+    Ok(change.definition(table.meta.oid)?.key_indexes != table.key_indexes)
+}
+
+pub(super) fn alter_constraint(
+    change: &mut Change<'_>,
+    target: Target,
+    name: &str,
+    deferral: Deferral,
+) -> Result<()> {
+    let table = change.definition(target.oid)?;
+    let Constraint::ForeignKey(i) = Constraint::required(&table, name)? else {
+        let table = &table.name;
+        let message = format!(
+            "constraint \"{name}\" of relation \"{table}\" is not a foreign key constraint"
+        );
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    };
+    change.revise(target.oid, |table| {
+        table.foreign_keys[i].deferral = deferral
+    })
+}
+
+pub(super) fn set_constraints(
+    change: &mut Change<'_>,
+    names: Option<&[Name]>,
+    deferred: bool,
+) -> Result<()> {
+    if let Some([name]) = names
+        && name.schema.as_deref() == Some("pg_catalog")
+    {
+        if name.name == "self_references" {
+            return change.with_executor(|ctx| exec::Deferred::set_self_references(deferred, ctx));
+        } else if name.name == "copy_triggers" {
+            return change.with_executor(|ctx| exec::set_copying(deferred, ctx));
         }
-        let mut ids = Vec::new();
-        for name in names.unwrap_or_default() {
-            for (table, constraint) in self.constraints_named(name)? {
-                match constraint {
-                    Constraint::ForeignKey(i)
-                        if table.foreign_keys[i].deferral != Deferral::NotDeferrable =>
-                    {
-                        ids.push((table.meta.oid, table.foreign_keys[i].id));
-                    }
-                    _ if deferred => {
-                        let message = format!("constraint \"{}\" is not deferrable", name.name);
-                        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-                    }
-                    _ => {}
+    }
+    let mut ids = Vec::new();
+    for name in names.unwrap_or_default() {
+        for (table, constraint) in constraints_named(&change.catalog, name)? {
+            match constraint {
+                Constraint::ForeignKey(i)
+                    if table.foreign_keys[i].deferral != Deferral::NotDeferrable =>
+                {
+                    ids.push((table.meta.oid, table.foreign_keys[i].id));
                 }
+                _ if deferred => {
+                    let message = format!("constraint \"{}\" is not deferrable", name.name);
+                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+                }
+                _ => {}
             }
         }
-        self.with_executor(|ctx| exec::set_constraints(names.map(|_| &ids[..]), deferred, ctx))
     }
+    change.with_executor(|ctx| exec::set_constraints(names.map(|_| &ids[..]), deferred, ctx))
+}
 
-    /// The constraints of this name in the first schema on the path that has any.
-    fn constraints_named(&self, name: &Name) -> Result<Vec<(Arc<Table>, Constraint)>> {
-        let schemas = self.catalog.search(name.schema.as_deref());
-        for schema in schemas
-            .into_iter()
-            .filter_map(|schema| self.catalog.schema(schema))
-        {
-            let tables = self
-                .catalog
-                .children(schema.meta.oid)
-                .filter_map(|object| object.as_table());
-            let found: Vec<_> = tables
-                .filter_map(|table| {
-                    Constraint::named(table, &name.name).map(|found| (Arc::clone(table), found))
-                })
-                .collect();
-            if !found.is_empty() {
-                return Ok(found);
-            }
+/// The constraints of this name in the first schema on the path that has any.
+fn constraints_named(catalog: &Catalog, name: &Name) -> Result<Vec<(Arc<Table>, Constraint)>> {
+    let schemas = catalog.search(name.schema.as_deref());
+    for schema in schemas
+        .into_iter()
+        .filter_map(|schema| catalog.schema(schema))
+    {
+        let tables = catalog
+            .children(schema.meta.oid)
+            .filter_map(|object| object.as_table());
+        let found: Vec<_> = tables
+            .filter_map(|table| {
+                Constraint::named(table, &name.name).map(|found| (Arc::clone(table), found))
+            })
+            .collect();
+        if !found.is_empty() {
+            return Ok(found);
         }
-        Err(Error::new(
-            sqlstate::UNDEFINED_OBJECT,
-            format!("constraint \"{}\" does not exist", name.name),
-        ))
     }
+    Err(Error::new(
+        sqlstate::UNDEFINED_OBJECT,
+        format!("constraint \"{}\" does not exist", name.name),
+    ))
 }

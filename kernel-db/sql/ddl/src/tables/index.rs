@@ -2,13 +2,14 @@
 
 use sqlparser::ast;
 
-use super::super::Change;
-use super::Target;
-use super::storage::{set_options, take_index_id};
-use super::texts::require_boolean;
+use super::naming::{may_create, relation_name};
+use super::storage::{build_index, set_options, take_index_id};
+use super::texts::{immutable, require_boolean, stored_text};
+use super::{Target, complete, owned_table};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::column_name;
-use kernel_sql_engine::catalog::{Index, IndexColumn, IndexMethod, IndexState, Table};
+use kernel_sql_engine::catalog::{Catalog, Index, IndexColumn, IndexMethod, IndexState, Table};
 use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::tables::{CreateIndex, IndexKey};
 use kernel_sql_syntax::{ident, parser};
@@ -125,117 +126,118 @@ fn indexed_column(table: &Table, name: &str) -> Result<usize> {
     table.visible_column(name).ok_or_else(missing)
 }
 
-impl Change<'_> {
-    pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<()> {
-        let table = self.owned_table(&create.table)?;
-        self.catalog.creation_schema(Some(&table.schema))?;
-        check_method(create)?;
-        check_key_count(create.keys.len() + create.include.len())?;
-        let keys = create
-            .keys
-            .iter()
-            .map(|key| self.index_key(&table, key, create.method));
-        let include = create
-            .include
-            .iter()
-            .map(|name| indexed_column(&table, name));
-        let mut index = Index {
-            columns: keys.collect::<Result<_>>()?,
-            include: include.collect::<Result<_>>()?,
-            unique: create.unique,
-            nulls_not_distinct: create.nulls_not_distinct,
-            method: create.method,
-            ..Index::default()
-        };
-        set_options(&mut index.options, &create.options, true)?;
-        if let Some(predicate) = &create.predicate {
-            let text = self.stored_text(predicate);
-            require_boolean(
-                &self.immutable(&table, &text, None, "index predicate")?,
-                "WHERE",
-            )?;
-            index.predicate = Some(text);
-        }
-        index.name = match &create.name {
-            Some(name) => name.clone(),
-            None => self.index_name(&table, &index)?,
-        };
-        if !self.may_create(table.meta.parent, &index.name, create.if_not_exists)? {
-            return Ok(());
-        }
-        let target = Target::existing(table.meta.oid);
-        self.add_index(target, index, self.is_alone())?;
-        self.complete(target)
+pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Result<()> {
+    let table = owned_table(&change.catalog, &create.table)?;
+    change.catalog.creation_schema(Some(&table.schema))?;
+    check_method(create)?;
+    check_key_count(create.keys.len() + create.include.len())?;
+    let keys = create
+        .keys
+        .iter()
+        .map(|key| index_key(change, &table, key, create.method));
+    let include = create
+        .include
+        .iter()
+        .map(|name| indexed_column(&table, name));
+    let mut index = Index {
+        columns: keys.collect::<Result<_>>()?,
+        include: include.collect::<Result<_>>()?,
+        unique: create.unique,
+        nulls_not_distinct: create.nulls_not_distinct,
+        method: create.method,
+        ..Index::default()
+    };
+    set_options(&mut index.options, &create.options, true)?;
+    if let Some(predicate) = &create.predicate {
+        let text = stored_text(&change.catalog, predicate);
+        require_boolean(
+            &immutable(change, &table, &text, None, "index predicate")?,
+            "WHERE",
+        )?;
+        index.predicate = Some(text);
     }
-
-    fn index_key(&self, table: &Table, key: &IndexKey, method: IndexMethod) -> Result<IndexColumn> {
-        let (mut made, data_type) = match &key.expr {
-            ast::Expr::Identifier(name) => {
-                let position = indexed_column(table, &ident(name))?;
-                (IndexColumn::of(position), table.columns[position].data_type)
-            }
-            expr => {
-                let text = self.stored_text(expr);
-                let bound = self.immutable(table, &text, None, "index expression")?;
-                let made = match bound.expr {
-                    Expr::Column(position) => IndexColumn::of(position),
-                    _ => IndexColumn {
-                        expression: Some(text),
-                        ..IndexColumn::of(IndexColumn::EXPRESSION)
-                    },
-                };
-                (made, bound.data_type)
-            }
-        };
-        if check_key(method, key.operator_class.as_deref(), data_type)? {
-            made.operator_class.clone_from(&key.operator_class);
-        }
-        made.desc = key.desc == Some(true);
-        made.nulls_reversed = key.nulls_first.is_some_and(|first| first != made.desc);
-        Ok(made)
+    index.name = match &create.name {
+        Some(name) => name.clone(),
+        None => index_name(&change.catalog, &table, &index)?,
+    };
+    if !may_create(change, table.meta.parent, &index.name, create.if_not_exists)? {
+        return Ok(());
     }
+    let target = Target::existing(table.meta.oid);
+    add_index(change, target, index, change.is_alone())?;
+    complete(change, target)
+}
 
-    /// The name that PostgreSQL gives an index.
-    pub(super) fn index_name(&self, table: &Table, index: &Index) -> Result<String> {
-        let mut names: Vec<String> = Vec::new();
-        let included: Vec<_> = index.include.iter().copied().map(IndexColumn::of).collect();
-        for key in index.columns.iter().chain(&included) {
-            let base = match &key.expression {
-                Some(text) => {
-                    column_name(&parser::parse_expression(text)?).replace("?column?", "expr")
-                }
-                None => table.columns[key.column].name.clone(),
+fn index_key(
+    change: &Change<'_>,
+    table: &Table,
+    key: &IndexKey,
+    method: IndexMethod,
+) -> Result<IndexColumn> {
+    let (mut made, data_type) = match &key.expr {
+        ast::Expr::Identifier(name) => {
+            let position = indexed_column(table, &ident(name))?;
+            (IndexColumn::of(position), table.columns[position].data_type)
+        }
+        expr => {
+            let text = stored_text(&change.catalog, expr);
+            let bound = immutable(change, table, &text, None, "index expression")?;
+            let made = match bound.expr {
+                Expr::Column(position) => IndexColumn::of(position),
+                _ => IndexColumn {
+                    expression: Some(text),
+                    ..IndexColumn::of(IndexColumn::EXPRESSION)
+                },
             };
-            let numbered = (1..).map(|n| format!("{base}{n}"));
-            let mut candidates = std::iter::once(base.clone()).chain(numbered);
-            let free = candidates.find(|name| !names.contains(name));
-            names.extend(free);
+            (made, bound.data_type)
         }
-        let label = if index.is_constraint { "key" } else { "idx" };
-        Ok(self.relation_name(table, &names, label))
+    };
+    if check_key(method, key.operator_class.as_deref(), data_type)? {
+        made.operator_class.clone_from(&key.operator_class);
     }
+    made.desc = key.desc == Some(true);
+    made.nulls_reversed = key.nulls_first.is_some_and(|first| first != made.desc);
+    Ok(made)
+}
 
-    /// Adds an index and builds it. An `online` index is built after the commit instead, while
-    /// other transactions write to the table.
-    pub(super) fn add_index(
-        &mut self,
-        target: Target,
-        mut index: Index,
-        online: bool,
-    ) -> Result<()> {
-        let mut table = Table::clone(&*self.definition(target.oid)?);
-        index.id = take_index_id(&mut table)?;
-        index.since = Some(self.next_version());
-        index.state = if online {
-            IndexState::WriteOnly
-        } else {
-            IndexState::Ready
+/// The name that PostgreSQL gives an index.
+pub(super) fn index_name(catalog: &Catalog, table: &Table, index: &Index) -> Result<String> {
+    let mut names: Vec<String> = Vec::new();
+    let included: Vec<_> = index.include.iter().copied().map(IndexColumn::of).collect();
+    for key in index.columns.iter().chain(&included) {
+        let base = match &key.expression {
+            Some(text) => column_name(&parser::parse_expression(text)?).replace("?column?", "expr"),
+            None => table.columns[key.column].name.clone(),
         };
-        table.indexes.push(index.clone());
-        self.catalog.put(table);
-        match online {
-            true => Ok(()),
-            false => self.build_index(target, &index),
-        }
+        let numbered = (1..).map(|n| format!("{base}{n}"));
+        let mut candidates = std::iter::once(base.clone()).chain(numbered);
+        let free = candidates.find(|name| !names.contains(name));
+        names.extend(free);
+    }
+    let label = if index.is_constraint { "key" } else { "idx" };
+    Ok(relation_name(catalog, table, &names, label))
+}
+
+/// Adds an index and builds it. An `online` index is built after the commit instead, while
+/// other transactions write to the table.
+pub(super) fn add_index(
+    change: &mut Change<'_>,
+    target: Target,
+    mut index: Index,
+    online: bool,
+) -> Result<()> {
+    let mut table = Table::clone(&*change.definition(target.oid)?);
+    index.id = take_index_id(&mut table)?;
+    index.since = Some(change.next_version());
+    index.state = if online {
+        IndexState::WriteOnly
+    } else {
+        IndexState::Ready
+    };
+    table.indexes.push(index.clone());
+    change.catalog.put(table);
+    match online {
+        true => Ok(()),
+        false => build_index(change, target, &index),
     }
 }

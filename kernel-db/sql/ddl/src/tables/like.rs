@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use super::super::Change;
-use super::Target;
 use super::columns::push_column;
+use super::constraints::add_primary_key;
+use super::index::{add_index, index_name};
 use super::naming::check_constraint_name;
+use super::sequence::{attach_sequence, identity_sequence};
+use super::{Target, find_relation, named_table};
+use crate::Change;
 use kernel_base::error::Result;
-use kernel_sql_engine::catalog::{CheckDef, ColumnDef, Index, Relation, Sequence, Table};
+use kernel_sql_engine::catalog::{Catalog, CheckDef, ColumnDef, Index, Relation, Sequence, Table};
 use kernel_sql_syntax::ddl::tables::{Including, Name};
 
 /// Appends the columns of `model` to `table`.
@@ -27,77 +30,74 @@ pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Tabl
     Ok(())
 }
 
-impl Change<'_> {
-    /// The table that LIKE names. A view lends its columns.
-    pub(super) fn model(&self, name: &Name) -> Result<Arc<Table>> {
-        let found = self.find_relation(name);
-        if let Some(secured) = found.and_then(Relation::secured) {
-            self.catalog
-                .require(secured, kernel_sql_engine::catalog::Privileges::SELECT)?;
-        }
-        match found {
-            Some(Relation::Table(table)) => Ok(Arc::clone(table)),
-            Some(Relation::View(view)) => Ok(Arc::new(Table {
-                columns: view.columns.clone(),
-                ..Table::default()
-            })),
-            _ => self.named_table(name),
-        }
+/// The table that LIKE names. A view lends its columns.
+pub(super) fn model(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
+    let found = find_relation(catalog, name);
+    if let Some(secured) = found.and_then(Relation::secured) {
+        catalog.require(secured, kernel_sql_engine::catalog::Privileges::SELECT)?;
     }
+    match found {
+        Some(Relation::Table(table)) => Ok(Arc::clone(table)),
+        Some(Relation::View(view)) => Ok(Arc::new(Table {
+            columns: view.columns.clone(),
+            ..Table::default()
+        })),
+        _ => named_table(catalog, name),
+    }
+}
 
-    /// Copies the identities, checks and indexes of `model`, whose columns start at `first`.
-    pub(super) fn copy_definitions(
-        &mut self,
-        target: Target,
-        model: &Table,
-        first: usize,
-        including: Including,
-    ) -> Result<()> {
-        for (position, column) in model.columns.iter().enumerate() {
-            if let Some(identity) = column.identity.filter(|_| including.identity) {
-                let original = self.identity_sequence(model, position)?;
-                let copy = Sequence {
-                    restart: None,
-                    ..Sequence::clone(&original)
-                };
-                self.attach_sequence(target, first + position, copy, None, Some(identity))?;
-            }
-        }
-        let comment = |text: &Option<String>| text.clone().filter(|_| including.comments);
-        for check in model.checks.iter().filter(|_| including.constraints) {
-            check_constraint_name(&*self.definition(target.oid)?, &check.name)?;
-            let copy = CheckDef {
-                not_valid: false,
-                comment: comment(&check.comment),
-                ..check.clone()
+/// Copies the identities, checks and indexes of `model`, whose columns start at `first`.
+pub(super) fn copy_definitions(
+    change: &mut Change<'_>,
+    target: Target,
+    model: &Table,
+    first: usize,
+    including: Including,
+) -> Result<()> {
+    for (position, column) in model.columns.iter().enumerate() {
+        if let Some(identity) = column.identity.filter(|_| including.identity) {
+            let original = identity_sequence(change, model, position)?;
+            let copy = Sequence {
+                restart: None,
+                ..Sequence::clone(&original)
             };
-            self.revise(target.oid, |table| table.checks.push(copy))?;
+            attach_sequence(change, target, first + position, copy, None, Some(identity))?;
         }
-        if !including.indexes {
-            return Ok(());
-        }
-        let moved = |positions: &[usize]| positions.iter().map(|c| first + c).collect::<Vec<_>>();
-        if !model.hidden_row_id && !model.primary_key.is_empty() {
-            let (key, include) = (moved(&model.primary_key), moved(&model.primary_key_include));
-            self.add_primary_key(target, None, key, include)?;
-        }
-        for index in &model.indexes {
-            let mut copy = Index {
-                include: moved(&index.include),
-                comment: comment(&index.comment),
-                constraint_comment: comment(&index.constraint_comment),
-                ..index.clone()
-            };
-            for key in copy
-                .columns
-                .iter_mut()
-                .filter(|key| key.expression.is_none())
-            {
-                key.column += first;
-            }
-            copy.name = self.index_name(&*self.definition(target.oid)?, &copy)?;
-            self.add_index(target, copy, false)?;
-        }
-        Ok(())
     }
+    let comment = |text: &Option<String>| text.clone().filter(|_| including.comments);
+    for check in model.checks.iter().filter(|_| including.constraints) {
+        check_constraint_name(&*change.definition(target.oid)?, &check.name)?;
+        let copy = CheckDef {
+            not_valid: false,
+            comment: comment(&check.comment),
+            ..check.clone()
+        };
+        change.revise(target.oid, |table| table.checks.push(copy))?;
+    }
+    if !including.indexes {
+        return Ok(());
+    }
+    let moved = |positions: &[usize]| positions.iter().map(|c| first + c).collect::<Vec<_>>();
+    if !model.hidden_row_id && !model.primary_key.is_empty() {
+        let (key, include) = (moved(&model.primary_key), moved(&model.primary_key_include));
+        add_primary_key(change, target, None, key, include)?;
+    }
+    for index in &model.indexes {
+        let mut copy = Index {
+            include: moved(&index.include),
+            comment: comment(&index.comment),
+            constraint_comment: comment(&index.constraint_comment),
+            ..index.clone()
+        };
+        for key in copy
+            .columns
+            .iter_mut()
+            .filter(|key| key.expression.is_none())
+        {
+            key.column += first;
+        }
+        copy.name = index_name(&change.catalog, &*change.definition(target.oid)?, &copy)?;
+        add_index(change, target, copy, false)?;
+    }
+    Ok(())
 }

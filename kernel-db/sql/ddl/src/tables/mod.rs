@@ -26,48 +26,55 @@ pub(super) mod texts;
 mod trigger;
 mod truncate;
 
+pub(crate) use constraints::drop_index_of;
+pub(crate) use create_as::select_into;
+pub(crate) use drop::{drop_column, drop_sequence, remove_tables};
+pub(crate) use foreign_keys::{drop_replaced_key_indexes, remove_foreign_key};
+pub(crate) use personal::{check_personal_tables, note_former_columns};
+pub(crate) use sequence::owned_sequences;
+
 use std::sync::Arc;
 
 use super::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Privileges, Relation, Table, no_schema};
+use kernel_sql_engine::catalog::{Catalog, Privileges, Relation, Table, no_schema};
 use kernel_sql_syntax::ddl::tables::{Name, RelationKind, Statement};
 
 impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let tag = |verb: &str, kind: RelationKind| format!("{verb} {}", kind.name().to_uppercase());
         Ok(match self {
-            Self::CreateTable(create) => change.create_table(create)?,
+            Self::CreateTable(create) => create::create_table(change, create)?,
             Self::CreateIndex(create) => {
-                change.create_index(create)?;
+                index::create_index(change, create)?;
                 tag("CREATE", RelationKind::Index)
             }
             Self::CreateSequence(create) => {
-                change.create_sequence(create)?;
+                sequence::create_sequence(change, create)?;
                 tag("CREATE", RelationKind::Sequence)
             }
             Self::CreateTrigger(create) => {
-                change.create_trigger(create)?;
+                trigger::create_trigger(change, create)?;
                 "CREATE TRIGGER".to_string()
             }
             Self::DropTrigger(drop) => {
-                change.drop_trigger(drop)?;
+                trigger::drop_trigger(change, drop)?;
                 "DROP TRIGGER".to_string()
             }
             Self::Alter(alter) => {
-                change.alter_relation(alter)?;
+                alter::alter_relation(change, alter)?;
                 tag("ALTER", alter.kind)
             }
             Self::Drop(drop) => {
-                change.drop_relations(drop)?;
+                drop::drop_relations(change, drop)?;
                 tag("DROP", drop.kind)
             }
             Self::Truncate(truncate) => {
-                change.truncate_tables(truncate)?;
+                truncate::truncate_tables(change, truncate)?;
                 tag("TRUNCATE", RelationKind::Table)
             }
             Self::SetConstraints { names, deferred } => {
-                change.set_constraints(names.as_deref(), *deferred)?;
+                foreign_keys::set_constraints(change, names.as_deref(), *deferred)?;
                 "SET CONSTRAINTS".to_string()
             }
             Self::InDatabases(names, inner) => {
@@ -89,86 +96,74 @@ pub(super) struct Target {
 }
 
 impl Target {
+    fn created(oid: u32) -> Self {
+        Self { oid, is_new: true }
+    }
+
     pub fn existing(oid: u32) -> Self {
         Self { oid, is_new: false }
     }
 }
 
-impl Change<'_> {
-    /// The current definition of a table.
-    pub(super) fn definition(&self, oid: u32) -> Result<Arc<Table>> {
-        let found = self.catalog.table_by_oid(oid).cloned();
-        found.ok_or_else(|| Error::internal("a table vanished while it was changed"))
-    }
+/// Ends a change of a table: gives each foreign key an index, and records the dependencies.
+pub(crate) fn complete(change: &mut Change<'_>, target: Target) -> Result<()> {
+    foreign_keys::maintain_key_indexes(change, target)?;
+    let depends = texts::dependencies(&change.shared(), &*change.definition(target.oid)?);
+    change.revise(target.oid, |table| table.meta.depends = depends)
+}
 
-    /// Changes the definition of a table.
-    pub(super) fn revise<T>(&mut self, oid: u32, edit: impl FnOnce(&mut Table) -> T) -> Result<T> {
-        let mut table = Table::clone(&*self.definition(oid)?);
-        let result = edit(&mut table);
-        self.catalog.put(table);
-        Ok(result)
-    }
+fn find_relation<'a>(catalog: &'a Catalog, name: &Name) -> Option<Relation<'a>> {
+    catalog.relation(name.schema.as_deref(), &name.name)
+}
 
-    /// Ends a change of a table: gives each foreign key an index, and records the dependencies.
-    pub(super) fn complete(&mut self, target: Target) -> Result<()> {
-        self.maintain_key_indexes(target)?;
-        let depends = texts::dependencies(&self.shared(), &*self.definition(target.oid)?);
-        self.revise(target.oid, |table| table.meta.depends = depends)
-    }
-
-    fn find_relation(&self, name: &Name) -> Option<Relation<'_>> {
-        self.catalog.relation(name.schema.as_deref(), &name.name)
-    }
-
-    /// The error for a name that means no relation; `kind` is the kind that was expected.
-    fn no_relation(&self, name: &Name, kind: &str) -> Error {
-        match name.schema.as_deref() {
-            Some(schema) if !self.catalog.has_schema(schema) => no_schema(schema),
-            _ => {
-                let code = if kind == "index" {
-                    sqlstate::UNDEFINED_OBJECT
-                } else {
-                    sqlstate::UNDEFINED_TABLE
-                };
-                Error::new(code, format!("{kind} \"{name}\" does not exist"))
-            }
+/// The error for a name that means no relation; `kind` is the kind that was expected.
+fn no_relation(catalog: &Catalog, name: &Name, kind: &str) -> Error {
+    match name.schema.as_deref() {
+        Some(schema) if !catalog.has_schema(schema) => no_schema(schema),
+        _ => {
+            let code = if kind == "index" {
+                sqlstate::UNDEFINED_OBJECT
+            } else {
+                sqlstate::UNDEFINED_TABLE
+            };
+            Error::new(code, format!("{kind} \"{name}\" does not exist"))
         }
     }
+}
 
-    /// The user's table that `name` means.
-    fn named_table(&self, name: &Name) -> Result<Arc<Table>> {
-        match self.find_relation(name) {
-            Some(Relation::Table(table)) if table.is_system => Err(system_table(table)),
-            Some(Relation::Table(table)) => Ok(Arc::clone(table)),
-            Some(_) => Err(wrong_kind(name, RelationKind::Table)),
-            None => Err(self.no_relation(name, "relation")),
-        }
+/// The user's table that `name` means.
+fn named_table(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
+    match find_relation(catalog, name) {
+        Some(Relation::Table(table)) if table.is_system => Err(system_table(table)),
+        Some(Relation::Table(table)) => Ok(Arc::clone(table)),
+        Some(_) => Err(wrong_kind(name, RelationKind::Table)),
+        None => Err(no_relation(catalog, name, "relation")),
     }
+}
 
-    /// As `named_table`; 42501 unless the current role owns the table.
-    fn owned_table(&self, name: &Name) -> Result<Arc<Table>> {
-        let table = self.named_table(name)?;
-        self.catalog.require_owner(table.secured())?;
-        Ok(table)
-    }
+/// As `named_table`; 42501 unless the current role owns the table.
+fn owned_table(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
+    let table = named_table(catalog, name)?;
+    catalog.require_owner(table.secured())?;
+    Ok(table)
+}
 
-    /// As `named_table`; 42501 unless the current role holds the privilege.
-    fn permitted_table(&self, name: &Name, privilege: Privileges) -> Result<Arc<Table>> {
-        let table = self.named_table(name)?;
-        self.catalog.require(table.secured(), privilege)?;
-        Ok(table)
-    }
+/// As `named_table`; 42501 unless the current role holds the privilege.
+fn permitted_table(catalog: &Catalog, name: &Name, privilege: Privileges) -> Result<Arc<Table>> {
+    let table = named_table(catalog, name)?;
+    catalog.require(table.secured(), privilege)?;
+    Ok(table)
+}
 
-    /// 55006 if a write to the table has a deferred check pending.
-    fn check_no_pending(&self, table: &Table, verb: &str) -> Result<()> {
-        if !self.state.deferred.has_checks_of(table.meta.oid) {
-            return Ok(());
-        }
-        let name = &table.name;
-        let message = format!("cannot {verb} \"{name}\" because it has pending trigger events");
-        Err(Error::new(sqlstate::OBJECT_IN_USE, message)
-            .hint("run SET CONSTRAINTS ALL IMMEDIATE first"))
+/// 55006 if a write to the table has a deferred check pending.
+fn check_no_pending(change: &Change<'_>, table: &Table, verb: &str) -> Result<()> {
+    if !change.state.deferred.has_checks_of(table.meta.oid) {
+        return Ok(());
     }
+    let name = &table.name;
+    let message = format!("cannot {verb} \"{name}\" because it has pending trigger events");
+    Err(Error::new(sqlstate::OBJECT_IN_USE, message)
+        .hint("run SET CONSTRAINTS ALL IMMEDIATE first"))
 }
 
 fn system_table(table: &Table) -> Error {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::super::Change;
 use super::is_temporary;
+use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{PG_TEMP, Schema, Table};
+use kernel_sql_engine::catalog::{Catalog, PG_TEMP, Schema, Table};
 use kernel_sql_syntax::ddl::tables::Name;
 
 /// The longest name in bytes that is chosen.
@@ -113,53 +113,61 @@ pub(super) fn constraint_name(
     }
 }
 
-impl Change<'_> {
-    /// 42P07 if a relation in the schema has the name.
-    pub(super) fn check_relation_name(&self, schema: u32, name: &str) -> Result<()> {
-        match self.catalog.relation_in(schema, name) {
-            None => Ok(()),
-            Some(_) => Err(Error::new(
+/// 42P07 if a relation in the schema has the name.
+pub(super) fn check_relation_name(catalog: &Catalog, schema: u32, name: &str) -> Result<()> {
+    match catalog.relation_in(schema, name) {
+        None => Ok(()),
+        Some(_) => Err(Error::new(
+            sqlstate::DUPLICATE_TABLE,
+            format!("relation \"{name}\" already exists"),
+        )),
+    }
+}
+
+/// Returns false, after a notice, if IF NOT EXISTS finds the name taken.
+pub(super) fn may_create(
+    change: &mut Change<'_>,
+    schema: u32,
+    name: &str,
+    if_not_exists: bool,
+) -> Result<bool> {
+    match check_relation_name(&change.catalog, schema, name) {
+        Err(error) if if_not_exists => {
+            change.tell(
                 sqlstate::DUPLICATE_TABLE,
-                format!("relation \"{name}\" already exists"),
-            )),
+                format!("{}, skipping", error.message()),
+            );
+            Ok(false)
         }
+        checked => checked.map(|()| true),
     }
+}
 
-    /// Returns false, after a notice, if IF NOT EXISTS finds the name taken.
-    pub(super) fn may_create(
-        &mut self,
-        schema: u32,
-        name: &str,
-        if_not_exists: bool,
-    ) -> Result<bool> {
-        match self.check_relation_name(schema, name) {
-            Err(error) if if_not_exists => {
-                self.tell(
-                    sqlstate::DUPLICATE_TABLE,
-                    format!("{}, skipping", error.message()),
-                );
-                Ok(false)
-            }
-            checked => checked.map(|()| true),
-        }
+/// The schema of a new table or sequence.
+pub(super) fn schema_for(
+    change: &mut Change<'_>,
+    name: &Name,
+    temporary: bool,
+) -> Result<Arc<Schema>> {
+    let given = name.schema.as_deref();
+    if temporary && given.is_some_and(|schema| !is_temporary(schema)) {
+        let message = "cannot create temporary relation in non-temporary schema";
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
+    change
+        .catalog
+        .creation_schema(given.or(temporary.then_some(PG_TEMP)))
+}
 
-    /// The schema of a new table or sequence.
-    pub(super) fn schema_for(&mut self, name: &Name, temporary: bool) -> Result<Arc<Schema>> {
-        let given = name.schema.as_deref();
-        if temporary && given.is_some_and(|schema| !is_temporary(schema)) {
-            let message = "cannot create temporary relation in non-temporary schema";
-            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-        }
-        self.catalog
-            .creation_schema(given.or(temporary.then_some(PG_TEMP)))
-    }
-
-    /// A free name for an index or a sequence of `table`.
-    pub(super) fn relation_name(&self, table: &Table, columns: &[String], label: &str) -> String {
-        choose(&table.name, columns, label, |name| {
-            self.catalog.relation_in(table.meta.parent, name).is_some()
-                || Constraint::named(table, name).is_some()
-        })
-    }
+/// A free name for an index or a sequence of `table`.
+pub(super) fn relation_name(
+    catalog: &Catalog,
+    table: &Table,
+    columns: &[String],
+    label: &str,
+) -> String {
+    choose(&table.name, columns, label, |name| {
+        catalog.relation_in(table.meta.parent, name).is_some()
+            || Constraint::named(table, name).is_some()
+    })
 }

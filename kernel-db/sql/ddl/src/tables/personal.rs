@@ -2,8 +2,8 @@
 //!
 //! Like the parameters of capture, they are not among a table's `reloptions`.
 
-use super::super::Change;
 use super::storage::{column_positions, option_name, option_value};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Personal, Table};
 use kernel_sql_types::DataType::{Int2, Int4, Int8, Text, Uuid, Varchar};
@@ -48,33 +48,31 @@ pub(super) fn reset_personal(table: &mut Table, options: &[String]) {
     }
 }
 
-impl Change<'_> {
-    /// Maintains [`Table::former_columns`].
-    pub(crate) fn note_former_columns(&mut self, before: &Catalog) {
-        for oid in self.catalog.changed().collect::<Vec<_>>() {
-            let old = before.table_by_oid(oid);
-            let old = old.filter(|old| old.capture.is_some() || old.personal.is_some());
-            let (Some(old), Some(new)) = (old, self.catalog.table_by_oid(oid)) else {
-                continue;
-            };
-            let mut new = Table::clone(new);
-            for (position, column) in old.visible_columns().iter().enumerate() {
-                let now = new.position_of(old.number_of(position));
-                if now.is_none_or(|at| new.columns[at].name != column.name) {
-                    new.former_columns.insert(column.name.clone());
-                }
+/// Maintains [`Table::former_columns`].
+pub(crate) fn note_former_columns(change: &mut Change<'_>, before: &Catalog) {
+    for oid in change.catalog.changed().collect::<Vec<_>>() {
+        let old = before.table_by_oid(oid);
+        let old = old.filter(|old| old.capture.is_some() || old.personal.is_some());
+        let (Some(old), Some(new)) = (old, change.catalog.table_by_oid(oid)) else {
+            continue;
+        };
+        let mut new = Table::clone(new);
+        for (position, column) in old.visible_columns().iter().enumerate() {
+            let now = new.position_of(old.number_of(position));
+            if now.is_none_or(|at| new.columns[at].name != column.name) {
+                new.former_columns.insert(column.name.clone());
             }
-            self.catalog.put(new);
         }
+        change.catalog.put(new);
     }
+}
 
-    /// Refuses any statement that leaves a table whose personal values could not be erased.
-    pub(crate) fn check_personal_tables(&self) -> Result<()> {
-        let changed = self.catalog.changed();
-        let tables = changed.filter_map(|oid| self.catalog.table_by_oid(oid));
-        let mut marked = tables.filter(|table| table.personal.is_some());
-        marked.try_for_each(|table| check(table))
-    }
+/// Refuses any statement that leaves a table whose personal values could not be erased.
+pub(crate) fn check_personal_tables(catalog: &Catalog) -> Result<()> {
+    let changed = catalog.changed();
+    let tables = changed.filter_map(|oid| catalog.table_by_oid(oid));
+    let mut marked = tables.filter(|table| table.personal.is_some());
+    marked.try_for_each(|table| check(table))
 }
 
 fn check(table: &Table) -> Result<()> {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::super::Change;
 use super::Target;
 use super::capture::is_capture_option;
 use super::duties::is_duty_option;
 use super::personal::is_personal_option;
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
 use kernel_sql_engine::catalog::{Index, IndexState, Table};
@@ -21,85 +21,91 @@ pub(super) fn same_columns(table: &Table) -> Vec<Expr> {
         .collect()
 }
 
-impl Change<'_> {
-    /// Gives `table` a storage id without rows, so that all its indexes are complete.
-    pub(super) fn assign_storage(&mut self, table: &mut Table) {
-        table.id = self.catalog.take_id();
-        table.since = Some(self.next_version());
-        for index in table
-            .indexes
-            .iter_mut()
-            .filter(|i| i.state == IndexState::WriteOnly)
-        {
-            (index.state, index.since) = (IndexState::Ready, table.since);
-        }
+/// Gives `table` a storage id without rows, so that all its indexes are complete.
+pub(super) fn assign_storage(change: &mut Change<'_>, table: &mut Table) {
+    table.id = change.catalog.take_id();
+    table.since = Some(change.next_version());
+    for index in table
+        .indexes
+        .iter_mut()
+        .filter(|i| i.state == IndexState::WriteOnly)
+    {
+        (index.state, index.since) = (IndexState::Ready, table.since);
     }
+}
 
-    /// Replaces the target's definition by `new`, and its rows by those that `columns` computes
-    /// from them.
-    pub(super) fn rewrite(
-        &mut self,
-        target: Target,
-        mut new: Table,
-        columns: &[Expr],
-    ) -> Result<()> {
-        new.reset_layout();
-        if target.is_new {
-            self.catalog.put(new);
-            return Ok(());
-        }
-        let old = self.definition(target.oid)?;
-        self.lock_table(&old)?;
-        self.assign_storage(&mut new);
-        self.drop_rows(old.id);
-        // Rows in the old format cannot be read with the new definition.
-        for emptied in new.emptied.drain(..) {
-            self.drop_rows(emptied.id);
-        }
-        self.catalog.put(new);
-        let mut rules = self.current_rules(target)?;
-        let table = Arc::clone(&rules.table);
-        rules
-            .checks
-            .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
-        self.as_owner(&rules, |ctx| rebuild::copy_rows(&old, columns, &rules, ctx))
+/// Replaces the target's definition by `new`, and its rows by those that `columns` computes
+/// from them.
+pub(super) fn rewrite(
+    change: &mut Change<'_>,
+    target: Target,
+    mut new: Table,
+    columns: &[Expr],
+) -> Result<()> {
+    new.reset_layout();
+    if target.is_new {
+        change.catalog.put(new);
+        return Ok(());
     }
+    let old = change.definition(target.oid)?;
+    change.lock_table(&old)?;
+    assign_storage(change, &mut new);
+    change.drop_rows(old.id);
+    // Rows in the old format cannot be read with the new definition.
+    for emptied in new.emptied.drain(..) {
+        change.drop_rows(emptied.id);
+    }
+    change.catalog.put(new);
+    let mut rules = current_rules(change, target)?;
+    let table = Arc::clone(&rules.table);
+    rules
+        .checks
+        .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
+    as_owner(change, &rules, |ctx| {
+        rebuild::copy_rows(&old, columns, &rules, ctx)
+    })
+}
 
-    pub(super) fn current_rules(&self, target: Target) -> Result<RowRules> {
-        let table = self.definition(target.oid)?;
-        bind::table_rules(&self.shared().as_owner_of(&table), &table)
-    }
+fn current_rules(change: &Change<'_>, target: Target) -> Result<RowRules> {
+    let table = change.definition(target.oid)?;
+    bind::table_rules(&change.shared().as_owner_of(&table), &table)
+}
 
-    fn as_owner(
-        &mut self,
-        rules: &RowRules,
-        work: impl FnOnce(&mut ExecCtx<'_>) -> Result<()>,
-    ) -> Result<()> {
-        self.with_executor_in(&self.shared().as_owner_of(&rules.table), work)
-    }
+fn as_owner(
+    change: &mut Change<'_>,
+    rules: &RowRules,
+    work: impl FnOnce(&mut ExecCtx<'_>) -> Result<()>,
+) -> Result<()> {
+    change.with_executor_in(&change.shared().as_owner_of(&rules.table), work)
+}
 
-    /// Checks the existing rows against the NOT NULL constraints, and against one check.
-    pub(super) fn validate_rows(&mut self, target: Target, check: Option<&str>) -> Result<()> {
-        if target.is_new {
-            return Ok(());
-        }
-        let mut rules = self.current_rules(target)?;
-        rules
-            .checks
-            .retain(|(name, _)| Some(name.as_str()) == check);
-        self.lock_table(&rules.table)?;
-        self.as_owner(&rules, |ctx| rebuild::validate_rows(&rules, ctx))
+/// Checks the existing rows against the NOT NULL constraints, and against one check.
+pub(super) fn validate_rows(
+    change: &mut Change<'_>,
+    target: Target,
+    check: Option<&str>,
+) -> Result<()> {
+    if target.is_new {
+        return Ok(());
     }
+    let mut rules = current_rules(change, target)?;
+    rules
+        .checks
+        .retain(|(name, _)| Some(name.as_str()) == check);
+    change.lock_table(&rules.table)?;
+    as_owner(change, &rules, |ctx| rebuild::validate_rows(&rules, ctx))
+}
 
-    /// Writes the entries of an index that the table's definition already lists.
-    pub(super) fn build_index(&mut self, target: Target, index: &Index) -> Result<()> {
-        if target.is_new {
-            return Ok(());
-        }
-        let rules = self.current_rules(target)?;
-        self.lock_table(&rules.table)?;
-        self.as_owner(&rules, |ctx| rebuild::build_index(&rules, index, ctx))
+/// Writes the entries of an index that the table's definition already lists.
+pub(super) fn build_index(change: &mut Change<'_>, target: Target, index: &Index) -> Result<()> {
+    if target.is_new {
+        return Ok(());
     }
+    let rules = current_rules(change, target)?;
+    change.lock_table(&rules.table)?;
+    as_owner(change, &rules, |ctx| {
+        rebuild::build_index(&rules, index, ctx)
+    })
 }
 
 /// The next id for an index or a foreign key of `table`.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use sqlparser::ast::Expr;
 
-use super::super::Change;
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{self, Definition, stored};
 use kernel_sql_engine::catalog::{
@@ -195,29 +195,27 @@ pub(super) fn next_value(catalog: &Catalog, sequence: &Sequence) -> String {
     format!("nextval('{}'::regclass)", name.replace('\'', "''"))
 }
 
-impl Change<'_> {
-    /// The text to store for `expr`. It means the same under any search path.
-    pub(super) fn stored_text(&self, expr: &Expr) -> String {
-        stored::qualify(&self.catalog, expr).0
-    }
+/// The text to store for `expr`. It means the same under any search path.
+pub(super) fn stored_text(catalog: &Catalog, expr: &Expr) -> String {
+    stored::qualify(catalog, expr).0
+}
 
-    /// Binds an index expression, a predicate or a generation expression. 42P17 unless its value
-    /// depends on the row alone.
-    pub(super) fn immutable(
-        &self,
-        table: &Table,
-        text: &str,
-        column: Option<&ColumnDef>,
-        place: &str,
-    ) -> Result<Definition> {
-        let bound = bind::bind_definition(&self.shared(), table, text, column, place)?;
-        match bound.is_immutable() {
-            true => Ok(bound),
-            false => Err(Error::new(
-                sqlstate::INVALID_OBJECT_DEFINITION,
-                format!("functions in {place} must be marked IMMUTABLE"),
-            )),
-        }
+/// Binds an index expression, a predicate or a generation expression. 42P17 unless its value
+/// depends on the row alone.
+pub(super) fn immutable(
+    change: &Change<'_>,
+    table: &Table,
+    text: &str,
+    column: Option<&ColumnDef>,
+    place: &str,
+) -> Result<Definition> {
+    let bound = bind::bind_definition(&change.shared(), table, text, column, place)?;
+    match bound.is_immutable() {
+        true => Ok(bound),
+        false => Err(Error::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("functions in {place} must be marked IMMUTABLE"),
+        )),
     }
 }
 

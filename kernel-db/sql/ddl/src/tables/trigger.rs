@@ -5,149 +5,145 @@ use std::sync::Arc;
 
 use sqlparser::ast::{self, Expr};
 
-use super::super::Change;
-use super::{Target, column_of};
+use super::texts::stored_text;
+use super::{Target, column_of, complete, find_relation, owned_table, permitted_table};
+use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::stored;
-use kernel_sql_engine::catalog::{Privileges, Relation, Table, Trigger, TriggerEvent};
+use kernel_sql_engine::catalog::{Catalog, Privileges, Relation, Table, Trigger, TriggerEvent};
 use kernel_sql_syntax::ddl::tables::{CreateTrigger, DropTrigger, Name};
 use kernel_sql_syntax::{ident, parser, walk};
 
-impl Change<'_> {
-    pub(super) fn create_trigger(&mut self, create: &CreateTrigger) -> Result<()> {
-        if let Some(Relation::View(_)) = self.find_relation(&create.table) {
-            return Err(Error::unsupported("a trigger on a view"));
+pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) -> Result<()> {
+    if let Some(Relation::View(_)) = find_relation(&change.catalog, &create.table) {
+        return Err(Error::unsupported("a trigger on a view"));
+    }
+    let table = permitted_table(&change.catalog, &create.table, Privileges::TRIGGER)?;
+    let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
+    let mut trigger = Trigger {
+        function: trigger_function(&change.catalog, &create.function)?,
+        columns: create.columns.iter().map(number).collect::<Result<_>>()?,
+        name: create.name.clone(),
+        is_before: create.is_before,
+        is_per_row: create.is_per_row,
+        events: create.events.clone(),
+        condition: None,
+        arguments: create.arguments.clone(),
+    };
+    if let Some(condition) = &create.condition {
+        let condition = &without_stars(condition);
+        trigger.condition = Some(stored_text(&change.catalog, condition));
+        check_condition(change, &table, &trigger, condition)?;
+    }
+    let place = table
+        .triggers
+        .binary_search_by(|own| own.name.cmp(&trigger.name));
+    if place.is_ok() && !create.or_replace {
+        let (name, table) = (&trigger.name, &table.name);
+        let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
+        return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    change.revise(table.meta.oid, |table| match place {
+        Ok(at) => table.triggers[at] = trigger,
+        Err(at) => table.triggers.insert(at, trigger),
+    })?;
+    complete(change, Target::existing(table.meta.oid))
+}
+
+fn trigger_function(catalog: &Catalog, name: &Name) -> Result<u32> {
+    let overloads = catalog.functions_in(name.schema.as_deref(), &name.name);
+    match overloads.iter().find(|def| def.inputs().next().is_none()) {
+        Some(def) if def.options.is_trigger => {
+            catalog.require(def.secured(), Privileges::EXECUTE)?;
+            Ok(def.id)
         }
-        let table = self.permitted_table(&create.table, Privileges::TRIGGER)?;
-        let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
-        let mut trigger = Trigger {
-            function: self.trigger_function(&create.function)?,
-            columns: create.columns.iter().map(number).collect::<Result<_>>()?,
-            name: create.name.clone(),
-            is_before: create.is_before,
-            is_per_row: create.is_per_row,
-            events: create.events.clone(),
-            condition: None,
-            arguments: create.arguments.clone(),
+        Some(_) => Err(Error::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("function {name} must return type trigger"),
+        )),
+        None => Err(Error::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function {name}() does not exist"),
+        )),
+    }
+}
+
+/// Binds WHEN over a table that has a column for each field of NEW and OLD.
+fn check_condition(
+    change: &Change<'_>,
+    table: &Arc<Table>,
+    trigger: &Trigger,
+    condition: &Expr,
+) -> Result<()> {
+    let mut flat = condition.clone();
+    let mut both = Table::default();
+    for row in ["new", "old"] {
+        for column in table.visible_columns() {
+            let name = format!("{row}.{}", column.name);
+            both.columns
+                .push(kernel_sql_engine::catalog::ColumnDef::new(
+                    name,
+                    column.data_type,
+                ));
+        }
+    }
+    let mut rows = Vec::new();
+    let _ = walk::expressions_mut(&mut flat, |node| {
+        let (row, replacement) = match &*node {
+            Expr::CompoundIdentifier(parts) if parts.len() == 2 => {
+                let name = format!("{}.{}", ident(&parts[0]), ident(&parts[1]));
+                (
+                    ident(&parts[0]),
+                    Expr::Identifier(stored::identifier(&name)),
+                )
+            }
+            Expr::Identifier(name) if ["new", "old"].contains(&&*ident(name)) => {
+                (ident(name), Expr::value(ast::Value::Null))
+            }
+            _ => return ControlFlow::<()>::Continue(()),
         };
-        if let Some(condition) = &create.condition {
-            let condition = &without_stars(condition);
-            trigger.condition = Some(self.stored_text(condition));
-            self.check_condition(&table, &trigger, condition)?;
-        }
-        let place = table
-            .triggers
-            .binary_search_by(|own| own.name.cmp(&trigger.name));
-        if place.is_ok() && !create.or_replace {
-            let (name, table) = (&trigger.name, &table.name);
-            let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
-            return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
-        }
-        self.revise(table.meta.oid, |table| match place {
-            Ok(at) => table.triggers[at] = trigger,
-            Err(at) => table.triggers.insert(at, trigger),
+        rows.push(row);
+        *node = replacement;
+        ControlFlow::Continue(())
+    });
+    check_rows(trigger, &rows)?;
+    let place = "trigger WHEN condition";
+    let bound = kernel_sql_engine::bind::bind_definition(
+        &change.shared(),
+        &both,
+        &flat.to_string(),
+        None,
+        place,
+    )?;
+    super::texts::require_boolean(&bound, "WHEN")
+}
+
+pub(super) fn drop_trigger(change: &mut Change<'_>, drop: &DropTrigger) -> Result<()> {
+    let DropTrigger { name, table, .. } = drop;
+    if drop.if_exists && find_relation(&change.catalog, table).is_none() {
+        change.tell(
+            sqlstate::SUCCESSFUL_COMPLETION,
+            format!("relation \"{table}\" does not exist, skipping"),
+        );
+        return Ok(());
+    }
+    let found = owned_table(&change.catalog, table)?;
+    if found.triggers.iter().any(|own| own.name == *name) {
+        change.revise(found.meta.oid, |table| {
+            table.triggers.retain(|own| own.name != *name)
         })?;
-        self.complete(Target::existing(table.meta.oid))
+        return complete(change, Target::existing(found.meta.oid));
     }
-
-    fn trigger_function(&self, name: &Name) -> Result<u32> {
-        let overloads = self
-            .catalog
-            .functions_in(name.schema.as_deref(), &name.name);
-        match overloads.iter().find(|def| def.inputs().next().is_none()) {
-            Some(def) if def.options.is_trigger => {
-                self.catalog.require(def.secured(), Privileges::EXECUTE)?;
-                Ok(def.id)
-            }
-            Some(_) => Err(Error::new(
-                sqlstate::INVALID_OBJECT_DEFINITION,
-                format!("function {name} must return type trigger"),
-            )),
-            None => Err(Error::new(
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("function {name}() does not exist"),
-            )),
-        }
+    if !drop.if_exists {
+        let message = format!(
+            "trigger \"{name}\" for table \"{}\" does not exist",
+            found.name
+        );
+        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     }
-
-    /// Binds WHEN over a table that has a column for each field of NEW and OLD.
-    fn check_condition(
-        &self,
-        table: &Arc<Table>,
-        trigger: &Trigger,
-        condition: &Expr,
-    ) -> Result<()> {
-        let mut flat = condition.clone();
-        let mut both = Table::default();
-        for row in ["new", "old"] {
-            for column in table.visible_columns() {
-                let name = format!("{row}.{}", column.name);
-                both.columns
-                    .push(kernel_sql_engine::catalog::ColumnDef::new(
-                        name,
-                        column.data_type,
-                    ));
-            }
-        }
-        let mut rows = Vec::new();
-        let _ = walk::expressions_mut(&mut flat, |node| {
-            let (row, replacement) = match &*node {
-                Expr::CompoundIdentifier(parts) if parts.len() == 2 => {
-                    let name = format!("{}.{}", ident(&parts[0]), ident(&parts[1]));
-                    (
-                        ident(&parts[0]),
-                        Expr::Identifier(stored::identifier(&name)),
-                    )
-                }
-                Expr::Identifier(name) if ["new", "old"].contains(&&*ident(name)) => {
-                    (ident(name), Expr::value(ast::Value::Null))
-                }
-                _ => return ControlFlow::<()>::Continue(()),
-            };
-            rows.push(row);
-            *node = replacement;
-            ControlFlow::Continue(())
-        });
-        check_rows(trigger, &rows)?;
-        let place = "trigger WHEN condition";
-        let bound = kernel_sql_engine::bind::bind_definition(
-            &self.shared(),
-            &both,
-            &flat.to_string(),
-            None,
-            place,
-        )?;
-        super::texts::require_boolean(&bound, "WHEN")
-    }
-
-    pub(super) fn drop_trigger(&mut self, drop: &DropTrigger) -> Result<()> {
-        let DropTrigger { name, table, .. } = drop;
-        if drop.if_exists && self.find_relation(table).is_none() {
-            self.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("relation \"{table}\" does not exist, skipping"),
-            );
-            return Ok(());
-        }
-        let found = self.owned_table(table)?;
-        if found.triggers.iter().any(|own| own.name == *name) {
-            self.revise(found.meta.oid, |table| {
-                table.triggers.retain(|own| own.name != *name)
-            })?;
-            return self.complete(Target::existing(found.meta.oid));
-        }
-        if !drop.if_exists {
-            let message = format!(
-                "trigger \"{name}\" for table \"{}\" does not exist",
-                found.name
-            );
-            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
-        }
-        let message =
-            format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
-        self.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
-        Ok(())
-    }
+    let message = format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
+    change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+    Ok(())
 }
 
 /// Writes `OLD.*` as `OLD`, which is the same row.
