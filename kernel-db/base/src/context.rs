@@ -119,11 +119,8 @@ impl SettingChange {
             false => CHANGE_SEVERITY,
         };
         Notice {
-            severity: severity.to_string(),
-            sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_string(),
-            message: self.name,
             detail: self.value,
-            hint: None,
+            ..Notice::new(severity, sqlstate::SUCCESSFUL_COMPLETION, self.name)
         }
     }
 

@@ -65,6 +65,31 @@ pub struct Notice {
     pub hint: Option<String>,
 }
 
+impl Notice {
+    /// A notice without detail or hint.
+    pub fn new(severity: &str, sqlstate: &str, message: impl Into<String>) -> Self {
+        Self {
+            severity: severity.to_string(),
+            sqlstate: sqlstate.to_string(),
+            message: message.into(),
+            detail: None,
+            hint: None,
+        }
+    }
+
+    pub fn warning(sqlstate: &str, message: impl Into<String>) -> Self {
+        Self::new("WARNING", sqlstate, message)
+    }
+
+    /// A warning with the SQLSTATE, message and hint of `error`.
+    pub fn warning_of(error: &Error) -> Self {
+        Self {
+            hint: error.get_hint().map(str::to_string),
+            ..Self::warning(error.sqlstate(), error.message())
+        }
+    }
+}
+
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Runs what a client asked for. A panic is that request's error, XX000, and nobody else's: the caller drops what it has written.

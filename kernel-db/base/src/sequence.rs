@@ -125,13 +125,8 @@ pub struct Drawn {
 
 impl Drawn {
     pub fn into_notice(self) -> Notice {
-        Notice {
-            severity: DRAWN_SEVERITY.to_owned(),
-            sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_owned(),
-            message: format!("{} {} {}", self.oid, self.value, self.is_last),
-            detail: None,
-            hint: None,
-        }
+        let message = format!("{} {} {}", self.oid, self.value, self.is_last);
+        Notice::new(DRAWN_SEVERITY, sqlstate::SUCCESSFUL_COMPLETION, message)
     }
 
     pub fn from_notice(notice: &Notice) -> Option<Self> {

@@ -162,13 +162,7 @@ pub fn aborted() -> Error {
 
 /// The reply of a command, with a warning if it had nothing to do.
 pub fn done(tag: &str, warning: Option<(&str, &str)>) -> Outcome {
-    let notice = |(sqlstate, message): (&str, &str)| Notice {
-        severity: "WARNING".to_owned(),
-        sqlstate: sqlstate.to_owned(),
-        message: message.to_owned(),
-        detail: None,
-        hint: None,
-    };
+    let notice = |(sqlstate, message): (&str, &str)| Notice::warning(sqlstate, message);
     Outcome {
         rows: Vec::new(),
         tag: tag.to_owned(),

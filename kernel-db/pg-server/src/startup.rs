@@ -91,21 +91,11 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
                 if error.sqlstate() != sqlstate::FEATURE_NOT_SUPPORTED {
                     return Err(error);
                 }
-                hello.warnings.push(warning(&error));
+                hello.warnings.push(Notice::warning_of(&error));
             }
         }
     }
     Ok(())
-}
-
-fn warning(error: &Error) -> Notice {
-    Notice {
-        severity: "WARNING".to_owned(),
-        sqlstate: error.sqlstate().to_owned(),
-        message: error.message().to_owned(),
-        detail: None,
-        hint: error.get_hint().map(str::to_owned),
-    }
 }
 
 fn parse_session(value: &str) -> Result<u128> {

@@ -180,11 +180,8 @@ fn apply_identity(catalog: &Catalog, login: &Login, context: &mut Context) -> Re
             Err(error) => {
                 context.settings.remove(name);
                 warnings.push(Notice {
-                    severity: "WARNING".to_owned(),
-                    sqlstate: error.sqlstate().to_owned(),
-                    message: error.message().to_owned(),
                     detail: Some(format!("The stored default of \"{name}\" is ignored.")),
-                    hint: None,
+                    ..Notice::warning(error.sqlstate(), error.message())
                 });
             }
         }
@@ -202,14 +199,11 @@ fn find<'a>(
     match (catalog.database_entry(name), catalog.database(DEFAULT_NAME)) {
         (Some(found), _) if !found.dropped => Ok((found, None)),
         (None, Some(default)) if fallback => {
+            let message = format!("{message}; connected to \"{DEFAULT_NAME}\" instead");
+            let hint = format!("connect to \"{DEFAULT_NAME}\", or run CREATE DATABASE");
             let warning = Notice {
-                severity: "WARNING".to_string(),
-                sqlstate: sqlstate::WARNING.to_string(),
-                message: format!("{message}; connected to \"{DEFAULT_NAME}\" instead"),
-                detail: None,
-                hint: Some(format!(
-                    "connect to \"{DEFAULT_NAME}\", or run CREATE DATABASE"
-                )),
+                hint: Some(hint),
+                ..Notice::warning(sqlstate::WARNING, message)
             };
             Ok((default, Some(warning)))
         }
@@ -220,11 +214,5 @@ fn find<'a>(
 /// The warning for a new connection to a cluster whose restore is unfinished.
 fn unfinished_warning(catalog: &Catalog) -> Option<Notice> {
     let error = catalog.unfinished_restore()?.unfinished_error();
-    Some(Notice {
-        severity: "WARNING".to_string(),
-        sqlstate: sqlstate::WARNING.to_string(),
-        message: error.message().to_string(),
-        detail: None,
-        hint: error.get_hint().map(str::to_string),
-    })
+    Some(Notice::warning_of(&error.recode(sqlstate::WARNING)))
 }

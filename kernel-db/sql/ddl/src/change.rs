@@ -270,25 +270,24 @@ impl Change<'_> {
     }
 
     /// Adds a notice to the statement's response.
-    pub fn tell(&mut self, sqlstate: &str, message: String) {
-        self.add_notice("NOTICE", sqlstate, message);
+    pub fn tell(&mut self, message: impl Into<String>) {
+        let notice = Notice::new("NOTICE", sqlstate::SUCCESSFUL_COMPLETION, message);
+        self.notices.push(notice);
     }
 
     pub fn warn(&mut self, sqlstate: &str, message: String) {
-        self.add_notice("WARNING", sqlstate, message);
+        self.notices.push(Notice::warning(sqlstate, message));
     }
 
-    fn add_notice(&mut self, severity: &str, sqlstate: &str, message: String) {
-        self.notify(Notice {
-            severity: severity.to_string(),
-            sqlstate: sqlstate.to_string(),
-            message,
-            detail: None,
-            hint: None,
-        });
+    /// Reports the error that IF EXISTS suppresses as a notice.
+    pub fn skip_missing(&mut self, error: &Error) {
+        self.tell(format!("{}, skipping", error.message()));
     }
 
-    pub fn notify(&mut self, notice: Notice) {
+    /// Reports the error that IF NOT EXISTS suppresses as a notice with the same SQLSTATE.
+    pub fn skip_existing(&mut self, error: &Error) {
+        let message = format!("{}, skipping", error.message());
+        let notice = Notice::new("NOTICE", error.sqlstate(), message);
         self.notices.push(notice);
     }
 

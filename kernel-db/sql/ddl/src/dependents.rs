@@ -105,10 +105,7 @@ pub(super) fn remove_dependents(
     for dependent in dependents {
         // An earlier one may have taken it along.
         if let Some(shown) = describe(&change.catalog, &dependent) {
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("drop cascades to {shown}"),
-            );
+            change.tell(format!("drop cascades to {shown}"));
             stacker::maybe_grow(256 << 10, 2 << 20, || {
                 remove_dependent(change, &dependent, &shown)
             })?;

@@ -106,10 +106,8 @@ fn add_label(
     let mut def = named_enum(&change.catalog, name)?;
     change.catalog.require_owner(def.secured())?;
     if if_not_exists && def.position(label).is_some() {
-        change.tell(
-            sqlstate::DUPLICATE_OBJECT,
-            format!("enum label \"{label}\" already exists, skipping"),
-        );
+        let message = format!("enum label \"{label}\" already exists");
+        change.skip_existing(&Error::new(sqlstate::DUPLICATE_OBJECT, message));
         return Ok(());
     }
     let at = match neighbor {
@@ -179,10 +177,7 @@ fn drop_enum(
 ) -> Result<()> {
     let def = match named_enum(&change.catalog, name) {
         Err(error) if if_exists && error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_missing(&error);
             return Ok(());
         }
         found => found?,

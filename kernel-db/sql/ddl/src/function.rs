@@ -29,7 +29,7 @@ pub(super) fn create_function(
     if change.catalog.schema_name(&def.meta) == PUBLIC && is_built_in(&def.name, &types) {
         let name = &def.name;
         let message = format!("function \"{name}\" is built in, skipping");
-        change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+        change.tell(message);
         return Ok(());
     }
     let schema = change.catalog.schema_name(&def.meta);
@@ -289,10 +289,9 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
                 release(change, *id, &what, cascade)?;
                 change.catalog.remove(*id);
             }
-            [] if drop.if_exists => change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("function {name} does not exist, skipping"),
-            ),
+            [] if drop.if_exists => {
+                change.tell(format!("function {name} does not exist, skipping"))
+            }
             [] => {
                 return Err(Error::new(
                     sqlstate::UNDEFINED_FUNCTION,

@@ -67,7 +67,7 @@ pub(super) fn add_member(
         Some(&has_option) if has_option || !admin => {
             let own = &member.name;
             let message = format!("role \"{own}\" is already a member of role \"{name}\"");
-            change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+            change.tell(message);
         }
         _ => {
             member.member_of.insert(role, admin);

@@ -28,10 +28,7 @@ impl DdlStatement for PolicyStatement {
                 if if_exists
                     && (is_missing(&error) || error.sqlstate() == sqlstate::UNDEFINED_OBJECT) =>
             {
-                change.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("{}, skipping", error.message()),
-                );
+                change.skip_missing(&error);
             }
             done => done?,
         }

@@ -177,7 +177,7 @@ fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOptio
             RoleOption::Password(None) => role.password = None,
             RoleOption::Password(Some(password)) if password.is_empty() => {
                 let message = "empty string is not a valid password, clearing password";
-                change.tell(sqlstate::SUCCESSFUL_COMPLETION, message.to_string());
+                change.tell(message);
                 role.password = None;
             }
             RoleOption::Password(Some(password)) => role.password = Some(verifier(password)?),
@@ -229,10 +229,7 @@ fn drop_role(change: &mut Change<'_>, name: &str, if_exists: bool) -> Result<()>
     require_role_manager(&change.catalog, &Role::default(), "drop")?;
     let role = match change.catalog.existing_role(name) {
         Err(error) if if_exists => {
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_missing(&error);
             return Ok(());
         }
         found => Role::clone(found?),

@@ -36,10 +36,7 @@ pub(super) fn create_schema(
     require_member(&change.catalog, owner)?;
     match check_schema_name(&change.catalog, &name) {
         Err(error) if if_not_exists && error.sqlstate() == sqlstate::DUPLICATE_SCHEMA => {
-            change.tell(
-                sqlstate::DUPLICATE_SCHEMA,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_existing(&error);
             return Ok(());
         }
         checked => checked?,
@@ -90,10 +87,7 @@ pub(super) fn alter(
     let object = match owned_target(change, target) {
         Err(error) if if_exists && is_missing(&error) => {
             let name = target.name();
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("relation \"{name}\" does not exist, skipping"),
-            );
+            change.tell(format!("relation \"{name}\" does not exist, skipping"));
             return Ok(());
         }
         found => found?,

@@ -124,10 +124,7 @@ pub(super) fn drop_database(
         if !if_exists {
             return Err(no_database(name));
         }
-        change.tell(
-            sqlstate::SUCCESSFUL_COMPLETION,
-            format!("database \"{name}\" does not exist, skipping"),
-        );
+        change.tell(format!("database \"{name}\" does not exist, skipping"));
         return Ok(());
     };
     change.catalog.require_owner(database.secured())?;

@@ -35,10 +35,7 @@ pub(super) fn drop_targets(
                 roots.push(object);
             }
             Err(error) if if_exists && is_missing(&error) => {
-                change.tell(
-                    sqlstate::SUCCESSFUL_COMPLETION,
-                    format!("{}, skipping", error.message()),
-                );
+                change.skip_missing(&error);
             }
             Err(error) => return Err(error),
         }
@@ -191,14 +188,14 @@ fn report(
                 .detail(lines)
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }
-        1 => change.tell(sqlstate::SUCCESSFUL_COMPLETION, lines),
-        count => change.notify(Notice {
-            severity: "NOTICE".to_string(),
-            sqlstate: sqlstate::SUCCESSFUL_COMPLETION.to_string(),
-            message: format!("drop cascades to {count} other objects"),
-            detail: Some(lines),
-            hint: None,
-        }),
+        1 => change.tell(lines),
+        count => {
+            let message = format!("drop cascades to {count} other objects");
+            change.notices.push(Notice {
+                detail: Some(lines),
+                ..Notice::new("NOTICE", sqlstate::SUCCESSFUL_COMPLETION, message)
+            });
+        }
     }
     Ok(())
 }

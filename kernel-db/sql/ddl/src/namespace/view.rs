@@ -34,10 +34,7 @@ pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Resul
         .filter_map(|&oid| change.catalog.object(oid));
     let uses_temporary = used.any(|o| change.catalog.schema_name(o.meta()).starts_with(PG_TEMP));
     if uses_temporary && !create.temporary {
-        change.tell(
-            sqlstate::SUCCESSFUL_COMPLETION,
-            format!("view \"{name}\" will be a temporary view"),
-        );
+        change.tell(format!("view \"{name}\" will be a temporary view"));
     }
     let schema = match (create.temporary || uses_temporary, schema.as_deref()) {
         (true, None) => Some(PG_TEMP),

@@ -137,10 +137,7 @@ fn subject(change: &mut Change<'_>, alter: &Alter) -> Result<Option<Subject>> {
         }
         None if alter.if_exists => {
             let name = &alter.name.name;
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("relation \"{name}\" does not exist, skipping"),
-            );
+            change.tell(format!("relation \"{name}\" does not exist, skipping"));
             return Ok(None);
         }
         None => return Err(no_relation(&change.catalog, &alter.name, "relation")),

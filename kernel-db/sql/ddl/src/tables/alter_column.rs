@@ -74,10 +74,7 @@ pub(super) fn alter_column(
         else {
             return Err(Error::new(code, message));
         };
-        change.tell(
-            sqlstate::SUCCESSFUL_COMPLETION,
-            format!("{message}, skipping"),
-        );
+        change.tell(format!("{message}, skipping"));
         return Ok(());
     }
     let mut column = table.columns[position].clone();

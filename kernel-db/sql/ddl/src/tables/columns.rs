@@ -183,10 +183,7 @@ pub(super) fn add_column(
     let old = change.definition(target.oid)?;
     match check_column_name(&old, &spec.name) {
         Err(error) if if_not_exists => {
-            change.tell(
-                sqlstate::DUPLICATE_COLUMN,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_existing(&error);
             return Ok(false);
         }
         checked => checked.and_then(|()| check_room(&old))?,

@@ -213,7 +213,7 @@ fn adopt_index(
         let message = format!(
             "ALTER TABLE / ADD CONSTRAINT USING INDEX will rename index \"{old}\" to \"{name}\""
         );
-        change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+        change.tell(message);
     }
     if !primary {
         return change.revise(target.oid, |table| {
@@ -268,10 +268,7 @@ pub(super) fn drop_constraint(
     let table = change.definition(target.oid)?;
     let constraint = match Constraint::required(&table, &removal.name) {
         Err(error) if removal.if_exists => {
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_missing(&error);
             return Ok(());
         }
         found => found?,

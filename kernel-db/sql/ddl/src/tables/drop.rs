@@ -68,10 +68,7 @@ fn missing_relation(change: &mut Change<'_>, name: &Name, drop: &DropRelations) 
     if !drop.if_exists {
         return Err(error);
     }
-    change.tell(
-        sqlstate::SUCCESSFUL_COMPLETION,
-        format!("{}, skipping", error.message()),
-    );
+    change.skip_missing(&error);
     Ok(())
 }
 
@@ -126,10 +123,7 @@ pub(super) fn drop_named_column(
     let table = change.definition(target.oid)?;
     match column_of(&table, &removal.name) {
         Err(error) if removal.if_exists => {
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_missing(&error);
             Ok(())
         }
         position => drop_column(change, target, table.number_of(position?), removal.cascade),

@@ -133,10 +133,7 @@ pub(super) fn may_create(
 ) -> Result<bool> {
     match check_relation_name(&change.catalog, schema, name) {
         Err(error) if if_not_exists => {
-            change.tell(
-                sqlstate::DUPLICATE_TABLE,
-                format!("{}, skipping", error.message()),
-            );
+            change.skip_existing(&error);
             Ok(false)
         }
         checked => checked.map(|()| true),

@@ -121,10 +121,7 @@ fn check_condition(
 pub(super) fn drop_trigger(change: &mut Change<'_>, drop: &DropTrigger) -> Result<()> {
     let DropTrigger { name, table, .. } = drop;
     if drop.if_exists && find_relation(&change.catalog, table).is_none() {
-        change.tell(
-            sqlstate::SUCCESSFUL_COMPLETION,
-            format!("relation \"{table}\" does not exist, skipping"),
-        );
+        change.tell(format!("relation \"{table}\" does not exist, skipping"));
         return Ok(());
     }
     let found = owned_table(&change.catalog, table)?;
@@ -142,7 +139,7 @@ pub(super) fn drop_trigger(change: &mut Change<'_>, drop: &DropTrigger) -> Resul
         return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     }
     let message = format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
-    change.tell(sqlstate::SUCCESSFUL_COMPLETION, message);
+    change.tell(message);
     Ok(())
 }
 

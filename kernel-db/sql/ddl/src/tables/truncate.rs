@@ -34,10 +34,7 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
             change
                 .catalog
                 .require_of(role, child.secured(), Privileges::TRUNCATE)?;
-            change.tell(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("truncate cascades to table \"{}\"", child.name),
-            );
+            change.tell(format!("truncate cascades to table \"{}\"", child.name));
             tables.push(child);
         }
     }

@@ -181,11 +181,6 @@ fn ask(call: SessionCall, ctx: &mut ExecCtx<'_>) -> Result<bool> {
 
 fn not_held(shared: bool) -> Notice {
     let kind = if shared { "ShareLock" } else { "ExclusiveLock" };
-    Notice {
-        severity: "WARNING".to_string(),
-        sqlstate: sqlstate::WARNING.to_string(),
-        message: format!("you don't own a lock of type {kind}"),
-        detail: None,
-        hint: None,
-    }
+    let message = format!("you don't own a lock of type {kind}");
+    Notice::warning(sqlstate::WARNING, message)
 }

@@ -37,13 +37,7 @@ impl Severity {
     pub fn report(self, error: Error) -> Result<Notice> {
         match self {
             Self::Error => Err(error),
-            Self::Warning => Ok(Notice {
-                severity: "WARNING".to_string(),
-                sqlstate: error.sqlstate().to_string(),
-                message: error.message().to_string(),
-                detail: None,
-                hint: error.get_hint().map(str::to_string),
-            }),
+            Self::Warning => Ok(Notice::warning_of(&error)),
         }
     }
 }

@@ -70,13 +70,8 @@ pub(crate) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
 fn signal(ctx: &mut ExecCtx<'_>, pid: i32, signal: Signal) -> Result<Value> {
     let found = send_signal(ctx, pid, signal)?;
     if !found {
-        ctx.notify(Notice {
-            severity: "WARNING".to_string(),
-            sqlstate: sqlstate::WARNING.to_string(),
-            message: format!("PID {pid} is not a client connection"),
-            detail: None,
-            hint: None,
-        })?;
+        let message = format!("PID {pid} is not a client connection");
+        ctx.notify(Notice::warning(sqlstate::WARNING, message))?;
     }
     Ok(Value::Bool(found))
 }
