@@ -141,6 +141,12 @@ impl Error {
         Self::retry(sqlstate::TOO_MANY_CONNECTIONS, format!("busy: {what}"))
     }
 
+    /// The client cancelled the statement, or its time is up: 57014.
+    pub fn cancelled() -> Self {
+        let message = "canceling statement due to user request or timeout";
+        Self::new(sqlstate::QUERY_CANCELED, message)
+    }
+
     /// A broken promise inside the kernel: XX000.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(sqlstate::INTERNAL_ERROR, message)

@@ -36,8 +36,7 @@ impl Timer for SystemTimer {
         let (start, duration) = (Instant::now(), Duration::from_micros(duration_us));
         while let Some(left) = duration.checked_sub(start.elapsed()) {
             if cancel.load(Ordering::Relaxed) {
-                let message = "canceling statement due to user request or timeout";
-                return Err(Error::new(sqlstate::QUERY_CANCELED, message));
+                return Err(Error::cancelled());
             }
             std::thread::sleep(left.min(CANCEL_INTERVAL));
         }

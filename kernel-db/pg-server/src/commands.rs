@@ -13,6 +13,7 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::session::Command;
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
+use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::{
     AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, shown, unrecognized,
 };
@@ -314,8 +315,7 @@ fn transaction_modes(name: &str, value: Option<&str>) -> Result<Modes> {
 /// What another node has shown by SHOW dbos.seen.
 fn parse_seen(value: &str) -> Result<u64> {
     value.parse().map_err(|_| {
-        let message = format!("invalid value for parameter \"{SEEN}\": \"{value}\"");
-        Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        invalid_setting(SEEN, value)
             .hint("use the value that SHOW dbos.seen returns on another node")
     })
 }
@@ -324,11 +324,7 @@ fn parse_seen(value: &str) -> Result<u64> {
 pub fn parse_request(value: &str) -> Result<u64> {
     match value.parse::<u64>() {
         Ok(number) if number > 0 => Ok(number),
-        _ => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"{REQUEST}\": \"{value}\""),
-        )
-        .hint("use a positive integer")),
+        _ => Err(invalid_setting(REQUEST, value).hint("use a positive integer")),
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::startup::Hello;
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::invalid_setting;
 
 /// The startup option that names the partition whose loop is to serve the connection.
 pub const PARTITION: &str = "dbos_client.partition";
@@ -157,9 +158,7 @@ impl Drop for Seat {
 }
 
 pub fn invalid_partition(value: &str) -> Error {
-    let message = format!("invalid value for parameter \"{PARTITION}\": \"{value}\"");
-    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-        .hint("use a partition_id of dbos.partitions")
+    invalid_setting(PARTITION, value).hint("use a partition_id of dbos.partitions")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::errors::protocol;
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::invalid_utf8;
 use kernel_sql_types::{DataType, Value, array, binary, text};
 
 /// Which values are binary.
@@ -70,24 +71,18 @@ pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value>
 
 /// As [`decode`], into memory of its own.
 pub fn decode_copy(bytes: &[u8], data_type: DataType, binary: bool) -> Result<Value> {
-    let invalid = || {
-        Error::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\"",
-        )
-    };
     let character = matches!(
         data_type,
         DataType::Text | DataType::Varchar | DataType::Unknown
     );
     if (character || !binary) && bytes.contains(&0) {
-        return Err(invalid());
+        return Err(invalid_utf8());
     }
     if binary {
         return binary::from_binary(bytes, data_type);
     }
     text::from_text(
-        std::str::from_utf8(bytes).map_err(|_| invalid())?,
+        std::str::from_utf8(bytes).map_err(|_| invalid_utf8())?,
         data_type,
     )
 }

@@ -9,8 +9,9 @@ use std::rc::Rc;
 use super::format::Formats;
 use super::queue::{Cursor, Reply};
 use super::reader::{PreparedStatement, Reader, StatementKind};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_sql_types::Value;
+use kernel_sql_types::errors::result_type_changed;
 
 impl PreparedStatement {
     /// Applies to the next execution.
@@ -70,10 +71,7 @@ impl Reader {
             };
         } else if cursor.reshaped().is_some() {
             // The description has left with a long run of other replies.
-            return Err(Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "cached plan must not change result type",
-            ));
+            return Err(result_type_changed());
         }
         Ok(())
     }

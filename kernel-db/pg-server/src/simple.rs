@@ -2,7 +2,8 @@
 //!
 //! COPY FROM suspends its query. The query continues when the client has sent all data.
 
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
+use kernel_sql_types::errors::no_parameter;
 
 use super::format::Formats;
 use super::queue::{Reply, shifted};
@@ -104,10 +105,7 @@ impl Reader {
             counted = *at;
             let prepared = self.prepare(sql, &[]).await?;
             if !prepared.shape.params.is_empty() {
-                return Err(
-                    Error::new(sqlstate::UNDEFINED_PARAMETER, "there is no parameter $1")
-                        .hint("use the extended query protocol"),
-                );
+                return Err(no_parameter("$1").hint("use the extended query protocol"));
             }
             prepared.allow_reshape(true);
             if let Some(cursor) = self.run(&prepared, Vec::new()).await? {

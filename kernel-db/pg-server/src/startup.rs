@@ -11,7 +11,8 @@ use super::dispatch::{PARTITION, invalid_partition};
 use super::errors::from_wire;
 use super::settings::Settings;
 use crate::settings::{REQUEST, SESSION};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
+use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::is_identity;
 
 pub type Opened = wire::Opened<Hello>;
@@ -101,13 +102,7 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
 fn parse_session(value: &str) -> Result<u128> {
     let hex = value.len() == 32 && value.bytes().all(|b| b.is_ascii_hexdigit());
     let parsed = hex.then(|| u128::from_str_radix(value, 16).ok()).flatten();
-    parsed.ok_or_else(|| {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"{SESSION}\": \"{value}\""),
-        )
-        .hint("use 32 hex digits")
-    })
+    parsed.ok_or_else(|| invalid_setting(SESSION, value).hint("use 32 hex digits"))
 }
 
 #[cfg(test)]

@@ -126,10 +126,7 @@ impl Budget {
     #[cold]
     fn refill(&mut self, n: u64) -> Result<()> {
         match &self.cancel {
-            Some(cancel) if cancel.load(Ordering::Relaxed) => Err(Error::new(
-                sqlstate::QUERY_CANCELED,
-                "canceling statement due to user request or timeout",
-            )),
+            Some(cancel) if cancel.load(Ordering::Relaxed) => Err(Error::cancelled()),
             Some(_) => {
                 let next = n.max(CANCEL_STEPS);
                 self.given += next - self.left;

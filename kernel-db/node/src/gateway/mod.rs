@@ -44,6 +44,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
 use kernel_replication::txn_manager::{Overtime, TxnManager};
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
+use kernel_sql::errors::result_type_changed;
 use kernel_sql::functions::is_missing_built_in;
 use plans::{CachedPlan, PlanCache};
 
@@ -142,10 +143,7 @@ impl Gateway {
         let (before, planned) = (shape(old), self.prepare(conn, &plan.text, &plan.param_oids));
         let check = move |new: pg::Statement| match shape(&new) == before {
             true => Ok(new),
-            false => Err(Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "cached plan must not change result type",
-            )),
+            false => Err(result_type_changed()),
         };
         Some(
             planned

@@ -12,6 +12,7 @@ use super::submit::Txn;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::catalog::{Catalog, NameScope};
+use kernel_sql::errors::result_type_changed;
 use kernel_sql::fingerprint::text_hash;
 use kernel_sql::prepare::{Kind, Prepared, prepare};
 use kernel_sql::subject::Subject;
@@ -223,11 +224,8 @@ impl PlanCache {
             new = self.get(catalog, plan.scope(), &plan.text, &oids)?;
         }
         if new.prepared.columns != old.columns {
-            return Err(Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "cached plan must not change result type",
-            )
-            .hint("the schema changed since the statement was prepared: prepare it again"));
+            return Err(result_type_changed()
+                .hint("the schema changed since the statement was prepared: prepare it again"));
         }
         Ok(new.carried_to(catalog).unwrap_or(new))
     }

@@ -17,7 +17,7 @@ use super::plans::{CachedPlan, work_of};
 use super::reads::EmptyStore;
 use super::reshape::{Described, described, show_columns};
 use super::target::{Target, is_plain_read};
-use super::txn::{cancelled, cancelled_by, is_too_long};
+use super::txn::{cancelled_by, is_too_long};
 use super::{Gateway, lock_wait, statement_timeout};
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result, caught};
@@ -233,7 +233,7 @@ impl Gateway {
             recovered = self.find_leader_or_schema(txn, error, give_up) => recovered,
             // A change of the schema may wait for somebody's locks.
             () = cancelled_by(&cancel, deadline) => {
-                Err(cancelled())
+                Err(Error::cancelled())
             }
         }
     }
@@ -413,7 +413,7 @@ impl Txn {
             return Err(timed_out(false));
         }
         match self.cancel.load(Ordering::Relaxed) {
-            true => Err(cancelled()),
+            true => Err(Error::cancelled()),
             false => Ok(()),
         }
     }

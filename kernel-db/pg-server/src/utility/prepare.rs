@@ -5,6 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::cast::{self, CastContext};
+use kernel_sql_types::errors::no_parameter;
 use kernel_sql_types::{DataType, Value};
 
 use crate::backend::{Bound, Outcome};
@@ -85,10 +86,7 @@ impl Reader {
         let query = format!("SELECT {}", list.join(", "));
         let statement = Rc::new(self.plan_generated(&query).await?);
         if !statement.params.is_empty() {
-            return Err(Error::new(
-                sqlstate::UNDEFINED_PARAMETER,
-                "there is no parameter $1",
-            ));
+            return Err(no_parameter("$1"));
         }
         for (&n, column) in computed.iter().zip(statement.columns.iter().flatten()) {
             if !cast::can_cast(column.data_type, types[n], CastContext::Assignment) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
+use kernel_sql_types::errors::{no_parameter, result_type_changed};
 
 use crate::backend::{Bound, Column, Outcome, Statement};
 use crate::explicit::{aborted, done};
@@ -70,10 +71,7 @@ impl Reader {
             ));
         };
         if !query.params.is_empty() {
-            return Err(Error::new(
-                sqlstate::UNDEFINED_PARAMETER,
-                "there is no parameter $1",
-            ));
+            return Err(no_parameter("$1"));
         }
         let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
         copy.options.check_columns(&names)?;
@@ -126,10 +124,7 @@ impl Reader {
         self.settle_names().await;
         let columns = self.result_columns(&planned.utility);
         if columns.is_some() && columns != planned.columns {
-            return Err(Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "cached plan must not change result type",
-            ));
+            return Err(result_type_changed());
         }
         let query = planned.query.clone();
         let query = query.map(|statement| Bound { statement, params });

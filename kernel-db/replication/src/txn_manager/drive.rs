@@ -14,7 +14,7 @@ use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
-use super::{Overtime, SnapshotScans, TxnManager, cancelled, gone};
+use super::{Overtime, SnapshotScans, TxnManager, gone};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
@@ -230,7 +230,7 @@ impl TxnManager {
                 Ok(event) => event,
                 Err(error) => {
                     job.bounds.cancel.store(true, Ordering::Relaxed);
-                    holds.failure.get_or_insert_with(cancelled);
+                    holds.failure.get_or_insert_with(Error::cancelled);
                     let last = before(self.next_event(&mut events), self.sleep(CANCEL_WAIT));
                     last.await.ok_or(error)?
                 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
-use super::{Bounds, Far, Page, PageRequest, SnapshotScans, Source, TxnManager, cancelled};
+use super::{Bounds, Far, Page, PageRequest, SnapshotScans, Source, TxnManager};
 use crate::txn::messages::{Answer, Work};
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{self, Scratch};
@@ -119,6 +119,8 @@ impl TxnManager {
                 self.env.sleep_until(next).await;
             }
         };
-        before(work, over).await.unwrap_or_else(|| Err(cancelled()))
+        before(work, over)
+            .await
+            .unwrap_or_else(|| Err(Error::cancelled()))
     }
 }

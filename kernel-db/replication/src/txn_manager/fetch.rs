@@ -11,9 +11,7 @@ use super::env::before;
 use super::holds::Holds;
 use super::known::{Got, How, Need, Range, View};
 use super::store::Row;
-use super::{
-    Bounds, PageRequest, TxnManager, cancelled, is_routing, lock_timeout, rest, unexpected,
-};
+use super::{Bounds, PageRequest, TxnManager, is_routing, lock_timeout, rest, unexpected};
 use crate::txn::messages::{
     Answer, Lock, LockMode, LockedRow, Read, Requester, Rows, WaitPolicy, Withdraw, Work,
     user_table_of,
@@ -66,7 +64,7 @@ impl TxnManager {
     ) -> Result<Vec<Got>> {
         // After a failure the statement is over. No exception handler catches this error.
         if holds.failure.is_some() {
-            return Err(cancelled());
+            return Err(Error::cancelled());
         }
         let fetched = self.fetch_all(holds, view, scope, needs, bounds);
         let result = self.within(bounds, fetched).await;

@@ -19,7 +19,7 @@ use super::commit::Recorded;
 use super::drive::{Failure, Work};
 use super::holds::Holds;
 use super::known::{Snapshot, View};
-use super::{Body, Job, TxnManager, cancelled, may_pass};
+use super::{Body, Job, TxnManager, may_pass};
 use crate::partition::encode_outcome_for;
 use crate::txn::messages::{Guard, LockMode, Requester, YIELDED};
 use crate::txn::two_phase::Ended;
@@ -153,7 +153,9 @@ impl TxnManager {
             tracing::debug!(txn = ?holds.id, %error, "another attempt");
             self.reopen(&mut holds);
             if self.is_over(&txn.job.bounds) {
-                return Err(Some(error).filter(may_pass).unwrap_or_else(cancelled));
+                return Err(Some(error)
+                    .filter(may_pass)
+                    .unwrap_or_else(Error::cancelled));
             }
             strategy.failed(&error);
             strategy.avoids_waits |= work.known.avoids_waits;
@@ -214,7 +216,7 @@ impl TxnManager {
         let output = match ran {
             Ok(output) => output,
             // Given up, and so not recorded: another attempt may do it.
-            Err(_) if self.is_over(&job.bounds) => return Err(Failed::Final(cancelled())),
+            Err(_) if self.is_over(&job.bounds) => return Err(Failed::Final(Error::cancelled())),
             Err(error) => {
                 // The error is true only if what the body has read was consistent.
                 self.still_locked(holds).await?;

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use foldhash::HashMap;
 
 use super::store::Row;
-use super::{Far, Limits, SnapshotScans, Source, cancelled};
+use super::{Far, Limits, SnapshotScans, Source};
 use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
 use escalation::{Escalation, RANGE_WEIGHT};
 use kernel_base::error::{Error, Result};
@@ -394,7 +394,7 @@ impl Known {
             return Err(Error::internal("a row that is not here yet was read"));
         };
         if self.cancel.load(Ordering::Relaxed) {
-            return Err(cancelled());
+            return Err(Error::cancelled());
         }
         // A thread does not come to earlier calls again.
         let now = self.calls;
@@ -417,7 +417,7 @@ impl Known {
         }
         self.calls += 1;
         if self.cancel.load(Ordering::Relaxed) {
-            return Err(cancelled());
+            return Err(Error::cancelled());
         }
         self.limit_cache();
         self.limit_locks()

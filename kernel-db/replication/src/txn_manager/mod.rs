@@ -175,13 +175,6 @@ pub fn may_pass(error: &Error) -> bool {
         )
 }
 
-pub fn cancelled() -> Error {
-    Error::new(
-        sqlstate::QUERY_CANCELED,
-        "canceling statement due to user request or timeout",
-    )
-}
-
 pub fn lock_timeout() -> Error {
     Error::retry(
         sqlstate::LOCK_NOT_AVAILABLE,

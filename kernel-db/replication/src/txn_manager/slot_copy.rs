@@ -17,7 +17,7 @@ use futures::future::try_join_all;
 use prost::Message;
 
 use super::schema::EXCLUSIVE;
-use super::{Bounds, Explicit, TxnManager, cancelled, may_pass, unexpected};
+use super::{Bounds, Explicit, TxnManager, may_pass, unexpected};
 use crate::partition::change_log::decode;
 use crate::partition::records::copy_cursor_key;
 use crate::txn::messages::{
@@ -176,7 +176,7 @@ impl TxnManager {
                     _ => self.sleep(DRAIN_PAUSE).await,
                 }
             }
-            Err(cancelled())
+            Err(Error::cancelled())
         };
         try_join_all((1..=copy.sources).map(drain)).await?;
         Ok(())

@@ -97,8 +97,7 @@ pub(super) fn remove_dependents(
         let lines: Vec<String> = shown
             .map(|own| format!("{own} depends on {what}"))
             .collect();
-        let message = format!("cannot drop {what} because other objects depend on it");
-        return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+        return Err(still_needed(what)
             .detail(lines.join("\n"))
             .hint("Use DROP ... CASCADE to drop the dependent objects too."));
     }
@@ -171,4 +170,10 @@ fn describe(catalog: &Catalog, dependent: &Dependent) -> Option<String> {
             format!("constraint {} on {whole}", key.name)
         }
     })
+}
+
+/// 2BP01 for the object `what`.
+pub(super) fn still_needed(what: &str) -> Error {
+    let message = format!("cannot drop {what} because other objects depend on it");
+    Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
 }

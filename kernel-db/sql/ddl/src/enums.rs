@@ -8,6 +8,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, EnumDef, Object, Table};
 use kernel_sql_syntax::ddl::enums::Statement;
 use kernel_sql_syntax::object_name;
+use kernel_sql_types::errors::no_type;
 use kernel_sql_types::quote::quoted_identifier;
 
 impl DdlStatement for Statement {
@@ -87,12 +88,7 @@ fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) ->
 fn named_enum(catalog: &Catalog, name: &ObjectName) -> Result<EnumDef> {
     let (schema, plain) = object_name(name)?;
     let found = catalog.enum_type(schema.as_deref(), &plain);
-    let missing = || {
-        Error::new(
-            sqlstate::UNDEFINED_OBJECT,
-            format!("type \"{plain}\" does not exist"),
-        )
-    };
+    let missing = || no_type(&plain);
     found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
 }
 

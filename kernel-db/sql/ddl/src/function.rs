@@ -14,6 +14,7 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_engine::functions::is_built_in;
 use kernel_sql_syntax::{ident, object_name, parser};
+use kernel_sql_types::errors::no_function;
 use kernel_sql_types::{DataType, settings};
 
 /// `text` is the statement's.
@@ -292,12 +293,7 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
             [] if drop.if_exists => {
                 change.tell(format!("function {name} does not exist, skipping"))
             }
-            [] => {
-                return Err(Error::new(
-                    sqlstate::UNDEFINED_FUNCTION,
-                    format!("function {name} does not exist"),
-                ));
-            }
+            [] => return Err(no_function(&name)),
             _ => {
                 return Err(Error::new(
                     sqlstate::AMBIGUOUS_FUNCTION,

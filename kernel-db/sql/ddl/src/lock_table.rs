@@ -8,6 +8,7 @@ use kernel_sql_engine::catalog::{Key, Privileges, Relation};
 use kernel_sql_engine::schema::{Lock, Mode};
 use kernel_sql_syntax::ddl::lock_table::{LockTable, TableLockMode};
 use kernel_sql_syntax::object_name;
+use kernel_sql_types::errors::no_relation;
 
 /// The lock that a mode takes, and the privileges of which the role needs one.
 fn lock_of(mode: TableLockMode) -> (Mode, Privileges) {
@@ -48,10 +49,7 @@ impl DdlStatement for LockTable {
                     let message = format!("cannot lock relation \"{name}\"");
                     return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
                 }
-                None => {
-                    let message = format!("relation \"{name}\" does not exist");
-                    return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
-                }
+                None => return Err(no_relation(&name)),
             }
         }
         change.lock(&locks, self.no_wait)?;

@@ -9,6 +9,7 @@ use super::compare::compare;
 use super::functions::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
 use super::{DataType, Value, array, interval, numeric};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::float_overflow;
 use kernel_sql_types::size::check_size;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -342,10 +343,7 @@ impl State {
                 *sum += number;
                 *count += 1;
                 if finite && sum.is_infinite() {
-                    return Err(Error::new(
-                        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-                        "value out of range: overflow",
-                    ));
+                    return Err(float_overflow());
                 }
             }
             (State::NonFinite(sum), Value::NonFinite(number)) => *sum += number,

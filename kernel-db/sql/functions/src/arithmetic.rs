@@ -7,6 +7,7 @@ use bigdecimal::BigDecimal;
 use super::{FnCtx, mismatch};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::cast::{CastContext, cast, to_float};
+use kernel_sql_types::errors::{division_by_zero, float_overflow, float_underflow};
 use kernel_sql_types::{DataType, Value, numeric};
 
 pub(super) fn out_of_range(data_type: DataType) -> Error {
@@ -14,10 +15,6 @@ pub(super) fn out_of_range(data_type: DataType) -> Error {
         sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
         format!("{data_type} out of range"),
     )
-}
-
-pub(super) fn division_by_zero() -> Error {
-    Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
 }
 
 macro_rules! int_operators {
@@ -92,16 +89,10 @@ pub(super) fn checked_float(
     may_be_zero: bool,
 ) -> Result<Value> {
     if result.is_infinite() && !inputs_infinite {
-        return Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value out of range: overflow",
-        ));
+        return Err(float_overflow());
     }
     if result == 0.0 && !may_be_zero {
-        return Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value out of range: underflow",
-        ));
+        return Err(float_underflow());
     }
     Ok(Value::Float8(result))
 }

@@ -11,6 +11,7 @@ use kernel_sql_types::DataType::{self, Bool, Int4, Text};
 use kernel_sql_types::Value;
 use kernel_sql_types::array::{self, Dimension};
 use kernel_sql_types::compare::{GroupKey, not_distinct};
+use kernel_sql_types::errors::wrong_subscript_count;
 
 const LIST: DataType = ANY_COMPATIBLE_ARRAY;
 const ITEM: DataType = ANY_COMPATIBLE;
@@ -248,19 +249,13 @@ fn fill(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
     }
     let numbers = |list: &Value| -> Result<Vec<i32>> {
-        let wrong = || {
-            Error::new(
-                sqlstate::ARRAY_SUBSCRIPT_ERROR,
-                "wrong number of array subscripts",
-            )
-        };
         let null = || {
             Error::new(
                 sqlstate::NULL_VALUE_NOT_ALLOWED,
                 "dimension values cannot be null",
             )
         };
-        lower_bound(list, wrong)?;
+        lower_bound(list, wrong_subscript_count)?;
         let all = array::items(list).ok_or_else(null)?.iter();
         all.map(|item| item.as_int().map(|n| n as i32).ok_or_else(null))
             .collect()
@@ -270,10 +265,7 @@ fn fill(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         .get(2)
         .map_or_else(|| Ok(vec![1; lengths.len()]), numbers)?;
     if lowers.len() != lengths.len() {
-        return Err(Error::new(
-            sqlstate::ARRAY_SUBSCRIPT_ERROR,
-            "wrong number of array subscripts",
-        ));
+        return Err(wrong_subscript_count());
     }
     let dimension = |(length, lower)| Dimension { length, lower };
     let dimensions: Vec<_> = lengths.into_iter().zip(lowers).map(dimension).collect();

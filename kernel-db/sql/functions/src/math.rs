@@ -13,6 +13,9 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Float4, Float8, Int2, Int4, Int8, Numeric};
 use kernel_sql_types::cast::{CastContext, cast};
 use kernel_sql_types::compare::compare;
+use kernel_sql_types::errors::{
+    complex_power, negative_power_of_zero, no_logarithm, numeric_overflow, root_of_negative,
+};
 use kernel_sql_types::{Value, array, numeric};
 
 #[rustfmt::skip]
@@ -146,10 +149,7 @@ fn sign(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 pub(super) fn sqrt(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let float = |a: f64| match a < 0.0 {
-        true => Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            "cannot take square root of a negative number",
-        )),
+        true => Err(root_of_negative()),
         false => Ok(a.sqrt().into()),
     };
     unary(args, float, numeric::sqrt)
@@ -171,17 +171,10 @@ fn as_float(args: &[Value], index: usize) -> Result<f64> {
 
 fn float_power(a: f64, b: f64) -> Result<Value> {
     if a == 0.0 && b < 0.0 {
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            "zero raised to a negative power is undefined",
-        ));
+        return Err(negative_power_of_zero());
     }
     if a < 0.0 && b.is_finite() && b.fract() != 0.0 {
-        let message = "a negative number raised to a non-integer power yields a complex result";
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            message,
-        ));
+        return Err(complex_power());
     }
     let infinite = a.is_infinite() || b.is_infinite();
     checked_float(a.powf(b), infinite, a == 0.0 || infinite)
@@ -197,15 +190,7 @@ fn exp(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 fn logarithm(a: f64, function: fn(f64) -> f64) -> Result<f64> {
     if a <= 0.0 {
-        let what = if a == 0.0 {
-            "zero"
-        } else {
-            "a negative number"
-        };
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
-            format!("cannot take logarithm of {what}"),
-        ));
+        return Err(no_logarithm(a == 0.0));
     }
     Ok(function(a))
 }
@@ -289,10 +274,7 @@ fn factorial(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             let product = (2..=n).fold(BigInt::one(), |product, factor| product * factor);
             Ok(Value::numeric(product.into()))
         }
-        _ => Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value overflows numeric format",
-        )),
+        _ => Err(numeric_overflow()),
     }
 }
 

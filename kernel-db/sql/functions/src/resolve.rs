@@ -6,6 +6,7 @@ use super::{Function, registry};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Category;
 use kernel_sql_types::DataType::{self, Text, Unknown};
+use kernel_sql_types::errors::no_function;
 
 /// An overload with the actual types of one call.
 pub(super) struct Resolved {
@@ -122,7 +123,7 @@ pub(super) fn select(name: &str, args: &[DataType]) -> Result<Choice> {
 
 /// 42883 for a call that fits no function, in PostgreSQL's words.
 pub fn does_not_exist(name: &str, args: &[DataType]) -> Error {
-    Error::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", signature(name, args))).hint(
+    no_function(&signature(name, args)).hint(
         "No function matches the given name and argument types. You might need to add explicit type casts.",
     )
 }

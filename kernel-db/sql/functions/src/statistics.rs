@@ -12,6 +12,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{self, Float4, Float8, Int2, Int4, Int8, Interval, Numeric};
 use kernel_sql_types::cast::{CastContext, cast, to_float};
 use kernel_sql_types::compare::not_distinct;
+use kernel_sql_types::errors::float_overflow;
 use kernel_sql_types::{Value, array, interval, numeric};
 
 const PAIR: &[DataType] = &[Float8, Float8];
@@ -147,10 +148,7 @@ fn add_floats(state: &mut Vec<Value>, args: &[Value]) -> Result<()> {
     let new = [n, sum_x, sum_y, xx, yy, xy];
     if new.iter().any(|sum| sum.is_infinite()) && [old.x, old.y, x, y].iter().all(|v| v.is_finite())
     {
-        return Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value out of range: overflow",
-        ));
+        return Err(float_overflow());
     }
     state.clear();
     state.extend(new.map(Value::Float8));

@@ -7,6 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::types::temporal;
 use super::{DataType, Value, array, numeric, text};
+use crate::errors::invalid_utf8;
 use kernel_base::error::{Error, Result};
 
 /// The sign word of a numeric.
@@ -166,12 +167,7 @@ pub(crate) fn uuid(bytes: &[u8], _: DataType) -> Result<Value> {
 
 /// For types whose binary form is their text.
 pub(crate) fn as_text(bytes: &[u8], data_type: DataType) -> Result<Value> {
-    let invalid = |_| {
-        Error::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\"",
-        )
-    };
+    let invalid = |_| invalid_utf8();
     text::from_text(std::str::from_utf8(bytes).map_err(invalid)?, data_type)
 }
 

@@ -8,6 +8,8 @@
 //! It also holds what a connection and the engine share: the [`settings`], the [`scope`] that follows
 //! from them, and the format of a [`reply`].
 //!
+//! [`errors`] builds the errors that several crates raise.
+//!
 //! It knows no catalogue, plan or statement. A cast that needs a name, such as the label of an enum,
 //! asks its caller through [`cast::Names`].
 
@@ -17,6 +19,7 @@ pub mod binary;
 pub mod cast;
 pub mod codec;
 pub mod compare;
+pub mod errors;
 pub mod interval;
 pub mod json;
 pub mod like;

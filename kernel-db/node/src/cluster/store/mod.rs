@@ -432,10 +432,7 @@ impl ClusterStore {
 
     fn check_cancel(&self) -> Result<()> {
         if self.cancel.load(Ordering::Relaxed) {
-            return Err(Error::new(
-                sqlstate::QUERY_CANCELED,
-                "canceling statement due to user request or timeout",
-            ));
+            return Err(Error::cancelled());
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::{Access, Bound, ConnInfo, ExplicitTxn, Isolation, Outcome, TxnMode};
 use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
-use kernel_replication::txn_manager::{self, Bounds, Recorded, cancelled, may_pass};
+use kernel_replication::txn_manager::{self, Bounds, Recorded, may_pass};
 use kernel_sql::Value;
 use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
@@ -327,7 +327,7 @@ async fn within<T>(bounds: &Bounds, work: impl Future<Output = Result<T>>) -> Re
     };
     tokio::select! {
         result = work => result,
-        () = over => Err(cancelled()),
+        () = over => Err(Error::cancelled()),
     }
 }
 

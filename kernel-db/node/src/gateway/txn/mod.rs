@@ -10,7 +10,6 @@ mod implicit;
 mod open;
 mod session_locks;
 
-pub(super) use kernel_replication::txn_manager::cancelled;
 pub(super) use open::OpenTxn;
 pub(super) use session_locks::SessionLocks;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::grant::{put_acl, revoke_dependent};
 use super::role::has_attribute;
 use super::{known_role, require_member, role_name, role_oid};
+use crate::dependents::still_needed;
 use crate::namespace::{describe, remove_objects, remove_schemas};
 use crate::tables::{Target, complete, owned_sequences};
 use crate::{Change, DdlStatement};
@@ -127,8 +128,7 @@ fn drop_owned(change: &mut Change<'_>, roles: &[u32], cascade: bool) -> Result<(
         let mut dependents = dependents.chain(change.catalog.children(object.oid()));
         if let Some(other) = dependents.find(|other| !is_owned(other)) {
             let [what, other] = [object, other].map(|own| describe(&change.catalog, own));
-            let message = format!("cannot drop {what} because other objects depend on it");
-            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+            return Err(still_needed(&what)
                 .detail(format!("{other} depends on {what}"))
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sqlparser::ast::Expr;
 
 use super::role_oid;
+use crate::dependents::still_needed;
 use crate::namespace::{column_pairs, define_query, describe, find_target, is_missing};
 use crate::tables::{Target, complete};
 use crate::{Change, DdlStatement};
@@ -160,9 +161,7 @@ fn follow_columns_in(
     user: &str,
 ) -> Result<()> {
     let in_use = |what: String| {
-        let message = format!("cannot drop {what} because other objects depend on it");
-        let error = Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
-            .detail(format!("{user} depends on {what}"));
+        let error = still_needed(&what).detail(format!("{user} depends on {what}"));
         Err(error.hint("Drop the policy first."))
     };
     let Some(new) = catalog.object(old.oid()) else {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::target::{describe, find_target, is_missing};
 use crate::Change;
-use crate::dependents::{dependents_of, release, remove_dependents};
+use crate::dependents::{dependents_of, release, remove_dependents, still_needed};
 use crate::tables::{drop_sequence, remove_tables};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_sql_engine::bind::view::{ColumnUse, check, column_use, readers_through_functions};
 use kernel_sql_engine::catalog::{Catalog, Object, Table, View};
 use kernel_sql_engine::exec::Notice;
@@ -183,8 +183,7 @@ fn report(
     match dependents.len() {
         0 => {}
         _ if !cascade => {
-            let message = format!("cannot drop {what} because other objects depend on it");
-            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+            return Err(still_needed(what)
                 .detail(lines)
                 .hint("Use DROP ... CASCADE to drop the dependent objects too."));
         }

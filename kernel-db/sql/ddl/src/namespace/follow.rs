@@ -9,6 +9,7 @@ use super::alter::stored;
 use super::target::describe;
 use crate::Change;
 use crate::access::follow_policies;
+use crate::dependents::still_needed;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::stored::renamed;
 use kernel_sql_engine::bind::view::{
@@ -179,10 +180,7 @@ fn type_in_use(column: &str, user: &str) -> Error {
 }
 
 fn in_use(what: &str, user: &str) -> Error {
-    Error::new(
-        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-        format!("cannot drop {what} because other objects depend on it"),
-    )
-    .detail(format!("{user} depends on {what}"))
-    .hint("Drop the view first.")
+    still_needed(what)
+        .detail(format!("{user} depends on {what}"))
+        .hint("Drop the view first.")
 }

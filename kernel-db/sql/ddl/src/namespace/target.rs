@@ -9,6 +9,7 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_syntax::ddl::namespace::{Kind, Target};
 use kernel_sql_types::DataType;
+use kernel_sql_types::errors::{no_function, no_type};
 use kernel_sql_types::quote::quoted_identifier;
 
 /// True for the errors that IF EXISTS turns into a notice.
@@ -64,12 +65,7 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
         }
         Kind::Type => {
             let found = change.catalog.enum_type(schema, name).cloned();
-            let missing = || {
-                Error::new(
-                    sqlstate::UNDEFINED_OBJECT,
-                    format!("type \"{name}\" does not exist"),
-                )
-            };
+            let missing = || no_type(name);
             found.map(Object::Enum).ok_or_else(missing)
         }
         Kind::Function => find_overload(&change.catalog, schema, name, target.args.as_deref()),
@@ -100,10 +96,7 @@ fn find_overload(
     }
     match overloads.as_slice() {
         [only] => Ok(Object::Function(only.clone())),
-        [] => Err(Error::new(
-            sqlstate::UNDEFINED_FUNCTION,
-            format!("function {name} does not exist"),
-        )),
+        [] => Err(no_function(name)),
         _ => Err(Error::new(
             sqlstate::AMBIGUOUS_FUNCTION,
             format!("function name \"{name}\" is not unique"),

@@ -9,6 +9,7 @@ use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, Meta, PG_TEMP, Rel
 use kernel_sql_syntax::ddl::namespace::{CreateView, Kind};
 use kernel_sql_syntax::object_name;
 use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_types::errors::no_column;
 
 /// The stored form of a new query. Its users will not need the right to its schemas, so its
 /// author must have it.
@@ -111,10 +112,7 @@ pub(crate) fn rename_view_column(
         .ok_or_else(|| wrong_kind(object.name(), Kind::View))?;
     let mut view = View::clone(view);
     let Some(position) = view.columns.iter().position(|column| column.name == old) else {
-        return Err(Error::new(
-            sqlstate::UNDEFINED_COLUMN,
-            format!("column \"{old}\" does not exist"),
-        ));
+        return Err(no_column(old));
     };
     view.columns[position].name = new.to_string();
     let names: Vec<String> = view.columns.iter().map(|c| c.name.clone()).collect();

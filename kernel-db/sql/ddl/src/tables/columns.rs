@@ -11,6 +11,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, ColumnDef, Table};
 use kernel_sql_engine::{bind, exec};
 use kernel_sql_syntax::ddl::tables::{ColumnSpec, SequenceOptions, ValueSource};
+use kernel_sql_types::errors::repeated_column;
 use kernel_sql_types::{DataType, codec};
 
 /// Columns of one table, including the dropped ones.
@@ -70,8 +71,7 @@ pub(super) fn check_column_name(table: &Table, name: &str) -> Result<()> {
 pub(super) fn push_column(table: &mut Table, column: ColumnDef) -> Result<()> {
     check_room(table)?;
     if check_column_name(table, &column.name).is_err() {
-        let message = format!("column \"{}\" specified more than once", column.name);
-        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        return Err(repeated_column(&column.name));
     }
     table.columns.push(column);
     Ok(())

@@ -14,6 +14,7 @@ use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::tables::{CreateIndex, IndexKey};
 use kernel_sql_syntax::{ident, parser};
 use kernel_sql_types::DataType;
+use kernel_sql_types::errors::no_column;
 
 /// Columns of one index.
 const COLUMNS_MAX: usize = 32;
@@ -117,13 +118,7 @@ pub(super) fn check_key(
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
-    let missing = || {
-        Error::new(
-            sqlstate::UNDEFINED_COLUMN,
-            format!("column \"{name}\" does not exist"),
-        )
-    };
-    table.visible_column(name).ok_or_else(missing)
+    table.visible_column(name).ok_or_else(|| no_column(name))
 }
 
 pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Result<()> {

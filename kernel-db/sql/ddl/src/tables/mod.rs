@@ -39,6 +39,7 @@ use super::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Privileges, Relation, Table, no_schema};
 use kernel_sql_syntax::ddl::tables::{Name, RelationKind, Statement};
+use kernel_sql_types::errors::no_column_in;
 
 impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
@@ -185,13 +186,8 @@ fn wrong_kind(name: &Name, wanted: RelationKind) -> Error {
 
 /// The position of a column that ALTER TABLE names.
 fn column_of(table: &Table, name: &str) -> Result<usize> {
-    table.visible_column(name).ok_or_else(|| {
-        let message = format!(
-            "column \"{name}\" of relation \"{}\" does not exist",
-            table.name
-        );
-        Error::new(sqlstate::UNDEFINED_COLUMN, message)
-    })
+    let missing = || no_column_in(name, &table.name);
+    table.visible_column(name).ok_or_else(missing)
 }
 
 fn is_temporary(schema: &str) -> bool {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::Target;
 use super::capture::is_capture_option;
 use super::duties::is_duty_option;
 use super::personal::is_personal_option;
+use super::{Target, column_of};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
@@ -135,18 +135,8 @@ pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Resul
             format!("{option} must be a list of column names"),
         )
     };
-    let position = |name: &String| {
-        let message = || {
-            format!(
-                "column \"{name}\" of relation \"{}\" does not exist",
-                table.name
-            )
-        };
-        (table.visible_column(name))
-            .ok_or_else(|| Error::new(sqlstate::UNDEFINED_COLUMN, message()))
-    };
     let names = identifier_list(list, ',').ok_or_else(invalid)?;
-    names.iter().map(position).collect()
+    names.iter().map(|name| column_of(table, name)).collect()
 }
 
 pub(super) fn reset_options(options: &mut Vec<String>, removed: &[String]) {

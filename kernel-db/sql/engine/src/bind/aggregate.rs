@@ -4,7 +4,7 @@ use super::call::Call;
 use super::{Binder, Typed};
 use crate::DataType;
 use crate::aggregate::{Aggregate, count_star, resolve_aggregate};
-use crate::cast::CastContext;
+use crate::cast::{CastContext, cannot_cast};
 use crate::functions::{does_not_exist, is_ordered_set};
 use crate::plan::{AggregateCall, Expr};
 use kernel_base::error::{Error, Result};
@@ -106,12 +106,7 @@ impl Binder<'_> {
         for (arg, to) in args.into_iter().zip(aggregate.args.clone()) {
             let from = arg.data_type;
             let expr = self.coerce(arg, to, CastContext::Explicit)?;
-            cast.push(expr.ok_or_else(|| {
-                Error::new(
-                    sqlstate::CANNOT_COERCE,
-                    format!("cannot cast type {from} to {to}"),
-                )
-            })?);
+            cast.push(expr.ok_or_else(|| cannot_cast(from, to))?);
         }
         let filter = match call.filter {
             Some(filter) => {

@@ -3,13 +3,14 @@
 use sqlparser::ast;
 
 use super::rows::{row_fields, unnested};
-use super::write::{is_default, no_column};
+use super::write::is_default;
 use super::{Binder, Typed};
 use crate::catalog::{ColumnDef, Identity, Table};
 use crate::plan::{Assignment, Expr, SubqueryKind};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::assigned_element;
 use kernel_sql_syntax::{name_span, object_name};
+use kernel_sql_types::errors::no_column_in;
 
 impl Binder<'_> {
     pub(super) fn assignments(
@@ -74,7 +75,7 @@ impl Binder<'_> {
     pub(super) fn written_column(&self, table: &Table, name: &ast::ObjectName) -> Result<usize> {
         let (_, column) = object_name(name)?;
         let position = table.visible_column(&column);
-        position.ok_or_else(|| self.at(no_column(table, &column), name_span(name)))
+        position.ok_or_else(|| self.at(no_column_in(&column, &table.name), name_span(name)))
     }
 
     fn assigned_value(&mut self, column: &ColumnDef, value: &ast::Expr) -> Result<Expr> {

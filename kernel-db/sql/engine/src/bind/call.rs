@@ -17,7 +17,7 @@ use super::table_function::expression_call;
 use super::window::check_has_over;
 use super::{Binder, Typed};
 use crate::aggregate::is_aggregate;
-use crate::cast::CastContext;
+use crate::cast::{CastContext, cannot_cast};
 use crate::catalog::{Flag, Privileges, no_schema};
 use crate::functions::{
     Function, Lookup, does_not_exist, is_function, is_ordered_set, resolve_function,
@@ -27,6 +27,7 @@ use crate::plan::{Expr, RoutineCall};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::{name_span, object_name, parser};
+use kernel_sql_types::errors::no_relation;
 
 /// The parts of a call that matter here.
 pub struct Call<'a> {
@@ -288,12 +289,7 @@ impl Binder<'_> {
                 Some(expr) => expr,
                 // "Any": taken as it is.
                 None if matches!(to, DataType::Unknown | DataType::Record) => expr,
-                None => {
-                    return Err(Error::new(
-                        sqlstate::CANNOT_COERCE,
-                        format!("cannot cast type {from} to {to}"),
-                    ));
-                }
+                None => return Err(cannot_cast(from, to)),
             });
         }
         let ret = function.ret;
@@ -443,12 +439,7 @@ impl Binder<'_> {
             self.catalog.table(schema.as_deref(), &plain)
         };
         let found = self.catalog.table(None, &name).or_else(qualified).cloned();
-        let table = found.ok_or_else(|| {
-            Error::new(
-                sqlstate::UNDEFINED_TABLE,
-                format!("relation \"{name}\" does not exist"),
-            )
-        })?;
+        let table = found.ok_or_else(|| no_relation(&name))?;
         let Some(column) = table.partition_column() else {
             return Err(Error::new(
                 sqlstate::WRONG_OBJECT_TYPE,

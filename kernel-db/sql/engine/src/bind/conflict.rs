@@ -4,13 +4,13 @@ use sqlparser::ast;
 
 use super::Binder;
 use super::scope::Scope;
-use super::write::no_column;
 use crate::catalog::Table;
 use crate::plan::implication::{implies, same};
 use crate::plan::{Conflict, ConflictAction, ConflictTarget, Expr};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::conflict_target;
 use kernel_sql_syntax::{ident, object_name};
+use kernel_sql_types::errors::no_column_in;
 
 impl Binder<'_> {
     pub(super) fn on_conflict(
@@ -77,7 +77,8 @@ impl Binder<'_> {
             keys.push(match key {
                 ast::Expr::Identifier(name) => {
                     let name = ident(name);
-                    Expr::Column(table.column(&name).ok_or_else(|| no_column(table, &name))?)
+                    let missing = || no_column_in(&name, &table.name);
+                    Expr::Column(table.column(&name).ok_or_else(missing)?)
                 }
                 other => self.over_table(table, alias, other)?.expr,
             });

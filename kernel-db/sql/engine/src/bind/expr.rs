@@ -11,6 +11,7 @@ use crate::cast::{self, CastContext};
 use crate::plan::{CompareOp, Expr, InList};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::no_parameter;
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
@@ -162,20 +163,14 @@ impl Binder<'_> {
             .and_then(|n| n.parse::<usize>().ok())
             .filter(|n| (1..=65_535).contains(n));
         let Some(number) = number else {
-            return Err(Error::new(
-                sqlstate::UNDEFINED_PARAMETER,
-                format!("there is no parameter {name}"),
-            ));
+            return Err(no_parameter(name));
         };
         while self.growable && self.positional.len() < number {
             self.positional.push(self.params.len());
             self.params.push(None);
         }
         let Some(&slot) = self.positional.get(number - 1) else {
-            return Err(Error::new(
-                sqlstate::UNDEFINED_PARAMETER,
-                format!("there is no parameter {name}"),
-            ));
+            return Err(no_parameter(name));
         };
         let data_type = self
             .params

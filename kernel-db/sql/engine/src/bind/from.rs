@@ -13,6 +13,7 @@ use crate::catalog::{BOOTSTRAP_ROLE, PolicyCommand, Relation, Table};
 use crate::plan::{Access, Expr, JoinKind, Query, Source, Step};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::{ident, name_span, object_name};
+use kernel_sql_types::errors::no_relation;
 
 /// Tables of one FROM.
 pub const TABLES_MAX: usize = 64;
@@ -310,13 +311,7 @@ impl Binder<'_> {
             return self.at(error, name_span(name));
         }
         let shown = schema.map_or_else(|| plain.to_string(), |s| format!("{s}.{plain}"));
-        self.at(
-            Error::new(
-                sqlstate::UNDEFINED_TABLE,
-                format!("relation \"{shown}\" does not exist"),
-            ),
-            name_span(name),
-        )
+        self.at(no_relation(&shown), name_span(name))
     }
 
     /// A WITH query is bound anew at each use; it sees only those before it.

@@ -12,6 +12,7 @@ use crate::prepare::Column;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::ident;
+use kernel_sql_types::errors::no_column;
 
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {
@@ -275,15 +276,7 @@ impl Binder<'_> {
                         .columns
                         .iter()
                         .position(|c| c.name == name)
-                        .ok_or_else(|| {
-                            self.at(
-                                Error::new(
-                                    sqlstate::UNDEFINED_COLUMN,
-                                    format!("column \"{name}\" does not exist"),
-                                ),
-                                id.span,
-                            )
-                        })?
+                        .ok_or_else(|| self.at(no_column(&name), id.span))?
                 }
                 other => match ordinal(other, query.columns.len())? {
                     Some(position) => position,

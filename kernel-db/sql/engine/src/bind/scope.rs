@@ -12,6 +12,7 @@ use crate::prepare::{IS_ROW, Name};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::ident;
+use kernel_sql_types::errors::no_column;
 
 /// A table of FROM under its alias.
 #[derive(Clone, Debug)]
@@ -245,13 +246,7 @@ impl Binder<'_> {
                 // The parser does not know these two as functions without parentheses.
                 (None, "current_role") => self.builtin("current_user", Vec::new()),
                 (None, "current_schema") => self.builtin("current_schema", Vec::new()),
-                _ => {
-                    let error = Error::new(
-                        sqlstate::UNDEFINED_COLUMN,
-                        format!("column \"{name}\" does not exist"),
-                    );
-                    Err(self.at(error, id.span))
-                }
+                _ => Err(self.at(no_column(&name), id.span)),
             },
         }
     }

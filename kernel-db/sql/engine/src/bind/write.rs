@@ -21,6 +21,7 @@ use crate::prepare::Column;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::{Overriding, overriding};
 use kernel_sql_syntax::ident;
+use kernel_sql_types::errors::repeated_column;
 
 /// The columns that an INSERT has values for.
 struct Targets {
@@ -119,10 +120,7 @@ impl Binder<'_> {
             let place = self.written_column(table, name)?;
             let column = &table.columns[place].name;
             if targets.contains(&place) {
-                return Err(Error::new(
-                    sqlstate::DUPLICATE_COLUMN,
-                    format!("column \"{column}\" specified more than once"),
-                ));
+                return Err(repeated_column(column));
             }
             targets.push(place);
         }
@@ -429,16 +427,6 @@ fn in_conflict(conflict: &Conflict) -> bool {
 
 fn in_assignments(list: &[Assignment]) -> bool {
     list.iter().any(|a| a.value.has_subquery())
-}
-
-pub(super) fn no_column(table: &Table, column: &str) -> Error {
-    Error::new(
-        sqlstate::UNDEFINED_COLUMN,
-        format!(
-            "column \"{column}\" of relation \"{}\" does not exist",
-            table.name
-        ),
-    )
 }
 
 /// Too many values; or too few, when the INSERT names its columns.

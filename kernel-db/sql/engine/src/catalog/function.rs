@@ -10,6 +10,7 @@ use crate::exec::ExecCtx;
 use crate::plan::Expr;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::no_function;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Language {
@@ -247,12 +248,7 @@ impl FunctionDef {
         }
         let catalog = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
         let def = catalog.object(self.id).and_then(super::Object::as_function);
-        let dropped = || {
-            Error::new(
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("function {} does not exist", self.name),
-            )
-        };
+        let dropped = || no_function(&self.name);
         Ok(Some(catalog.callable(def.ok_or_else(dropped)?)))
     }
 

@@ -2,7 +2,8 @@
 //!
 //! Where the store offers scratch files, full batches go to one, so memory stays bounded.
 
-use kernel_base::error::{Error, Result};
+use super::spill::damaged;
+use kernel_base::error::Result;
 use kernel_base::scratch::ScratchFile;
 
 use super::{ExecCtx, row_bytes};
@@ -64,11 +65,4 @@ impl Spool {
         };
         self.lengths.into_iter().map(read).chain([Ok(self.rows)])
     }
-}
-
-fn damaged() -> Error {
-    Error::new(
-        sqlstate::DATA_CORRUPTED,
-        "a temporary file of the statement is damaged",
-    )
 }

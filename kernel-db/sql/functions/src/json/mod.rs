@@ -10,6 +10,7 @@ use super::{Args, FnCtx, Function, Volatility, mismatch};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{self, Bool, Int4, Json, Jsonb, Text};
 use kernel_sql_types::Value;
+use kernel_sql_types::errors::wrong_subscript_count;
 use kernel_sql_types::json::edit::{self, Edit};
 use kernel_sql_types::json::scan::{self, Kind};
 use kernel_sql_types::json::{self, Node};
@@ -194,10 +195,7 @@ fn check_one_dimension(array: &Value) -> Result<()> {
     match matches!(array, Value::Array { .. })
         && kernel_sql_types::array::dimensions(array).len() > 1
     {
-        true => Err(Error::new(
-            sqlstate::ARRAY_SUBSCRIPT_ERROR,
-            "wrong number of array subscripts",
-        )),
+        true => Err(wrong_subscript_count()),
         false => Ok(()),
     }
 }

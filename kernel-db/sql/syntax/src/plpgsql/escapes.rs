@@ -1,6 +1,7 @@
 //! The backslash escapes of a string such as `E'\x41\n'`.
 
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::invalid_utf8;
 
 /// Appends the value of the escape at the start of `text`, which follows a backslash. Returns the
 /// escape's length.
@@ -30,12 +31,7 @@ pub fn unescape(text: &str, out: &mut Vec<u8>) -> Result<usize> {
 /// The text of a string whose escapes may have given any bytes.
 pub fn checked(bytes: Vec<u8>) -> Result<String> {
     let text = String::from_utf8(bytes).ok().filter(|t| !t.contains('\0'));
-    text.ok_or_else(|| {
-        Error::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\"",
-        )
-    })
+    text.ok_or_else(invalid_utf8)
 }
 
 /// The value and the count of the first digits of `text`.

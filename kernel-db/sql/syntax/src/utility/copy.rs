@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::errors::repeated_column;
 
 use crate::words::{Words, end, quote, syntax};
 
@@ -127,8 +128,7 @@ pub(super) fn parse(words: &mut Words<'_>) -> Result<Copy> {
 pub fn select(table: &[String], columns: &[String]) -> Result<String> {
     let mut seen = std::collections::HashSet::new();
     if let Some(name) = columns.iter().find(|name| !seen.insert(*name)) {
-        let message = format!("column \"{name}\" specified more than once");
-        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        return Err(repeated_column(name));
     }
     let list = match columns {
         [] => "*".to_owned(),

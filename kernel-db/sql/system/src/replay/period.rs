@@ -26,6 +26,7 @@ use kernel_sql_engine::prepare::{self, Kind, ParamScope, Prepared, SessionComman
 use kernel_sql_engine::provenance::{Decoder, Event, EventKind, Origin, Shape};
 use kernel_sql_engine::schema::SchemaAccess;
 use kernel_sql_engine::transaction::schema_version_key;
+use kernel_sql_types::errors::no_function;
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::{Value, codec};
 
@@ -270,12 +271,7 @@ impl World<'_> {
             .and_then(Object::as_function)
             .cloned()
             .or_else(by_name);
-        let missing = || {
-            Error::new(
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("function {name} does not exist"),
-            )
-        };
+        let missing = || no_function(name);
         self.store.begin(&call.parts.drawn)?;
         let mut ctx = ExecCtx::new(&mut self.store, &mut env, &catalog, None);
         let result = def.ok_or_else(missing).and_then(|def| {

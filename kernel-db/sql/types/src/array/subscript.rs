@@ -1,6 +1,7 @@
 //! Slices of an array, and assignment to one element.
 
 use super::{Dimension, count, dimensions, element, items, shaped, too_many_elements};
+use crate::errors::wrong_subscript_count;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -66,10 +67,7 @@ pub fn with_element(
             all.resize(length, Value::Null);
         }
         (shape, _) if shape.len() != subscripts.len() => {
-            return Err(Error::new(
-                sqlstate::ARRAY_SUBSCRIPT_ERROR,
-                "wrong number of array subscripts",
-            ));
+            return Err(wrong_subscript_count());
         }
         _ if element(array, subscripts).is_none() => {
             return Err(Error::new(

@@ -3,6 +3,7 @@
 use bigdecimal::BigDecimal;
 
 use super::cannot_cast;
+use crate::errors::{float_overflow, float_underflow};
 use crate::{DataType, Value, numeric, text};
 use kernel_base::error::{Error, Result};
 
@@ -99,16 +100,10 @@ pub fn to_float(value: &Value) -> Option<f64> {
 fn to_float4(wide: f64) -> Result<Value> {
     let narrow = wide as f32;
     if narrow.is_infinite() && wide.is_finite() {
-        return Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value out of range: overflow",
-        ));
+        return Err(float_overflow());
     }
     if narrow == 0.0 && wide != 0.0 {
-        return Err(Error::new(
-            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-            "value out of range: underflow",
-        ));
+        return Err(float_underflow());
     }
     Ok(Value::Float4(narrow))
 }

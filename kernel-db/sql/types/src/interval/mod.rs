@@ -7,6 +7,7 @@ mod parse;
 use std::fmt::Write;
 
 use super::Value;
+use crate::errors::division_by_zero;
 use kernel_base::error::{Error, Result};
 pub use modifier::{Fields, Modifier};
 pub use parse::{parse, parse_as};
@@ -80,7 +81,7 @@ pub fn multiply(a: Parts, factor: f64) -> Result<Value> {
 
 pub fn divide(a: Parts, divisor: f64) -> Result<Value> {
     if divisor == 0.0 {
-        return Err(Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero"));
+        return Err(division_by_zero());
     }
     let (months, days, micros) = (f64::from(a.0), f64::from(a.1), a.2 as f64);
     let whole_months = (months / divisor).trunc();

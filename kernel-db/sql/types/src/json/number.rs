@@ -1,5 +1,6 @@
 //! The numbers of `jsonb`: exact decimals, handled as text so that their cost is linear.
 
+use crate::errors::numeric_overflow;
 use kernel_base::error::{Error, Result};
 
 /// Digits before the decimal point. It is the parser's bound, as a canonical text must parse again.
@@ -8,11 +9,7 @@ const INTEGER_DIGITS_MAX: i64 = 4300;
 const SCALE_MAX: i64 = 16_383;
 
 pub(super) fn overflow() -> Error {
-    Error::new(
-        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-        "value overflows numeric format",
-    )
-    .detail(format!(
+    numeric_overflow().detail(format!(
         "A JSON number has at most {INTEGER_DIGITS_MAX} digits before the decimal point and \
          {SCALE_MAX} after it."
     ))

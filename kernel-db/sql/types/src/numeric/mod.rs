@@ -14,6 +14,7 @@ use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::{BigInt, Sign};
 use bigdecimal::num_traits::{Pow, Signed, ToPrimitive, Zero};
 
+use crate::errors::{division_by_zero, numeric_overflow, root_of_negative};
 use kernel_base::error::{Error, Result};
 
 /// PostgreSQL's bounds: digits before and after the point.
@@ -30,17 +31,6 @@ fn ten_to(exponent: i64) -> BigInt {
     Pow::pow(BigInt::from(10), exponent)
 }
 
-fn overflow() -> Error {
-    Error::new(
-        sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
-        "value overflows numeric format",
-    )
-}
-
-fn division_by_zero() -> Error {
-    Error::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
-}
-
 fn parts(number: &BigDecimal) -> (BigInt, i64) {
     number.as_bigint_and_exponent()
 }
@@ -51,12 +41,12 @@ pub fn make(digits: BigInt, scale: i64) -> Result<BigDecimal> {
     let most_bits = (MAX_INTEGER_DIGITS + scale.max(0)) * 10 / 3 + 8;
     let bits = i64::try_from(digits.bits()).unwrap_or(i64::MAX);
     if bits > most_bits || scale < -MAX_INTEGER_DIGITS {
-        return Err(overflow());
+        return Err(numeric_overflow());
     }
     // Only a number near the bound is compared with it. Whatever is stored must parse again.
     let most_digits = MAX_INTEGER_DIGITS + scale;
     if bits > most_digits * 33 / 10 && digits.abs() >= ten_to(most_digits) {
-        return Err(overflow());
+        return Err(numeric_overflow());
     }
     if scale > MAX_SCALE {
         return Ok(BigDecimal::new(
@@ -122,7 +112,7 @@ pub fn parse(text: &str) -> Result<BigDecimal> {
         return Err(invalid());
     }
     if digits.len() as i64 > MAX_INTEGER_DIGITS + MAX_SCALE {
-        return Err(overflow());
+        return Err(numeric_overflow());
     }
     let number = BigInt::parse_bytes(digits.as_bytes(), 10).ok_or_else(invalid)?;
     let number = if negative { -number } else { number };
@@ -137,7 +127,7 @@ pub fn parse(text: &str) -> Result<BigDecimal> {
 fn make_checked_scale(number: BigInt, scale: i64) -> Result<BigDecimal> {
     let digits = number.abs().to_string().len() as i64;
     if digits - scale > MAX_INTEGER_DIGITS {
-        return Err(overflow());
+        return Err(numeric_overflow());
     }
     if scale - digits > MAX_SCALE + 1 {
         return Ok(BigDecimal::new(BigInt::zero(), MAX_SCALE));
@@ -324,10 +314,7 @@ pub fn ceil(number: &BigDecimal) -> Result<BigDecimal> {
 
 pub fn sqrt(number: &BigDecimal) -> Result<BigDecimal> {
     if number.is_negative() {
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            "cannot take square root of a negative number",
-        ));
+        return Err(root_of_negative());
     }
     let (weight, _) = leading(number);
     let result_scale = (MIN_SIGNIFICANT - (weight * BASE_DIGITS / 2 + 1))

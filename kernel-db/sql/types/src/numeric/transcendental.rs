@@ -8,8 +8,11 @@ use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_traits::{One, Signed, ToPrimitive, Zero};
 
 use super::{
-    MAX_INTEGER_DIGITS, MAX_RESULT_SCALE, MIN_SIGNIFICANT, division_by_zero, make, overflow, parts,
-    round, rounded_quotient, scale_of, subtract, ten_to, to_f64, to_i64,
+    MAX_INTEGER_DIGITS, MAX_RESULT_SCALE, MIN_SIGNIFICANT, make, parts, round, rounded_quotient,
+    scale_of, subtract, ten_to, to_f64, to_i64,
+};
+use crate::errors::{
+    complex_power, division_by_zero, negative_power_of_zero, no_logarithm, numeric_overflow,
 };
 use kernel_base::error::{Error, Result};
 
@@ -26,7 +29,7 @@ pub fn exp(x: &BigDecimal) -> Result<BigDecimal> {
     let scale = result_scale(weight, &[x]);
     if estimate.abs() >= EXPONENT_MAX {
         return if estimate > 0.0 {
-            Err(overflow())
+            Err(numeric_overflow())
         } else {
             Ok(zero(scale))
         };
@@ -58,10 +61,7 @@ pub fn log(base: &BigDecimal, x: &BigDecimal) -> Result<BigDecimal> {
 
 pub fn power(base: &BigDecimal, exponent: &BigDecimal) -> Result<BigDecimal> {
     if base.is_zero() && exponent.is_negative() {
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            "zero raised to a negative power is undefined",
-        ));
+        return Err(negative_power_of_zero());
     }
     let is_integer = exponent.is_integer();
     let small = to_i64(exponent).and_then(|n| i32::try_from(n).ok());
@@ -72,11 +72,7 @@ pub fn power(base: &BigDecimal, exponent: &BigDecimal) -> Result<BigDecimal> {
         return Ok(zero(MIN_SIGNIFICANT));
     }
     if base.is_negative() && !is_integer {
-        let message = "a negative number raised to a non-integer power yields a complex result";
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
-            message,
-        ));
+        return Err(complex_power());
     }
     let magnitude = base.abs();
     let rough_digits = working_digits(-ln_weight(&magnitude)?.min(0))?;
@@ -84,7 +80,7 @@ pub fn power(base: &BigDecimal, exponent: &BigDecimal) -> Result<BigDecimal> {
     let estimate = to_f64(&(rough * exponent));
     if estimate.abs() > EXPONENT_MAX {
         return if estimate > 0.0 {
-            Err(overflow())
+            Err(numeric_overflow())
         } else {
             Ok(zero(MAX_RESULT_SCALE))
         };
@@ -111,7 +107,7 @@ fn integer_power(base: &BigDecimal, exponent: i32, scale: i64) -> Result<BigDeci
         return Ok(zero(scale));
     }
     if weight > MAX_INTEGER_DIGITS as f64 {
-        return Err(overflow());
+        return Err(numeric_overflow());
     }
     let kept = weight.max(0.0) as i64 + scale + GUARD_DIGITS;
     let multiply = |(a, a_scale): &(BigInt, i64), (b, b_scale): &(BigInt, i64)| {
@@ -186,15 +182,7 @@ fn log10(number: &BigDecimal) -> f64 {
 /// Estimates the weight of the natural logarithm (`estimate_ln_dweight`).
 fn ln_weight(x: &BigDecimal) -> Result<i64> {
     if !x.is_positive() {
-        let what = if x.is_zero() {
-            "zero"
-        } else {
-            "a negative number"
-        };
-        return Err(Error::new(
-            sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
-            format!("cannot take logarithm of {what}"),
-        ));
+        return Err(no_logarithm(x.is_zero()));
     }
     let distance = subtract(x, &BigDecimal::one())?.abs();
     Ok(match distance <= BigDecimal::new(BigInt::one(), 1) {

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::Zone;
+use crate::errors::invalid_setting;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 
@@ -146,19 +147,12 @@ pub fn if_independent<T>(compute: impl FnOnce() -> T) -> Option<T> {
     (!consulted).then_some(result)
 }
 
-fn invalid(setting: &str, value: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("invalid value for parameter \"{setting}\": \"{value}\""),
-    )
-}
-
 /// Validates a value of `TimeZone` and returns its canonical form.
 pub fn time_zone_setting(value: &str) -> Result<String> {
     if value.eq_ignore_ascii_case("local") {
         return Ok("UTC".to_string());
     }
-    Zone::canonical_name(value).ok_or_else(|| invalid("TimeZone", value))
+    Zone::canonical_name(value).ok_or_else(|| invalid_setting("TimeZone", value))
 }
 
 /// Validates a value of `DateStyle`. A value that names no field order means MDY.
@@ -173,10 +167,10 @@ pub fn date_style_setting(value: &str) -> Result<String> {
             "sql" | "postgres" | "german" => {
                 return Err(Error::unsupported(format!("DateStyle \"{value}\"")).hint("use ISO"));
             }
-            _ => return Err(invalid("DateStyle", value)),
+            _ => return Err(invalid_setting("DateStyle", value)),
         };
         if order.replace(named).is_some_and(|other| other != named) {
-            return Err(invalid("DateStyle", value));
+            return Err(invalid_setting("DateStyle", value));
         }
     }
     Ok(format!("ISO, {}", order.unwrap_or("MDY")))
@@ -191,6 +185,6 @@ pub fn interval_style_setting(value: &str) -> Result<String> {
             let error = Error::unsupported(format!("IntervalStyle \"{value}\""));
             Err(error.hint("use postgres or iso_8601"))
         }
-        _ => Err(invalid("IntervalStyle", value)),
+        _ => Err(invalid_setting("IntervalStyle", value)),
     }
 }

@@ -3,6 +3,7 @@
 use sqlparser::ast::{self, ArrayElemTypeDef, CharacterLength, ExactNumberInfo, TimezoneInfo};
 
 use super::{DataType, modifier};
+use crate::errors::no_type;
 use kernel_base::error::{Error, Result};
 
 /// Finds a type of the catalogue by its name.
@@ -143,10 +144,7 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
     match built_in.or_else(|| user_types(name)) {
         Some(data_type) => Ok(data_type),
         None if KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == bare) => Err(unsupported(bare)),
-        None => Err(Error::new(
-            sqlstate::UNDEFINED_OBJECT,
-            format!("type \"{bare}\" does not exist"),
-        )),
+        None => Err(no_type(bare)),
     }
 }
 

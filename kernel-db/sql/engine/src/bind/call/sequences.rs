@@ -7,8 +7,9 @@ use crate::bind::stored::{is_regclass, name_in_text};
 use crate::bind::{Binder, Typed};
 use crate::catalog::{Flag, Privileges, Relation, Sequence, oid};
 use crate::plan::{Expr, Query};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_types::errors::no_relation;
 
 /// The text of `'name'` or `'name'::regclass`.
 fn literal_name(expr: &ast::Expr) -> Option<String> {
@@ -42,12 +43,7 @@ impl Binder<'_> {
         let sequence = match self.catalog.relation(schema.as_deref(), &name) {
             Some(Relation::Sequence(sequence)) => sequence.clone(),
             Some(_) => return Ok(None),
-            None => {
-                return Err(Error::new(
-                    sqlstate::UNDEFINED_TABLE,
-                    format!("relation \"{text}\" does not exist"),
-                ));
-            }
+            None => return Err(no_relation(&text)),
         };
         let other = match function {
             "nextval" => Privileges::UPDATE,

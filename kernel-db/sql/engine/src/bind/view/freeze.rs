@@ -22,6 +22,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_syntax::print::query_text;
 use kernel_sql_syntax::{ident, object_name, walk};
+use kernel_sql_types::errors::{no_parameter, repeated_column};
 
 /// What the catalogue stores of a view's query.
 pub struct Definition {
@@ -53,10 +54,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
     let prepared = crate::bind::describe_text(catalog, &text);
     let prepared = prepared.map_err(kernel_sql_syntax::parser::without_position)?;
     if !prepared.params.is_empty() {
-        return Err(Error::new(
-            sqlstate::UNDEFINED_PARAMETER,
-            "there is no parameter $1",
-        ));
+        return Err(no_parameter("$1"));
     }
     let columns = columns_of(&prepared, names)?;
     // Parsed again, so that no two names share a position.
@@ -100,8 +98,7 @@ fn columns_of(prepared: &Prepared, names: &[String]) -> Result<Vec<ColumnDef>> {
     for (i, (column, origin)) in prepared.columns.iter().zip(prepared.origins()).enumerate() {
         let name = names.get(i).unwrap_or(&column.name);
         if !taken.insert(name) {
-            let message = format!("column \"{name}\" specified more than once");
-            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+            return Err(repeated_column(name));
         }
         let mut def = ColumnDef::new(name, column.data_type);
         def.max_len = origin.and_then(|o| column.data_type.modifier_of(o.type_modifier));

@@ -17,6 +17,7 @@ use crate::plan::QueryBody;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_syntax::{ident, object_name, walk};
+use kernel_sql_types::errors::no_column_in;
 
 /// A view that selects from one relation. Its expressions call that relation `alias`.
 struct Simple {
@@ -330,10 +331,7 @@ impl Simple {
                 Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
                     .detail("The column is computed."))
             }
-            None => {
-                let message = format!("column \"{name}\" of relation \"{view}\" does not exist");
-                Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
-            }
+            None => Err(no_column_in(&name, view)),
         }
     }
 

@@ -27,7 +27,7 @@ use kernel_base::error::Error;
 /// From this many rows on, sorting encoded keys is faster than comparing values.
 const ENCODED_ROWS_MIN: usize = 8192;
 
-fn damaged() -> Error {
+pub(super) fn damaged() -> Error {
     Error::new(
         sqlstate::DATA_CORRUPTED,
         "a temporary file of the statement is damaged",

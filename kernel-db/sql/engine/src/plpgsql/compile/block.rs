@@ -10,6 +10,7 @@ use kernel_sql_syntax::parser::parse_type;
 use kernel_sql_syntax::plpgsql::ast::{
     Block, Declaration, DeclarationKind, Fragment, Handler, Name, TypeName,
 };
+use kernel_sql_types::errors::{no_column_in, no_parameter, no_relation, no_type};
 
 /// What a variable is declared as.
 enum Declared {
@@ -111,12 +112,8 @@ impl Compiler<'_> {
     fn positional(&self, dollar: &str) -> Result<Variable> {
         let number: Option<usize> = dollar[1..].parse().ok();
         let slot = number.and_then(|n| self.scopes.positional.get(n.wrapping_sub(1)));
-        slot.map(|s| Variable::Scalar(*s)).ok_or_else(|| {
-            Error::new(
-                sqlstate::UNDEFINED_PARAMETER,
-                format!("there is no parameter {dollar}"),
-            )
-        })
+        slot.map(|s| Variable::Scalar(*s))
+            .ok_or_else(|| no_parameter(dollar))
     }
 
     fn resolve(&self, name: &Name) -> Result<(Variable, bool)> {
@@ -150,13 +147,7 @@ impl Compiler<'_> {
                 }
                 let columns = self.columns_of(&table.to_vec())?;
                 let found = columns.iter().find(|c| c.name == *column);
-                let missing = || {
-                    let message = format!(
-                        "column \"{column}\" of relation \"{}\" does not exist",
-                        table.join(".")
-                    );
-                    Error::new(sqlstate::UNDEFINED_COLUMN, message)
-                };
+                let missing = || no_column_in(column, &table.join("."));
                 Ok(Declared::Scalar(found.ok_or_else(missing)?.data_type, None))
             }
         }
@@ -174,12 +165,7 @@ impl Compiler<'_> {
                 return Ok(Declared::Row(columns));
             }
         }
-        let unknown = || {
-            Error::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("type \"{text}\" does not exist"),
-            )
-        };
+        let unknown = || no_type(text);
         let parsed = parse_type(text).ok_or_else(unknown)?;
         let (data_type, max_len) = self.catalog.data_type(&parsed)?;
         Ok(Declared::Scalar(data_type, max_len))
@@ -197,12 +183,7 @@ impl Compiler<'_> {
             }
         };
         let found = self.catalog.table(schema, table);
-        let found = found.ok_or_else(|| {
-            Error::new(
-                sqlstate::UNDEFINED_TABLE,
-                format!("relation \"{}\" does not exist", name.join(".")),
-            )
-        })?;
+        let found = found.ok_or_else(|| no_relation(&name.join(".")))?;
         let columns = found.visible_columns().iter();
         Ok(columns
             .map(|c| Column {
