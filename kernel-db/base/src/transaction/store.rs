@@ -26,6 +26,20 @@ pub struct Scan<'a> {
     pub slot: Option<Slot>,
 }
 
+impl<'a> Scan<'a> {
+    /// A scan in ascending order of the keys.
+    #[inline]
+    pub fn forward(from: &'a [u8], to: &'a [u8], limit: usize, slot: Option<Slot>) -> Self {
+        Self {
+            from,
+            to,
+            reverse: false,
+            limit,
+            slot,
+        }
+    }
+}
+
 /// The primary key of a new row, or the range of its values in a unique index.
 #[derive(Clone, Debug)]
 pub struct NewKey {
@@ -38,13 +52,9 @@ pub struct NewKey {
 impl NewKey {
     /// The scan that finds a row in the range. None for a primary key.
     pub fn range(&self) -> Option<Scan<'_>> {
-        self.end.as_ref().map(|end| Scan {
-            from: &self.key,
-            to: end,
-            reverse: false,
-            limit: 1,
-            slot: self.slot,
-        })
+        self.end
+            .as_ref()
+            .map(|end| Scan::forward(&self.key, end, 1, self.slot))
     }
 }
 

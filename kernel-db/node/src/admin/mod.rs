@@ -10,6 +10,7 @@ pub(crate) mod membership;
 pub(crate) mod purge;
 pub(crate) mod repartition;
 mod rollback;
+mod statement;
 pub(crate) mod steps;
 mod upgrade;
 

@@ -1,37 +1,22 @@
 //! Checks the statements of [`Step`], and passes each to its job: a backup, a purge or a check.
 
-use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Jobs;
+use super::statement::{description, one_row};
 use crate::gateway::statement_timeout;
 use kernel_api::records::Step;
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
+use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
+use kernel_sql::Value;
 use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
-use kernel_sql::{DataType, Value};
 
 pub fn describe(step: Step) -> pg::Statement {
-    let column = |&(name, data_type): &(&str, DataType)| pg::Column {
-        name: name.to_string(),
-        data_type,
-        origin: None,
-    };
-    pg::Statement {
-        params: step.params().to_vec(),
-        columns: Some(step.columns().iter().map(column).collect()),
-        // Like a read of the past, a step takes no part in the connection's transactions.
-        effect: Effect::Past,
-        numbered: false,
-        uses_session: false,
-        may_reshape: Cell::default(),
-        handle: Arc::new(step),
-    }
+    description(step, step.params().to_vec(), step.columns())
 }
 
 pub fn step_of(bound: &Bound) -> Option<Step> {
@@ -53,13 +38,7 @@ impl Jobs {
             let row = jobs.run_step(&info, step, &params, deadline);
             let row = tokio::time::timeout_at(deadline, row).await;
             let row = row.unwrap_or_else(|_| Err(Error::unknown("the step has timed out")))?;
-            let mut done = vec![Outcome {
-                rows: vec![row],
-                tag: "SELECT 1".to_string(),
-                ..Outcome::default()
-            }];
-            Outcome::hold(&mut done, &jobs.cluster.peers.unsent)?;
-            Ok(done)
+            one_row(&jobs.cluster, row)
         };
         Some(run.boxed_local())
     }

@@ -9,7 +9,7 @@ use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, EnumDef, Object, T
 use kernel_sql_syntax::ddl::enums::Statement;
 use kernel_sql_syntax::object_name;
 use kernel_sql_types::errors::no_type;
-use kernel_sql_types::quote::quoted_identifier;
+use kernel_sql_types::quote::{plain_literal, qualified, quoted_identifier};
 
 impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
@@ -46,10 +46,6 @@ fn existing_label(def: &EnumDef, label: &str) -> Result<usize> {
             format!("\"{label}\" is not an existing enum label"),
         )
     })
-}
-
-fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) -> Result<()> {
@@ -128,7 +124,7 @@ fn rename_label(change: &mut Change<'_>, name: &ObjectName, old: &str, new: &str
         change.catalog.require_owner(table.secured())?;
         change.lock_table(table)?;
     }
-    let (data_type, old, new) = (def.data_type(), literal(old), literal(new));
+    let (data_type, old, new) = (def.data_type(), plain_literal(old), plain_literal(new));
     change.catalog.put(def);
     let has_type = |column: &ColumnDef| column.data_type.scalar() == data_type;
     for user in &users {
@@ -206,11 +202,7 @@ fn check_unmentioned(object: &Object, label: &str) -> Result<()> {
 /// The statement that stores a label's new name. Values compare by rank, so the new name finds the
 /// rows with the old one.
 fn relabeling(table: &Table, column: &ColumnDef, label: &str) -> String {
-    let target = format!(
-        "{}.{}",
-        quoted_identifier(&table.schema),
-        quoted_identifier(&table.name)
-    );
+    let target = qualified(&table.schema, &table.name);
     let name = quoted_identifier(&column.name);
     match column.data_type.element() {
         None => format!("UPDATE {target} SET {name} = {label} WHERE {name} = {label}"),

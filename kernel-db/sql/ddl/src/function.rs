@@ -4,7 +4,7 @@ use sqlparser::ast::{self, CreateFunctionBody, FunctionReturnType};
 
 use super::Change;
 use super::dependents::release;
-use super::namespace::checked_clause;
+use super::namespace::{checked_clause, find_overload};
 use super::options::function_options;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{bind_default, stored};
@@ -14,7 +14,6 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_engine::functions::is_built_in;
 use kernel_sql_syntax::{ident, object_name, parser};
-use kernel_sql_types::errors::no_function;
 use kernel_sql_types::{DataType, settings};
 
 /// `text` is the statement's.
@@ -263,45 +262,24 @@ fn returns(
 pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -> Result<()> {
     for desc in &drop.func_desc {
         let (schema, name) = object_name(&desc.name)?;
-        let mut types = None;
-        if let Some(args) = &desc.args {
-            let inputs = args
-                .iter()
-                .filter(|a| !matches!(a.mode, Some(ast::ArgMode::Out)));
-            let list: Result<Vec<DataType>> = inputs
-                .map(|a| Ok(change.catalog.data_type(&a.data_type)?.0))
-                .collect();
-            types = Some(list?);
-        }
-        let overloads = change.catalog.functions_in(schema.as_deref(), &name);
-        let matching: Vec<(u32, Vec<DataType>)> = overloads
-            .iter()
-            .map(|f| (f.id, f.arg_types()))
-            .filter(|(_, t)| types.as_ref().is_none_or(|wanted| wanted == t))
-            .collect();
-        match matching.as_slice() {
-            [(id, types)] => {
-                let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
-                let what = format!("function {name}({})", shown.join(", "));
-                let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
-                for def in overloads.iter().filter(|def| def.id == *id) {
-                    change.catalog.require_droppable(def.secured())?;
-                }
-                release(change, *id, &what, cascade)?;
-                change.catalog.remove(*id);
+        let inputs = desc.args.as_ref().map(|args| {
+            let inputs = args.iter().filter(|a| a.mode != Some(ast::ArgMode::Out));
+            inputs.map(|a| a.data_type.clone()).collect::<Vec<_>>()
+        });
+        let def = match find_overload(&change.catalog, schema.as_deref(), &name, inputs.as_deref())
+        {
+            Err(error) if drop.if_exists && error.sqlstate() == sqlstate::UNDEFINED_FUNCTION => {
+                change.skip_missing(&error);
+                continue;
             }
-            [] if drop.if_exists => {
-                change.tell(format!("function {name} does not exist, skipping"))
-            }
-            [] => return Err(no_function(&name)),
-            _ => {
-                return Err(Error::new(
-                    sqlstate::AMBIGUOUS_FUNCTION,
-                    format!("function name \"{name}\" is not unique"),
-                )
-                .hint("Specify the argument list to select the function unambiguously."));
-            }
-        }
+            found => found?,
+        };
+        let shown: Vec<&str> = def.arg_types().iter().map(|t| t.name()).collect();
+        let what = format!("function {name}({})", shown.join(", "));
+        let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
+        change.catalog.require_droppable(def.secured())?;
+        release(change, def.id, &what, cascade)?;
+        change.catalog.remove(def.id);
     }
     Ok(())
 }

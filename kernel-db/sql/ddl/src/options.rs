@@ -7,6 +7,7 @@ use kernel_sql_engine::catalog::{FunctionOptions, Parallel};
 use kernel_sql_engine::functions::Volatility;
 use kernel_sql_syntax::clauses::{is_cost, is_rows};
 use kernel_sql_syntax::ident;
+use kernel_sql_types::quote::plain_literal;
 
 /// The options without the owner, which the statement does not name.
 pub(super) fn function_options(
@@ -77,5 +78,5 @@ fn literal(value: &ast::Expr) -> String {
             .unwrap_or_else(|| v.to_string()),
         other => other.to_string(),
     };
-    format!("'{}'", text.replace('\'', "''"))
+    plain_literal(&text)
 }

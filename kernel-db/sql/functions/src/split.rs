@@ -4,6 +4,7 @@ use super::overload::{Overload, TEXT_ARRAY, f};
 use super::{Args, FnCtx, Function, Volatility, mismatch, regex};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bool, Text};
+use kernel_sql_types::quote::unquote;
 use kernel_sql_types::{Value, array, like};
 
 #[rustfmt::skip]
@@ -66,7 +67,7 @@ fn parse_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// The identifier that a text begins with, and the rest of the text.
 fn identifier(text: &str) -> Option<(String, &str)> {
-    let Some(mut rest) = text.strip_prefix('"') else {
+    let Some(rest) = text.strip_prefix('"') else {
         let starts = |c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii();
         let end = text.find(|c: char| !starts(c) && !c.is_ascii_digit() && c != '$');
         let (name, rest) = text.split_at(end.unwrap_or(text.len()));
@@ -74,16 +75,7 @@ fn identifier(text: &str) -> Option<(String, &str)> {
             .starts_with(starts)
             .then(|| (name.to_ascii_lowercase(), rest));
     };
-    let mut name = String::new();
-    loop {
-        let (part, after) = rest.split_once('"')?;
-        name.push_str(part);
-        match after.strip_prefix('"') {
-            Some(more) => rest = more,
-            None => return (!name.is_empty()).then_some((name, after)),
-        }
-        name.push('"');
-    }
+    unquote(rest).filter(|(name, _)| !name.is_empty())
 }
 
 /// `text op ANY (patterns)` for LIKE and regular expressions. The arguments are the text, the

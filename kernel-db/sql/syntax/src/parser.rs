@@ -10,6 +10,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whit
 use super::dialect::Grammar;
 use super::rewrite::{Rewritten, is_word, keyword, rewrite};
 use crate::ddl::{self, Ddl};
+use crate::words;
 use kernel_base::error::{Error, Result};
 
 /// Longest statement text taken.
@@ -336,13 +337,9 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
 fn near(text: &str, token: &str, location: Option<Location>) -> Error {
     if token == "EOF" {
         let end = u32::try_from(text.chars().count()).unwrap_or(u32::MAX);
-        return Error::new(sqlstate::SYNTAX_ERROR, "syntax error at end of input")
-            .at(end.saturating_add(1));
+        return words::end().at(end.saturating_add(1));
     }
-    let error = Error::new(
-        sqlstate::SYNTAX_ERROR,
-        format!("syntax error at or near \"{token}\""),
-    );
+    let error = words::syntax(token);
     match location {
         Some(location) => error.at(position(text, location)),
         None => error,

@@ -17,6 +17,11 @@ pub fn quoted_literal(text: &str) -> String {
     out
 }
 
+/// A string literal that is never an escape string.
+pub fn plain_literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
+
 /// An identifier, quoted unless it is lower case and no keyword.
 pub fn quoted_identifier(text: &str) -> String {
     let plain = text.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
@@ -51,11 +56,16 @@ pub fn identifier_list(text: &str, separator: char) -> Option<Vec<String>> {
 
 /// The name at the start of `text`, and the text after it.
 fn identifier(text: &str, separator: char) -> Option<(String, &str)> {
-    let Some(mut rest) = text.strip_prefix('"') else {
+    let Some(rest) = text.strip_prefix('"') else {
         let end = text.find(|c: char| c == separator || c.is_whitespace());
         let (name, rest) = text.split_at(end.unwrap_or(text.len()));
         return (!name.is_empty()).then(|| (name.to_lowercase(), rest));
     };
+    unquote(rest)
+}
+
+/// Reads a quoted identifier from after its opening quote. Returns the name and the text after it.
+pub fn unquote(mut rest: &str) -> Option<(String, &str)> {
     let mut name = String::new();
     loop {
         let (part, after) = rest.split_once('"')?;

@@ -2,9 +2,7 @@
 //!
 //! Each is a transaction of its own, needs a superuser, may be repeated, and returns the status.
 
-use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -13,10 +11,11 @@ use futures::future::LocalBoxFuture;
 use super::Repartitioning;
 use super::record::Record;
 use super::{bounds, lock_layout, slot_copy};
+use crate::admin::statement::{description, one_row};
 use crate::gateway::statement_timeout;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
-use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Effect, Failed, Outcome};
+use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
 use kernel_replication::txn_manager::{Bounds, Explicit};
 use kernel_sql::catalog::{COPY_IDS, Catalog, Growth};
 use kernel_sql::schema::{Uncommitted, commit_rows, discard_copies};
@@ -39,21 +38,7 @@ pub fn describe(statement: Repartition) -> pg::Statement {
         Repartition::Begin => vec![DataType::Int8; 2],
         Repartition::Status | Repartition::Cancel => Vec::new(),
     };
-    let column = |(name, data_type): (&str, DataType)| pg::Column {
-        name: name.to_string(),
-        data_type,
-        origin: None,
-    };
-    pg::Statement {
-        params,
-        columns: Some(COLUMNS.into_iter().map(column).collect()),
-        // Like a read of the past, it takes no part in the connection's transactions.
-        effect: Effect::Past,
-        numbered: false,
-        uses_session: false,
-        may_reshape: Cell::default(),
-        handle: Arc::new(statement),
-    }
+    description(statement, params, &COLUMNS)
 }
 
 pub fn is_statement(bound: &Bound) -> bool {
@@ -72,13 +57,7 @@ impl Repartitioning {
         let (job, info, params) = (Rc::clone(self), Rc::clone(info), bound.params.clone());
         let run = async move {
             let row = job.run_repartition(&info, statement, &params).await?;
-            let mut done = vec![Outcome {
-                rows: vec![row],
-                tag: "SELECT 1".to_string(),
-                ..Outcome::default()
-            }];
-            Outcome::hold(&mut done, &job.cluster.peers.unsent)?;
-            Ok(done)
+            one_row(&job.cluster, row)
         };
         Some(run.boxed_local())
     }

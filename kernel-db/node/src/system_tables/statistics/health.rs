@@ -8,6 +8,7 @@ use super::ClusterStatus;
 use super::{HEALTH_PARTS, Rows};
 use crate::event_loop::tasks::RunningLoop;
 use crate::peers::disks::Disks;
+use crate::system_tables::int4;
 use kernel_base::topology::{SYSTEM, Topology};
 use kernel_sql::Value;
 
@@ -66,7 +67,7 @@ impl ClusterStatus {
     pub(super) async fn health_rows(&self) -> Rows {
         let row = |health: Health| {
             let started = health.started_us.map_or(Value::Null, Value::Timestamptz);
-            vec![node_id(health.node), started, health.problem.into()]
+            vec![int4(health.node), started, health.problem.into()]
         };
         self.health().await.into_iter().map(row).collect()
     }
@@ -81,7 +82,7 @@ impl ClusterStatus {
             .into_iter()
             .map(|node| node.id);
         let ids = members.chain(reports.iter().map(|report| report.last_peer));
-        vec![node_id(ids.max().unwrap_or(0))]
+        vec![int4(ids.max().unwrap_or(0))]
     }
 
     async fn health_reports(&self) -> Vec<Report> {
@@ -135,10 +136,6 @@ impl ClusterStatus {
             last_peer: 0,
         }
     }
-}
-
-fn node_id(node: u64) -> Value {
-    Value::Int4(i32::try_from(node).unwrap_or(i32::MAX))
 }
 
 fn problem(own: &Report, all: &[Report], topology: &Topology) -> Option<String> {

@@ -84,10 +84,6 @@ fn encoded(name: &str, rows: &Rows) -> TableRows {
     }
 }
 
-fn int8(number: u64) -> Value {
-    Value::Int8(i64::try_from(number).unwrap_or(i64::MAX))
-}
-
 fn unsigned(value: &Value) -> u64 {
     value.as_int().map_or(0, i64::unsigned_abs)
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{ClusterStatus, Rows, int8, unsigned};
+use super::{ClusterStatus, Rows, unsigned};
 use crate::monitor::Totals;
+use crate::system_tables::int8;
 use kernel_sql::Value;
 
 impl ClusterStatus {

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::{ClusterStatus, Rows, int8, unsigned};
+use super::{ClusterStatus, Rows, unsigned};
 use crate::State;
+use crate::system_tables::int8;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 

@@ -284,13 +284,7 @@ impl<S: StateStore> Executor<S> {
         while !last && rows.len() + gone.len() < STEP_ROWS && bytes < STEP_BYTES {
             let (from, to) = staged_range(txn, place.as_ref());
             let limit = next_rows(read, bytes);
-            let scan = Scan {
-                from: &from,
-                to: &to,
-                reverse: false,
-                limit,
-                slot: None,
-            };
+            let scan = Scan::forward(&from, &to, limit, None);
             let mut staged = Vec::new();
             self.overlay.begin().scan(scan, &mut staged)?;
             last = staged.len() < limit;

@@ -1,11 +1,13 @@
 //! The object that a statement names, and how messages describe an object.
 
+use std::sync::Arc;
+
 use sqlparser::ast;
 
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    Catalog, KERNEL_SCHEMA, Object, Relation, is_built_in_schema, no_schema,
+    Catalog, FunctionDef, KERNEL_SCHEMA, Object, Relation, is_built_in_schema, no_schema,
 };
 use kernel_sql_syntax::ddl::namespace::{Kind, Target};
 use kernel_sql_types::DataType;
@@ -68,7 +70,8 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
             let missing = || no_type(name);
             found.map(Object::Enum).ok_or_else(missing)
         }
-        Kind::Function => find_overload(&change.catalog, schema, name, target.args.as_deref()),
+        Kind::Function => find_overload(&change.catalog, schema, name, target.args.as_deref())
+            .map(Object::Function),
         kind => find_relation(&change.catalog, kind, schema, name),
     }
 }
@@ -82,12 +85,13 @@ pub(super) fn owned_target(change: &mut Change<'_>, target: &Target) -> Result<O
     Ok(object)
 }
 
-fn find_overload(
+/// The one function of this name, or the one with these input types.
+pub(crate) fn find_overload(
     catalog: &Catalog,
     schema: Option<&str>,
     name: &str,
     args: Option<&[ast::DataType]>,
-) -> Result<Object> {
+) -> Result<Arc<FunctionDef>> {
     let mut overloads = catalog.functions_in(schema, name);
     if let Some(args) = args {
         let types = args.iter().map(|sql| Ok(catalog.data_type(sql)?.0));
@@ -95,7 +99,7 @@ fn find_overload(
         overloads.retain(|def| def.arg_types() == types);
     }
     match overloads.as_slice() {
-        [only] => Ok(Object::Function(only.clone())),
+        [only] => Ok(Arc::clone(only)),
         [] => Err(no_function(name)),
         _ => Err(Error::new(
             sqlstate::AMBIGUOUS_FUNCTION,

@@ -127,13 +127,7 @@ pub(super) fn rows_between(
     to: &[u8],
     limit: usize,
 ) -> Result<Vec<(Bytes, Bytes)>> {
-    let scan = Scan {
-        from,
-        to,
-        reverse: false,
-        limit,
-        slot: None,
-    };
+    let scan = Scan::forward(from, to, limit, None);
     let mut rows = Vec::new();
     store.scan(scan, &mut rows)?;
     Ok(rows)

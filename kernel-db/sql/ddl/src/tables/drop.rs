@@ -158,19 +158,12 @@ pub(crate) fn drop_column(
     let (catalog, table) = (change.shared(), change.definition(target.oid)?);
     let position = table.position_of(number).unwrap_or(position);
     for index in &table.indexes {
-        if References::of_index(&catalog, &table, index)
-            .columns
-            .contains(&position)
-        {
+        if References::of_index(&catalog, &table, index).has_column(position) {
             drop_index_of(change, target, index.id, &what, cascade)?;
         }
     }
     change.revise(target.oid, |own| {
-        let uses = |text: &str| {
-            References::of_text(&catalog, &table, text)
-                .columns
-                .contains(&position)
-        };
+        let uses = |text: &str| References::of_text(&catalog, &table, text).has_column(position);
         own.checks.retain(|check| !uses(&check.expr));
     })?;
     if table
@@ -204,10 +197,7 @@ fn dependents_of_column(
         .map(|(child, id)| Dependent::ForeignKey(child, id))
         .collect();
     for (other, column) in table.columns.iter().enumerate() {
-        if References::of_column(&catalog, &table, column)
-            .columns
-            .contains(&position)
-        {
+        if References::of_column(&catalog, &table, column).has_column(position) {
             found.push(Dependent::Column(target.oid, table.number_of(other)));
         }
     }

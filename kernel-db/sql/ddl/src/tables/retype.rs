@@ -164,11 +164,8 @@ fn conversion(
 
 fn check_retypable(change: &Change<'_>, table: &Table, position: usize) -> Result<()> {
     let catalog = change.shared();
-    let is_computed = |c: &ColumnDef| {
-        References::of_column(&catalog, table, c)
-            .columns
-            .contains(&position)
-    };
+    let is_computed =
+        |c: &ColumnDef| References::of_column(&catalog, table, c).has_column(position);
     if !table.columns.iter().any(is_computed) {
         return Ok(());
     }

@@ -13,7 +13,7 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_syntax::{ident, parser, walk};
 use kernel_sql_types::DataType;
-use kernel_sql_types::quote::quoted_identifier;
+use kernel_sql_types::quote::{plain_literal, qualified};
 
 /// The columns and the objects that some text refers to.
 #[derive(Default)]
@@ -42,13 +42,18 @@ impl References {
         });
     }
 
+    fn add_text(&mut self, catalog: &Arc<Catalog>, table: &Table, text: &str) {
+        let bound = bind::bind_definition(&catalog.unrestricted(), table, text, None, "");
+        self.add(catalog, text, bound);
+    }
+
+    pub fn has_column(&self, position: usize) -> bool {
+        self.columns.contains(&position)
+    }
+
     pub fn of_text(catalog: &Arc<Catalog>, table: &Table, text: &str) -> Self {
         let mut found = Self::default();
-        found.add(
-            catalog,
-            text,
-            bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
-        );
+        found.add_text(catalog, table, text);
         found
     }
 
@@ -106,11 +111,7 @@ impl References {
         found.columns.extend(&index.include);
         let expressions = index.columns.iter().flat_map(|key| &key.expression);
         for text in expressions.chain(&index.predicate) {
-            found.add(
-                catalog,
-                text,
-                bind::bind_definition(&catalog.unrestricted(), table, text, None, ""),
-            );
+            found.add_text(catalog, table, text);
         }
         found
     }
@@ -187,12 +188,8 @@ pub(super) fn next_value(catalog: &Catalog, sequence: &Sequence) -> String {
         schema if super::is_temporary(schema) => PG_TEMP,
         schema => schema,
     };
-    let name = format!(
-        "{}.{}",
-        quoted_identifier(schema),
-        quoted_identifier(&sequence.name)
-    );
-    format!("nextval('{}'::regclass)", name.replace('\'', "''"))
+    let name = plain_literal(&qualified(schema, &sequence.name));
+    format!("nextval({name}::regclass)")
 }
 
 /// The text to store for `expr`. It means the same under any search path.

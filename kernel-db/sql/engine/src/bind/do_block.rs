@@ -16,6 +16,7 @@ use crate::prepare::{Kind, Prepared};
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::truncated_channel;
 use kernel_sql_syntax::{ident, name_span};
+use kernel_sql_types::quote::plain_literal;
 
 impl Binder<'_> {
     pub(super) fn do_block(self, create: &ast::CreateFunction) -> Result<Prepared> {
@@ -28,9 +29,8 @@ impl Binder<'_> {
     }
 
     pub(super) fn notify(self, channel: &ast::Ident, payload: Option<&str>) -> Result<Prepared> {
-        let literal = |text: &str| format!("'{}'", text.replace('\'', "''"));
-        let channel = literal(truncated_channel(&ident(channel)));
-        let payload = literal(payload.unwrap_or_default());
+        let channel = plain_literal(truncated_channel(&ident(channel)));
+        let payload = plain_literal(payload.unwrap_or_default());
         let call = format!("pg_catalog.pg_notify({channel}, {payload})");
         self.silent_call(self.catalog, &call, NOTIFY)
     }

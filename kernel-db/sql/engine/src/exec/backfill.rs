@@ -60,13 +60,7 @@ fn read(
         if let Some(last) = &last {
             from = [&last[..], &[0]].concat();
         }
-        let scan = Scan {
-            from: &from,
-            to: &to,
-            reverse: false,
-            limit,
-            slot: None,
-        };
+        let scan = Scan::forward(&from, &to, limit, None);
         let before = rows.len();
         store.scan(scan, rows)?;
         if rows.len() < before + limit {

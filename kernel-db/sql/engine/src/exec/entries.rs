@@ -127,13 +127,7 @@ impl Entry {
     }
 
     fn rivals<'a>(&'a self, end: &'a [u8]) -> Scan<'a> {
-        Scan {
-            from: self.prefix(),
-            to: end,
-            reverse: false,
-            limit: 1,
-            slot: self.slot,
-        }
+        Scan::forward(self.prefix(), end, 1, self.slot)
     }
 
     /// Makes other transactions that want the entry's values wait until this one ends.

@@ -38,13 +38,7 @@ fn each_record(
     let mut limit = GROWTH;
     loop {
         batch.clear();
-        let scan = Scan {
-            from: &from,
-            to: &to,
-            reverse: false,
-            limit,
-            slot: None,
-        };
+        let scan = Scan::forward(&from, &to, limit, None);
         ctx.store.scan(scan, &mut batch)?;
         for record in &batch {
             ctx.steps(1 + cost::of_row(record.1.len()))?;

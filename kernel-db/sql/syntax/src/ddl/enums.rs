@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword::{
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::tokens::{skip_rest, string};
 use super::{Ddl, Parse};
 
 #[derive(Debug)]
@@ -54,13 +55,10 @@ pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
 fn parse_create(parser: &mut Parser<'_>) -> Result<Statement, ParserError> {
     let name = parser.parse_object_name(false)?;
     if !parser.parse_keywords(&[AS, ENUM]) {
-        while !matches!(parser.peek_token_ref().token, Token::EOF | Token::SemiColon) {
-            parser.advance_token();
-        }
-        return Ok(Statement::CreateOther);
+        return Ok(skip_rest(parser, Statement::CreateOther));
     }
     parser.expect_token(&Token::LParen)?;
-    let labels = parser.parse_comma_separated0(label, Token::RParen)?;
+    let labels = parser.parse_comma_separated0(string, Token::RParen)?;
     parser.expect_token(&Token::RParen)?;
     Ok(Statement::Create(name, labels))
 }
@@ -68,12 +66,12 @@ fn parse_create(parser: &mut Parser<'_>) -> Result<Statement, ParserError> {
 fn parse_alter(parser: &mut Parser<'_>) -> Result<Option<Statement>, ParserError> {
     let name = parser.parse_object_name(false)?;
     if parser.parse_keywords(&[RENAME, VALUE]) {
-        let old = label(parser)?;
+        let old = string(parser)?;
         parser.expect_keyword_is(TO)?;
         return Ok(Some(Statement::Rename {
             name,
             old,
-            new: label(parser)?,
+            new: string(parser)?,
         }));
     }
     if !parser.parse_keywords(&[ADD, VALUE]) {
@@ -82,21 +80,10 @@ fn parse_alter(parser: &mut Parser<'_>) -> Result<Option<Statement>, ParserError
     Ok(Some(Statement::Add {
         name,
         if_not_exists: parser.parse_keywords(&[IF, NOT, EXISTS]),
-        label: label(parser)?,
+        label: string(parser)?,
         neighbor: match parser.parse_one_of_keywords(&[BEFORE, AFTER]) {
-            Some(side) => Some((label(parser)?, side == AFTER)),
+            Some(side) => Some((string(parser)?, side == AFTER)),
             None => None,
         },
     }))
-}
-
-fn label(parser: &mut Parser<'_>) -> Result<String, ParserError> {
-    let next = parser.next_token();
-    match next.token {
-        Token::SingleQuotedString(text)
-        | Token::EscapedStringLiteral(text)
-        | Token::UnicodeStringLiteral(text) => Ok(text),
-        Token::DollarQuotedString(text) => Ok(text.value),
-        _ => parser.expected("a label in single quotes", next),
-    }
 }

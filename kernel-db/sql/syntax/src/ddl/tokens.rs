@@ -4,16 +4,19 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use crate::ident;
+use crate::rewrite::is_word;
 
 pub(super) type Parsed<T> = Result<T, ParserError>;
 
+/// True if the space-separated `words` come next.
+pub(super) fn sees(p: &Parser<'_>, words: &str) -> bool {
+    let is_next = |(n, word): (usize, &str)| is_word(p.peek_nth_token_ref(n), word);
+    words.split(' ').enumerate().all(is_next)
+}
+
 /// Consumes the space-separated `words` if they come next.
 pub(super) fn eat(p: &mut Parser<'_>, words: &str) -> bool {
-    let is_next = |(n, word): (usize, &str)| match &p.peek_nth_token_ref(n).token {
-        Token::Word(next) => next.quote_style.is_none() && next.value.eq_ignore_ascii_case(word),
-        _ => false,
-    };
-    let found = words.split(' ').enumerate().all(is_next);
+    let found = sees(p, words);
     if found {
         words.split(' ').for_each(|_| p.advance_token());
     }

@@ -1,14 +1,14 @@
 //! The SQL that would create an index, a constraint or a function again.
 
 use super::model::{
-    Class, Constraint, ConstraintKind, action_names, column_name, index_or_primary, qualified,
+    Class, Constraint, ConstraintKind, action_names, column_name, index_or_primary,
 };
 use super::{deparse, reg};
 use kernel_sql_engine::catalog::{
     ArgMode, Catalog, Deferral, ForeignKey, FunctionArg, FunctionDef, Index, IndexColumn, Language,
     ReferentialAction, Relation, Table,
 };
-use kernel_sql_types::quote::quoted_identifier;
+use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")

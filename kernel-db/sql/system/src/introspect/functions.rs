@@ -3,8 +3,7 @@
 //! As in PostgreSQL, a function returns NULL for an oid that no object has.
 
 use super::model::{
-    Class, Constraint, enum_of, function_by_oid, object_by_oid, qualified, schema_by_oid,
-    schema_comment,
+    Class, Constraint, enum_of, function_by_oid, object_by_oid, schema_by_oid, schema_comment,
 };
 use super::relations::types::{COLLATIONS, all_operator_classes};
 use super::rows::Cell;
@@ -19,6 +18,7 @@ use kernel_sql_types::DataType::{
     Regtype, Text,
 };
 use kernel_sql_types::Value;
+use kernel_sql_types::quote::qualified;
 
 const UTF8: i64 = 6;
 

@@ -11,12 +11,7 @@ use kernel_sql_engine::catalog::{
     Relation, Secured, Sequence, Table, is_built_in_schema, system,
 };
 use kernel_sql_types::DataType;
-use kernel_sql_types::quote::quoted_identifier;
-
-/// `schema.name`, quoted where necessary.
-pub(super) fn qualified(schema: &str, name: &str) -> String {
-    format!("{}.{}", quoted_identifier(schema), quoted_identifier(name))
-}
+use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 pub(super) fn database_name(catalog: &Catalog) -> &str {
     catalog.current_database().map_or("", |found| &found.name)

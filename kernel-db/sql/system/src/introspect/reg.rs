@@ -5,8 +5,7 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::model::{
-    Class, enum_of, function_by_oid, is_listed, object_by_oid, qualified, schema_by_oid,
-    sequence_owner,
+    Class, enum_of, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
 };
 use super::oid;
 use super::relations::types::io_functions;
@@ -16,7 +15,7 @@ use kernel_sql_engine::catalog::{
     Catalog, EnumDef, FunctionDef, PG_CATALOG, Relation, Sequence, Table, no_schema,
 };
 use kernel_sql_syntax::parser::parse_expression;
-use kernel_sql_types::quote::{identifier_list, quoted_identifier};
+use kernel_sql_types::quote::{identifier_list, qualified, quoted_identifier};
 use kernel_sql_types::{DataType, Value};
 
 /// Casts a name, or an oid, to a `reg` type.

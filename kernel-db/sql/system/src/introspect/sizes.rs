@@ -39,13 +39,7 @@ impl Meter {
         let (mut from, to) = keys::range_of(table.id, Some(index));
         let (mut extent, mut limit) = (Extent::default(), FIRST_ROWS);
         loop {
-            let scan = Scan {
-                from: &from,
-                to: &to,
-                reverse: false,
-                limit,
-                slot: None,
-            };
+            let scan = Scan::forward(&from, &to, limit, None);
             let mut rows = Vec::new();
             match &mut self.0 {
                 Some(snapshot) => snapshot.scan(scan, &mut rows)?,

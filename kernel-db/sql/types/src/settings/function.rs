@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{check, editable, joined};
-use crate::quote::{identifier_list, quoted_identifier};
+use crate::quote::{identifier_list, plain_literal, quoted_identifier};
 use kernel_base::context::Context;
 
 /// A clause as the catalogue stores it and `pg_get_functiondef` prints it: `name TO 'a', 'b'`.
@@ -13,9 +13,7 @@ pub fn clause(name: &str, value: &str) -> String {
         "search_path" => identifier_list(value, ',').unwrap_or_default(),
         _ => vec![known.map_or_else(|| value.to_string(), |known| known.shown(value))],
     };
-    let literals = values
-        .iter()
-        .map(|v| format!("'{}'", v.replace('\'', "''")));
+    let literals = values.iter().map(|v| plain_literal(v));
     let literals = literals.collect::<Vec<_>>().join(", ");
     let name = known.map_or(name, |known| known.name);
     let name: Vec<String> = name.split('.').map(quoted_identifier).collect();

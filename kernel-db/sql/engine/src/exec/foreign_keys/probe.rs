@@ -54,13 +54,7 @@ impl Range {
     }
 
     fn scan(&self, limit: usize) -> Scan<'_> {
-        Scan {
-            from: &self.from,
-            to: &self.to,
-            reverse: false,
-            limit,
-            slot: self.slot,
-        }
+        Scan::forward(&self.from, &self.to, limit, self.slot)
     }
 
     /// Calls `visit` with the newest entries, and locks the range against writers.

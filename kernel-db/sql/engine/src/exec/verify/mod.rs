@@ -194,13 +194,7 @@ impl<'a> Check<'a, '_> {
     ) -> Result<Vec<(Bytes, Bytes)>> {
         // Partition p owns slot p.
         let slot = Slot::try_from(partition).map_err(|_| Error::internal("too many partitions"))?;
-        let scan = Scan {
-            from,
-            to,
-            reverse: false,
-            limit,
-            slot: Some(slot),
-        };
+        let scan = Scan::forward(from, to, limit, Some(slot));
         let mut batch = Vec::new();
         self.ctx.store.scan(scan, &mut batch)?;
         self.ctx.steps(batch.len() as u64)?;

@@ -23,13 +23,7 @@ fn detail(error: &Error) -> &str {
 
 /// The entries that have the same indexed values as `entry`. `end` is the end of their range.
 fn rivals<'e>(entry: &'e Entry, end: &'e [u8]) -> Scan<'e> {
-    Scan {
-        from: entry.prefix(),
-        to: end,
-        reverse: false,
-        limit: RIVALS_MAX,
-        slot: entry.slot,
-    }
+    Scan::forward(entry.prefix(), end, RIVALS_MAX, entry.slot)
 }
 
 impl Check<'_, '_> {

@@ -8,6 +8,7 @@ use crate::ddl::namespace::Kind;
 use crate::ddl::namespace::parse::target;
 use crate::ddl::tokens::{Parsed, eat, expect, name};
 use crate::ddl::{Ddl, Parse, refused};
+use crate::rewrite::is_word;
 use kernel_base::error::Error;
 
 const KINDS: [(&str, Kind); 7] = [
@@ -51,8 +52,9 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
         return membership(p, terms, only_admin).map(Some);
     }
     // A table may have the name of a kind.
-    let is_table = matches!(&p.peek_nth_token_ref(1).token, Token::Comma | Token::Period)
-        || ["to", "from"].iter().any(|word| is_second(p, word));
+    let second = p.peek_nth_token_ref(1);
+    let is_table = matches!(second.token, Token::Comma | Token::Period)
+        || ["to", "from"].iter().any(|word| is_word(second, word));
     if let Some(what) = MISSING.iter().find(|words| !is_table && eat(p, words)) {
         let what = format!("a privilege on {}", what.to_uppercase());
         return Ok(Some(refused(p, Error::unsupported(what))));
@@ -73,11 +75,6 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
         kind,
         objects,
     })))
-}
-
-fn is_second(p: &Parser<'_>, word: &str) -> bool {
-    matches!(&p.peek_nth_token_ref(1).token,
-        Token::Word(own) if own.quote_style.is_none() && own.value.eq_ignore_ascii_case(word))
 }
 
 fn plural_kind(p: &mut Parser<'_>, kinds: &[(&str, Kind)]) -> Parsed<Kind> {

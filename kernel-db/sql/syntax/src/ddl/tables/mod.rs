@@ -13,7 +13,8 @@ use sqlparser::ast;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use crate::ddl::{Ddl, Parse};
+use crate::ddl::tokens::{eat, sees};
+use crate::ddl::{Ddl, Parse, refused};
 use crate::{ident, object_name};
 use kernel_base::error::Error;
 pub use syntax::*;
@@ -47,10 +48,7 @@ pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
         }
         Ok(statement) => statement,
         Err(Failure::Syntax(error)) => return Err(error),
-        Err(Failure::Refused(error)) => {
-            while reader.parser.next_token().token != Token::EOF {}
-            return Ok(Some(Ddl::Refused(error)));
-        }
+        Err(Failure::Refused(error)) => return Ok(Some(refused(reader.parser, error))),
     };
     Ok(statement.map(|statement| Ddl::Table(Box::new(statement))))
 }
@@ -147,10 +145,7 @@ impl Reader<'_, '_> {
 
     /// True if the next tokens are `words`, which are separated by spaces.
     fn sees(&self, words: &str) -> bool {
-        words.split(' ').enumerate().all(|(n, word)| {
-            matches!(&self.parser.peek_nth_token_ref(n).token,
-                Token::Word(w) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
-        })
+        sees(self.parser, words)
     }
 
     fn sees_token(&self, token: &Token) -> bool {
@@ -159,11 +154,7 @@ impl Reader<'_, '_> {
 
     /// Consumes `words` if they come next.
     fn take(&mut self, words: &str) -> bool {
-        let found = self.sees(words);
-        if found {
-            words.split(' ').for_each(|_| self.parser.advance_token());
-        }
-        found
+        eat(self.parser, words)
     }
 
     fn unexpected<T>(&self, expected: &str) -> Read<T> {

@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 use sqlparser::ast::{self, Expr};
 
-use super::model::qualified;
 use super::reg;
 use kernel_sql_engine::catalog::{Catalog, ColumnDef, Relation, Table};
 use kernel_sql_syntax::parser::parse_expression;
 use kernel_sql_syntax::{ident, object_name, walk};
 use kernel_sql_types::DataType;
+use kernel_sql_types::quote::qualified;
 pub(super) use query::view;
 
 /// The functions whose first argument names a sequence.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
-    enum_of, is_accessible, namespace, owner, qualified, role_name, schema_names, secured_schema,
+    enum_of, is_accessible, namespace, owner, role_name, schema_names, secured_schema,
     sequence_owner,
 };
 use super::super::oid::{self, Part};
@@ -18,7 +18,7 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_engine::functions::Volatility;
 use kernel_sql_types::DataType;
-use kernel_sql_types::quote::quoted_identifier;
+use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 /// What PostgreSQL reports as the byte length of a string without a declared length.
 const STRING_BYTES_MAX: i32 = 1 << 30;
