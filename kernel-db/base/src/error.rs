@@ -127,6 +127,21 @@ impl Error {
         )
     }
 
+    /// A malformed statement: 42601.
+    pub fn syntax(message: impl Into<String>) -> Self {
+        Self::new(sqlstate::SYNTAX_ERROR, message)
+    }
+
+    /// An argument, option or setting with a value that is not allowed: 22023.
+    pub fn invalid_parameter(message: impl Into<String>) -> Self {
+        Self::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    }
+
+    /// Something is larger than a limit allows: 54000.
+    pub fn limit_exceeded(message: impl Into<String>) -> Self {
+        Self::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    }
+
     /// Feature not built yet: 0A000.
     pub fn unsupported(what: impl fmt::Display) -> Self {
         Self::new(

@@ -19,7 +19,7 @@ pub type Scratch = Arc<dyn Fn() -> Result<Box<dyn ScratchFile>> + Send + Sync>;
 /// `max` is the node's `transaction_bytes_max`.
 pub fn too_large(max: u64) -> Error {
     let message = format!("the transaction writes more than transaction_bytes_max = {max} bytes");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(
+    Error::limit_exceeded(message).hint(
         "split the work into smaller transactions, or raise transaction_bytes_max in the node's configuration",
     )
 }

@@ -83,7 +83,7 @@ impl Share {
         let what = "prepared statements, transaction blocks and results that are fetched in parts";
         if bytes > max {
             let message = format!("one client needs {bytes} bytes; the limit is {max} for {what}");
-            return Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+            return Error::limit_exceeded(message)
                 .hint("write or fetch less at once, or raise kept_bytes_max");
         }
         let message =

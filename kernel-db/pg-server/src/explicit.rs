@@ -81,8 +81,7 @@ impl OpenExplicit {
     pub fn savepoint(&mut self, name: String, settings: Settings) -> Result<()> {
         if self.savepoints.len() >= SAVEPOINTS_MAX {
             let message = format!("more than {SAVEPOINTS_MAX} savepoints in one transaction");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .hint("RELEASE those that are not needed"));
+            return Err(Error::limit_exceeded(message).hint("RELEASE those that are not needed"));
         }
         let mark = self.txn.savepoint();
         self.savepoints.push((name, mark, settings));

@@ -24,10 +24,9 @@ impl Formats {
         let one = |code: &[u8; 2]| match i16::from_be_bytes(*code) {
             0 => Ok(false),
             1 => Ok(true),
-            code => Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("unsupported format code: {code}"),
-            )),
+            code => Err(Error::invalid_parameter(format!(
+                "unsupported format code: {code}"
+            ))),
         };
         match codes {
             [] => Ok(Self::TEXT),

@@ -39,9 +39,7 @@ impl Reader {
         if self.txn.len() >= TRANSACTION_STATEMENTS_MAX {
             let message =
                 format!("more than {TRANSACTION_STATEMENTS_MAX} statements in one transaction");
-            return Err(
-                Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint("send Sync more often")
-            );
+            return Err(Error::limit_exceeded(message).hint("send Sync more often"));
         }
         if self.txn.is_empty() {
             self.text = Some(text);

@@ -61,7 +61,7 @@ impl ConnInfo {
         inbox.bytes.set(inbox.bytes.get() + size(notification));
         if inbox.bytes.get() > WAITING_BYTES_MAX {
             let message = "terminating connection: it has not received its notifications";
-            return self.stop_listening(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return self.stop_listening(Error::limit_exceeded(message));
         }
         inbox
             .waiting
@@ -110,7 +110,7 @@ impl Reader {
             return Ok(());
         } else if words.len() >= CHANNELS_MAX {
             let message = format!("a connection may listen to {CHANNELS_MAX} channels");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
         let position = self.backend.listen().await?;
         let channels = &self.info.inbox.channels;

@@ -289,8 +289,7 @@ impl Reader {
             [] => PreparedStatement::new(StatementKind::Empty, Shape::default(), ""),
             [_] => self.prepare(&parse.query, &parse.type_oids).await?,
             _ => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
+                return Err(Error::syntax(
                     "cannot insert multiple commands into a prepared statement",
                 ));
             }

@@ -190,12 +190,8 @@ pub fn data_row(
 }
 
 pub fn patch(out: &mut BytesMut, at: usize, length: usize) -> Result<()> {
-    let length = i32::try_from(length).map_err(|_| {
-        Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            "a result row is longer than 2 GiB",
-        )
-    })?;
+    let length = i32::try_from(length)
+        .map_err(|_| Error::limit_exceeded("a result row is longer than 2 GiB"))?;
     out[at..at + 4].copy_from_slice(&length.to_be_bytes());
     Ok(())
 }

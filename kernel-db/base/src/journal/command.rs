@@ -55,16 +55,15 @@ impl Control {
     pub fn acknowledge(&mut self, ack: Acknowledge, head: u64) -> Result<()> {
         if ack.consumer.is_empty() || ack.consumer.len() > NAME_BYTES_MAX {
             let message = format!("a consumer's name must have 1 to {NAME_BYTES_MAX} bytes");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         } else if ack.position > head {
             let message = format!("position {} is after the last one, {head}", ack.position);
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         } else if self.consumers.len() >= CONSUMERS_MAX
             && !self.consumers.contains_key(&ack.consumer)
         {
             let message = format!("provenance events can have at most {CONSUMERS_MAX} consumers");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .hint("drop a consumer that is not used"));
+            return Err(Error::limit_exceeded(message).hint("drop a consumer that is not used"));
         }
         let position = self.consumers.entry(ack.consumer).or_default();
         *position = ack.position.max(self.trimmed_position).max(*position);

@@ -137,7 +137,7 @@ impl Topology {
     pub fn add(&self, node: NodeAddress) -> Result<Self> {
         if node.id == 0 || node.id > NODE_MAX {
             let text = format!("a node's id is between 1 and {NODE_MAX}, not {}", node.id);
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, text));
+            return Err(Error::invalid_parameter(text));
         }
         let same = |n: &&NodeAddress| {
             n.id == node.id

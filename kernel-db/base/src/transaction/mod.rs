@@ -96,11 +96,11 @@ impl Budget {
             return Ok(());
         }
         let bytes = self.result_bytes_max;
-        Err(Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            format!("a result of more than {bytes} bytes"),
+        Err(
+            Error::limit_exceeded(format!("a result of more than {bytes} bytes")).hint(
+                "narrow the WHERE clause, or raise result_bytes_max in the node's configuration",
+            ),
         )
-        .hint("narrow the WHERE clause, or raise result_bytes_max in the node's configuration"))
     }
 
     /// Uses `n` steps; `TOO_LONG` when none are left, 57014 when cancelled.

@@ -122,10 +122,7 @@ impl Jobs {
 }
 
 pub(super) fn invalid(what: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("invalid {what} in a step of a backup or purge"),
-    )
+    Error::invalid_parameter(format!("invalid {what} in a step of a backup or purge"))
 }
 
 /// Runs `work` on a thread that may block.

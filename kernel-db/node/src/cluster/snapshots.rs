@@ -77,11 +77,10 @@ impl Snapshots {
         // A stamp of a node whose clock is ahead is in the past all the same.
         let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         if ts > self.newest_of(&groups, deadline).await? {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "AS OF SYSTEM TIME is in the future",
-            )
-            .hint("give an earlier time, or none to read current data"));
+            return Err(
+                Error::invalid_parameter("AS OF SYSTEM TIME is in the future")
+                    .hint("give an earlier time, or none to read current data"),
+            );
         }
         Ok(())
     }

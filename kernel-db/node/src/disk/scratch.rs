@@ -26,7 +26,7 @@ pub(crate) fn for_reads(config: &NodeConfig) -> Scratch {
     bounded(config, |max| {
         let message =
             format!("a sort or join needs more than transaction_bytes_max = {max} bytes on disk");
-        Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(
+        Error::limit_exceeded(message).hint(
             "narrow the WHERE clause, or raise transaction_bytes_max in the node's configuration",
         )
     })

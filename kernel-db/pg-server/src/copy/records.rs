@@ -221,8 +221,7 @@ fn tuple_length(data: &[u8]) -> Result<Option<usize>> {
 
 fn too_long() -> Error {
     let message = format!("a record of COPY exceeds {RECORD_BYTES_MAX} bytes");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .hint("check for a quote that is never closed")
+    Error::limit_exceeded(message).hint("check for a quote that is never closed")
 }
 
 fn stray_line_end(is_csv: bool, is_return: bool) -> Error {

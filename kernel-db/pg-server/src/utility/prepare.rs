@@ -53,7 +53,7 @@ impl Reader {
         if expected != given && expected > 0 {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             let detail = format!("Expected {expected} parameters but got {given}.");
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message).detail(detail));
+            return Err(Error::syntax(message).detail(detail));
         }
         let arguments = &execute.arguments[..expected];
         let bound = Bound {

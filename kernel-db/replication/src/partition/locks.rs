@@ -428,10 +428,9 @@ fn is_within(span: &Span, range: &Span) -> bool {
 
 /// `max` is the configuration's `locks_max`.
 pub fn too_many_locks(max: usize) -> Error {
-    Error::new(
-        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-        format!("a transaction that locks more than {max} rows of a partition"),
-    )
+    Error::limit_exceeded(format!(
+        "a transaction that locks more than {max} rows of a partition"
+    ))
     .hint("change fewer rows in one transaction, or raise locks_max")
 }
 

@@ -116,7 +116,7 @@ impl<S: StateStore> Sessions<S> {
             let hint = "give each new request a new id, and each client its own dbos.session";
             return (
                 key,
-                Seen::Refused(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).hint(hint)),
+                Seen::Refused(Error::invalid_parameter(message).hint(hint)),
             );
         }
         (key, seen)

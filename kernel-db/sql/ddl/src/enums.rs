@@ -41,10 +41,7 @@ impl DdlStatement for Statement {
 
 fn existing_label(def: &EnumDef, label: &str) -> Result<usize> {
     def.position(label).ok_or_else(|| {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("\"{label}\" is not an existing enum label"),
-        )
+        Error::invalid_parameter(format!("\"{label}\" is not an existing enum label"))
     })
 }
 

@@ -93,7 +93,7 @@ fn function_def(
 ) -> Result<FunctionDef> {
     if create.temporary || create.if_not_exists {
         let message = "CREATE FUNCTION takes neither TEMPORARY nor IF NOT EXISTS";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     let (schema, name) = object_name(&create.name)?;
     let schema = match name.as_str() {
@@ -392,14 +392,12 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
             ast::Value::SingleQuotedString(s) | ast::Value::EscapedStringLiteral(s) => {
                 Ok(s.clone())
             }
-            other => Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("a function body is a string, not {other}"),
-            )),
+            other => Err(Error::syntax(format!(
+                "a function body is a string, not {other}"
+            ))),
         },
-        other => Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            format!("a function body is a string, not {other}"),
-        )),
+        other => Err(Error::syntax(format!(
+            "a function body is a string, not {other}"
+        ))),
     }
 }

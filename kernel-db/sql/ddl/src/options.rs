@@ -35,7 +35,7 @@ pub(super) fn function_options(
             }
             _ if is_rows(&param.name) && !returns_set => {
                 let message = "ROWS is not applicable when function does not return a set";
-                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(Error::invalid_parameter(message));
             }
             FunctionSetValue::Values(value) if is_rows(&param.name) => {
                 options.rows = Some(positive("ROWS", value)?)
@@ -59,12 +59,7 @@ pub(super) fn function_options(
 fn positive(option: &str, values: &[ast::Expr]) -> Result<f64> {
     let number = values.first().and_then(|e| e.to_string().parse().ok());
     let number = number.filter(|n: &f64| *n > 0.0 && n.is_finite());
-    number.ok_or_else(|| {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("{option} must be positive"),
-        )
-    })
+    number.ok_or_else(|| Error::invalid_parameter(format!("{option} must be positive")))
 }
 
 /// A setting's value as a string literal.

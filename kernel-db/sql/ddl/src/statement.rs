@@ -60,10 +60,9 @@ impl DdlStatement for Statement {
             Self::Drop { object_type, .. } => {
                 Err(Error::unsupported(format!("DROP {object_type}")))
             }
-            other => Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("{other} does not change the catalogue"),
-            )),
+            other => Err(Error::syntax(format!(
+                "{other} does not change the catalogue"
+            ))),
         }
     }
 }

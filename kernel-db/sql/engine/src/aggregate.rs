@@ -231,7 +231,7 @@ impl Aggregate {
                 .sum::<usize>();
             if *bytes > array::BYTES_MAX {
                 let message = format!("an aggregate's inputs exceed {} bytes", array::BYTES_MAX);
-                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+                return Err(Error::limit_exceeded(message));
             }
             rows.extend_from_slice(args);
             return Ok(());

@@ -83,10 +83,7 @@ fn set_bit(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         0 => bytes[index / 8] &= !(1 << (index % 8)),
         1 => bytes[index / 8] |= 1 << (index % 8),
         _ => {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "new bit must be 0 or 1",
-            ));
+            return Err(Error::invalid_parameter("new bit must be 0 or 1"));
         }
     }
     Ok(bytes.into())
@@ -170,10 +167,7 @@ fn decode(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn unknown_encoding(format: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("unrecognized encoding: \"{format}\""),
-    )
+    Error::invalid_parameter(format!("unrecognized encoding: \"{format}\""))
 }
 
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -201,11 +195,8 @@ fn write_base64(bytes: &[u8], out: &mut String) {
 
 fn parse_base64(data: &str) -> Result<Vec<u8>> {
     let invalid_end = || {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "invalid base64 end sequence",
-        )
-        .hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
+        Error::invalid_parameter("invalid base64 end sequence")
+            .hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
     };
     let mut out = Vec::with_capacity(data.len() / 4 * 3);
     let (mut bits, mut places, mut padding) = (0_u32, 0, 0);
@@ -219,11 +210,10 @@ fn parse_base64(data: &str) -> Result<Vec<u8>> {
                 "invalid symbol \"{}\" found while decoding base64 sequence",
                 char::from(c)
             );
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            Error::invalid_parameter(message)
         })?;
         if padding > 0 {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "unexpected \"=\" while decoding base64 sequence",
             ));
         }

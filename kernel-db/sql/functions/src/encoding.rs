@@ -43,10 +43,9 @@ impl Encoding {
                 Err(Error::unsupported(format!("encoding {name}"))
                     .hint("use UTF8, LATIN1 or WIN1252"))
             }
-            _ => Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("invalid encoding name \"{name}\""),
-            )),
+            _ => Err(Error::invalid_parameter(format!(
+                "invalid encoding name \"{name}\""
+            ))),
         }
     }
 
@@ -120,7 +119,7 @@ fn convert(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// Replaces `\XXXX`, `\+XXXXXX`, `\uXXXX` and `\UXXXXXXXX`. Surrogates must come in pairs.
 fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let invalid = || Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape");
+    let invalid = || Error::syntax("invalid Unicode escape");
     let (mut units, mut rest) = (Vec::<u16>::new(), args.text(0)?);
     while let Some((before, after)) = rest.split_once('\\') {
         units.extend(before.encode_utf16());
@@ -139,10 +138,9 @@ fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
             (Ok(unit @ 1..), _) => units.push(unit),
             (Err(_), Some(c)) => units.extend_from_slice(c.encode_utf16(&mut [0; 2])),
             _ => {
-                return Err(Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("invalid Unicode code point: {code:04X}"),
-                ));
+                return Err(Error::invalid_parameter(format!(
+                    "invalid Unicode code point: {code:04X}"
+                )));
             }
         }
         rest = &after[end..];
@@ -150,5 +148,5 @@ fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     units.extend(rest.encode_utf16());
     let text = String::from_utf16(&units);
     text.map(Value::from)
-        .map_err(|_| Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"))
+        .map_err(|_| Error::syntax("invalid Unicode surrogate pair"))
 }

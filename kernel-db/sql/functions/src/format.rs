@@ -69,11 +69,8 @@ fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         next = position.unwrap_or(next);
         super::check_size(width.saturating_add(out.len()))?;
         let kind = chars.next().ok_or_else(|| {
-            Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "unterminated format() type specifier",
-            )
-            .hint("For a single \"%\" use \"%%\".")
+            Error::invalid_parameter("unterminated format() type specifier")
+                .hint("For a single \"%\" use \"%%\".")
         })?;
         let shown = convert(kind, args.get(next))?;
         next += 1;
@@ -93,8 +90,7 @@ fn format(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
     if !matches!(kind, 's' | 'I' | 'L') {
         let message = format!("unrecognized format() type specifier \"{kind}\"");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-            .hint("For a single \"%\" use \"%%\"."));
+        return Err(Error::invalid_parameter(message).hint("For a single \"%\" use \"%%\"."));
     }
     let argument = argument.ok_or_else(too_few)?;
     match (kind, text::to_text(argument)) {
@@ -110,10 +106,7 @@ fn convert(kind: char, argument: Option<&Value>) -> Result<String> {
 }
 
 fn too_few() -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        "too few arguments for format()",
-    )
+    Error::invalid_parameter("too few arguments for format()")
 }
 
 /// The width that an argument gives. NULL means no padding.
@@ -139,7 +132,7 @@ fn take_position(chars: &mut Template<'_>) -> Result<Option<usize>> {
     let position = take_number(&mut ahead)?.filter(|_| ahead.next() == Some('$'));
     if position == Some(0) {
         let message = "format specifies argument 0, but arguments are numbered from 1";
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(Error::invalid_parameter(message));
     }
     if position.is_some() {
         *chars = ahead;

@@ -258,7 +258,7 @@ fn divisors(
     let (a, b, scale) = numeric::aligned(&a, &b);
     if a.bits().min(b.bits()) > GCD_BITS_MAX {
         let message = format!("gcd or lcm of two numbers of more than {GCD_BITS_MAX} bits");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::limit_exceeded(message));
     }
     let result = Value::numeric(numeric::make(apply(a, b), scale)?);
     cast(&result, context.ret, CastContext::Explicit)

@@ -62,8 +62,7 @@ fn wait_in_line(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         [_, Value::Null, _] => return Ok(Value::Bool(false)),
         [Value::Text(name), _, wake_at] if name.len() <= LINE_BYTES_MAX => (name, wake_at),
         _ => {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "a line needs a name of at most 1024 bytes",
             ));
         }

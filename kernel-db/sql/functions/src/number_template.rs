@@ -92,7 +92,7 @@ impl Template {
     }
 
     fn add(&mut self, word: &str, upper: bool) -> Result<()> {
-        let wrong = |message: &str| Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        let wrong = |message: &str| Err(Error::syntax(message));
         match word {
             _ if self.scientific => return wrong("\"EEEE\" must be the last pattern used"),
             "9" | "0" if self.brackets => return wrong("digits must be ahead of \"PR\""),
@@ -153,11 +153,11 @@ impl Template {
             _ if self.scientific && has_modifier => "\"EEEE\" is incompatible with other formats",
             _ if self.before + self.after + self.shift.unwrap_or(0) > DIGITS_MAX => {
                 let message = format!("a number format with more than {DIGITS_MAX} digits");
-                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+                return Err(Error::limit_exceeded(message));
             }
             _ => return Ok(()),
         };
-        Err(Error::new(sqlstate::SYNTAX_ERROR, problem))
+        Err(Error::syntax(problem))
     }
 
     /// Whether MI, PL or SG gives the sign a fixed place.

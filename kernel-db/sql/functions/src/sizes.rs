@@ -44,12 +44,7 @@ fn pretty(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 fn bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = args.text(0)?;
-    let invalid = || {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid size: \"{text}\""),
-        )
-    };
+    let invalid = || Error::invalid_parameter(format!("invalid size: \"{text}\""));
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit() && c != '.');
     let number = numeric::parse(digits).map_err(|e| {
         if e.sqlstate() == sqlstate::INVALID_TEXT_REPRESENTATION {

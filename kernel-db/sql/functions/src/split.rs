@@ -44,12 +44,8 @@ fn string_to_array(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 /// Splits a qualified name. Unless the second argument is false, nothing may follow the name.
 fn parse_ident(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = args.text(0)?;
-    let invalid = || {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("string is not a valid identifier: \"{text}\""),
-        )
-    };
+    let invalid =
+        || Error::invalid_parameter(format!("string is not a valid identifier: \"{text}\""));
     let (mut names, mut rest) = (Vec::new(), text);
     while names.len() <= array::ELEMENTS_MAX {
         let (name, after) = identifier(rest.trim_ascii_start()).ok_or_else(invalid)?;

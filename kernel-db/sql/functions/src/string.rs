@@ -325,10 +325,7 @@ fn concat_bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn split_part(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let (text, separator, n) = (args.text(0)?, args.text(1)?, args.int(2)?);
     if n == 0 {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "field position must not be zero",
-        ));
+        return Err(Error::invalid_parameter("field position must not be zero"));
     }
     if separator.is_empty() {
         return Ok(if n == 1 || n == -1 {
@@ -373,25 +370,18 @@ fn ascii(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn chr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let code = args.int(0)?;
     if code == 0 {
-        return Err(Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            "null character not permitted",
-        ));
+        return Err(Error::limit_exceeded("null character not permitted"));
     }
     if code < 0 {
-        return Err(Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            "character number must be positive",
-        ));
+        return Err(Error::limit_exceeded("character number must be positive"));
     }
     let c = u32::try_from(code)
         .ok()
         .and_then(char::from_u32)
         .ok_or_else(|| {
-            Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                format!("requested character too large for encoding: {code}"),
-            )
+            Error::limit_exceeded(format!(
+                "requested character too large for encoding: {code}"
+            ))
         })?;
     Ok(c.to_string().into())
 }

@@ -21,16 +21,13 @@ pub fn object_name(name: &ast::ObjectName) -> Result<(Option<String>, String)> {
         match part {
             ast::ObjectNamePart::Identifier(i) => parts.push(ident(i)),
             ast::ObjectNamePart::Function(_) => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("invalid name {name}"),
-                ));
+                return Err(Error::syntax(format!("invalid name {name}")));
             }
         }
     }
     let last = parts
         .pop()
-        .ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "a name is missing"))?;
+        .ok_or_else(|| Error::syntax("a name is missing"))?;
     let schema = parts.pop();
     Ok((schema, last))
 }

@@ -126,9 +126,7 @@ fn check_numbers(text: &str, tokens: &[TokenWithSpan]) -> Result<()> {
         let mut parts = rest.split(|c: char| !c.is_alphanumeric() && !"_.$".contains(c));
         let junk = parts.next().unwrap_or(rest);
         let message = format!("trailing junk after {what} at or near \"{junk}\"");
-        return Err(
-            Error::new(sqlstate::SYNTAX_ERROR, message).at(position(text, token.span.start))
-        );
+        return Err(Error::syntax(message).at(position(text, token.span.start)));
     }
     Ok(())
 }
@@ -221,7 +219,7 @@ fn parse_one(parser: &mut Parser<'_>) -> std::result::Result<Syntax, ParserError
 fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
     if text.len() > TEXT_BYTES_MAX {
         let message = format!("statement text is longer than {TEXT_BYTES_MAX} bytes");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::limit_exceeded(message));
     }
     let mut tokens = Vec::new();
     if let Err(error) = Tokenizer::new(&DIALECT, text).tokenize_with_location_into_buf(&mut tokens)
@@ -230,11 +228,7 @@ fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
         let start = tokens
             .last()
             .map_or(1, |last| position(text, last.span.end));
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            format!("syntax error: {}", error.message),
-        )
-        .at(start));
+        return Err(Error::syntax(format!("syntax error: {}", error.message)).at(start));
     }
     super::long_chains::check(&tokens)?;
     Ok(crate::rewrite::array_types::rewrite(strings_joined(tokens)))
@@ -322,9 +316,7 @@ fn syntax_error(text: &str, error: &ParserError) -> Error {
         .map(|(_, rest)| rest.split(" at Line:").next().unwrap_or(rest));
     match found {
         Some("EOF") => near(text, "EOF", None),
-        None if location.is_none() => {
-            Error::new(sqlstate::SYNTAX_ERROR, format!("syntax error: {message}"))
-        }
+        None if location.is_none() => Error::syntax(format!("syntax error: {message}")),
         Some(token) => near(text, token, location),
         None => near(
             text,

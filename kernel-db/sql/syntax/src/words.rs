@@ -231,12 +231,9 @@ pub fn quote(names: &[String], separator: &str) -> String {
 }
 
 pub(crate) fn syntax(near: &str) -> Error {
-    Error::new(
-        sqlstate::SYNTAX_ERROR,
-        format!("syntax error at or near \"{near}\""),
-    )
+    Error::syntax(format!("syntax error at or near \"{near}\""))
 }
 
 pub(crate) fn end() -> Error {
-    Error::new(sqlstate::SYNTAX_ERROR, "syntax error at end of input")
+    Error::syntax("syntax error at end of input")
 }

@@ -39,7 +39,7 @@ pub fn repeated_column(name: &str) -> Error {
 
 pub fn invalid_setting(name: &str, value: &str) -> Error {
     let message = format!("invalid value for parameter \"{name}\": \"{value}\"");
-    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    Error::invalid_parameter(message)
 }
 
 pub fn result_type_changed() -> Error {

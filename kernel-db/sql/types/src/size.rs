@@ -18,9 +18,5 @@ pub fn check_size(bytes: usize) -> Result<()> {
 #[cold]
 fn too_large() -> Error {
     let hint = format!("a value in an expression has at most {VALUE_BYTES_MAX} bytes");
-    Error::new(
-        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-        "requested length too large",
-    )
-    .hint(hint)
+    Error::limit_exceeded("requested length too large").hint(hint)
 }

@@ -301,16 +301,12 @@ pub fn parse_hex(text: &str) -> Result<Vec<u8>> {
         let mut byte = 0;
         for digit in pair {
             let value = digit.to_digit(16).ok_or_else(|| {
-                Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("invalid hexadecimal digit: \"{digit}\""),
-                )
+                Error::invalid_parameter(format!("invalid hexadecimal digit: \"{digit}\""))
             })?;
             byte = byte << 4 | value as u8;
         }
         if pair.len() == 1 {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "invalid hexadecimal data: odd number of digits",
             ));
         }

@@ -115,6 +115,5 @@ fn encoded(exported: &Catalog) -> Result<Vec<u8>> {
          {OBJECTS_MAX} in {CATALOGUE_BYTES_MAX}",
         bytes.len()
     );
-    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .hint("stop the cluster and copy its directory instead"))
+    Err(Error::limit_exceeded(message).hint("stop the cluster and copy its directory instead"))
 }

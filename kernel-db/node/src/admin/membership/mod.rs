@@ -343,12 +343,8 @@ impl Membership {
     /// Adds a node. 22023 if this cluster does not allow one of its addresses.
     pub async fn add(&self, add: AddNode) -> Result<()> {
         let address = |text: &str| -> Result<SocketAddr> {
-            text.parse().map_err(|_| {
-                Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("{text:?} is not a valid address"),
-                )
-            })
+            text.parse()
+                .map_err(|_| Error::invalid_parameter(format!("{text:?} is not a valid address")))
         };
         let node = NodeAddress {
             id: add.id,

@@ -61,7 +61,7 @@ impl Record {
             let message = format!(
                 "more than {COPY_IDS} tables were created or truncated during the move: cancel it"
             );
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
         Ok(())
     }

@@ -116,7 +116,7 @@ impl Repartitioning {
             _ if partitions < layout.partitions => {
                 let now = layout.partitions;
                 let message = format!("the cluster has {now} partitions, and cannot have fewer");
-                Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+                Err(Error::invalid_parameter(message)
                     .hint("restore a backup into a new cluster with fewer partitions"))
             }
             Some(growth) if growth.partitions != partitions => Err(under_way(growth)),
@@ -213,11 +213,6 @@ fn under_way(growth: Growth) -> Error {
 fn within(value: Option<&Value>, what: &str, max: u32) -> Result<u32> {
     let number = value.and_then(Value::as_int);
     let number = number.and_then(|number| u32::try_from(number).ok());
-    let invalid = || {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("the {what} must be from 1 to {max}"),
-        )
-    };
+    let invalid = || Error::invalid_parameter(format!("the {what} must be from 1 to {max}"));
     number.filter(|n| (1..=max).contains(n)).ok_or_else(invalid)
 }

@@ -74,7 +74,7 @@ impl Quota {
             return Ok(());
         }
         let message = format!("the statement reads more than {} rows", self.rows_max);
-        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        Err(Error::limit_exceeded(message)
             .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
     }
 }

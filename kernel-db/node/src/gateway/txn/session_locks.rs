@@ -141,7 +141,7 @@ impl Gateway {
         } else if calls.borrow().count >= CALLS_MAX {
             let message =
                 format!("a statement may lock and unlock for its session {CALLS_MAX} times");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
         let answer = match &call {
             SessionCall::Lock { key, shared, waits } => {

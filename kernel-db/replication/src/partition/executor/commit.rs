@@ -247,8 +247,7 @@ impl<S: StateStore> Executor<S> {
 
     pub(super) fn look_up(&mut self, ask: &LookUp) -> Result<Step> {
         let Some((session, number)) = session_of(&ask.session, ask.number)? else {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "a request to look up a result must name a session",
             ));
         };
@@ -288,8 +287,7 @@ impl<S: StateStore> Executor<S> {
             .hint("run the transaction again"));
         }
         if deadline_ts > now + ahead_max {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "the transaction's deadline is too far ahead",
             ));
         }
@@ -355,8 +353,7 @@ impl<S: StateStore> Executor<S> {
         }
         for span in &part.reads {
             let Some(since) = part.since else {
-                return Err(Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
+                return Err(Error::invalid_parameter(
                     "the transaction's read set has no read timestamp",
                 ));
             };

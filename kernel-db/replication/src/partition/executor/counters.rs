@@ -60,12 +60,7 @@ impl<S: StateStore> Executor<S> {
     fn row_ids(&mut self, now: Now, txn: TxnId, key: Bytes, last: u64, count: u64) -> Result<Step> {
         self.check_unprepared(txn)?;
         let end = last.checked_add(count).filter(|end| *end < i64::MAX as u64);
-        let end = end.ok_or_else(|| {
-            Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                "the table has no row ids left",
-            )
-        })?;
+        let end = end.ok_or_else(|| Error::limit_exceeded("the table has no row ids left"))?;
         let alone = !self.has_batch();
         let row = Bytes::copy_from_slice(&end.to_be_bytes());
         if let Some(retry) = self.put_all(std::iter::once((key, Some(row))))? {

@@ -249,10 +249,9 @@ fn still_waiting() -> Error {
 }
 
 fn reads_too_much() -> Error {
-    Error::new(
-        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-        format!("the transaction reads more than {WATCHED_MAX} keys and ranges, and then waits for a change"),
-    )
+    Error::limit_exceeded(format!(
+        "the transaction reads more than {WATCHED_MAX} keys and ranges, and then waits for a change"
+    ))
     .hint("read less before wait_for_change")
 }
 

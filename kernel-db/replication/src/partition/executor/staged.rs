@@ -367,8 +367,7 @@ fn unstage(at: &Bytes, row: Bytes, rows: &mut Vec<(Bytes, Option<Bytes>, bool)>)
 fn place_of(after: &Bytes) -> Result<(u64, Bytes)> {
     let mut rest = after.clone();
     if rest.len() < 8 {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
+        return Err(Error::invalid_parameter(
             "invalid history position in a rollback request",
         ));
     }

@@ -588,6 +588,6 @@ fn merge<'t>(
 }
 
 pub(crate) fn write_set_too_large(max: usize) -> Error {
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
+    Error::limit_exceeded(format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
         .hint("split the work into smaller transactions, or raise write_set_bytes_max in the node's configuration")
 }

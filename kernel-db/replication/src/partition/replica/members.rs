@@ -115,8 +115,7 @@ fn conf_change(change: &MemberChange, conf: &ConfState, next: u64) -> Result<Opt
         }
         MemberChange::SetVoters(voters) => {
             if voters.is_empty() {
-                return Err(Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
+                return Err(Error::invalid_parameter(
                     "a partition needs at least one voter",
                 ));
             }

@@ -37,7 +37,7 @@ impl Quota {
             return Ok(());
         };
         let message = format!("the statement reads more than {} rows", limits.rows);
-        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        Err(Error::limit_exceeded(message)
             .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
     }
 
@@ -52,7 +52,7 @@ impl Quota {
             "the statement locks more than {} bytes of rows",
             limits.bytes
         );
-        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        Err(Error::limit_exceeded(message)
             .hint("narrow the WHERE clause, or raise result_bytes_max in the node's configuration"))
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn named_privileges(terms: &Terms, valid: Privileges) -> Result<Privi
         }
         None => {
             let message = format!("unrecognized privilege type \"{word}\"");
-            Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+            Err(Error::syntax(message))
         }
     };
     words.iter().try_fold(Privileges::NONE, add)

@@ -94,11 +94,11 @@ fn with_clauses(
     use PolicyCommand::{Delete, Insert, Select};
     if clauses.check.is_some() && matches!(policy.command, Select | Delete) {
         let message = "WITH CHECK cannot be applied to SELECT or DELETE";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     if clauses.using.is_some() && policy.command == Insert {
         let message = "only WITH CHECK expression allowed for INSERT";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     if let Some(specs) = &clauses.roles {
         let role = |spec: &RoleSpec| match spec {

@@ -144,10 +144,7 @@ fn alter_role(change: &mut Change<'_>, spec: &RoleSpec, options: &[RoleOption]) 
         matches!(option, InRoles(_) | Members(_) | Admins(_))
     };
     if options.iter().any(is_membership) {
-        let error = Error::new(
-            sqlstate::SYNTAX_ERROR,
-            "ALTER ROLE cannot change memberships",
-        );
+        let error = Error::syntax("ALTER ROLE cannot change memberships");
         return Err(error.hint("use GRANT role TO member"));
     }
     set_attributes(change, &mut role, options)?;
@@ -162,10 +159,7 @@ fn alter_role(change: &mut Change<'_>, spec: &RoleSpec, options: &[RoleOption]) 
 fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOption]) -> Result<()> {
     for (at, option) in options.iter().enumerate() {
         if options[..at].iter().any(|earlier| earlier.repeats(option)) {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "conflicting or redundant options",
-            ));
+            return Err(Error::syntax("conflicting or redundant options"));
         }
         match option {
             RoleOption::Attribute(Attribute::Superuser, on) => role.superuser = *on,
@@ -305,7 +299,7 @@ fn reserved(name: &str) -> Error {
 fn verifier(password: &str) -> Result<String> {
     if password.len() > PASSWORD_BYTES_MAX {
         let message = format!("a password is longer than {PASSWORD_BYTES_MAX} bytes");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::limit_exceeded(message));
     }
     let digits = password.strip_prefix("md5").unwrap_or_default();
     if digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {

@@ -113,12 +113,7 @@ pub(crate) fn alter_object(
         {
             let text = settings::joined(name, values);
             let value = kernel_sql_types::text::boolean(&text, kernel_sql_types::DataType::Bool)
-                .map_err(|_| {
-                    Error::new(
-                        sqlstate::INVALID_PARAMETER_VALUE,
-                        format!("{RECORD} must be on or off"),
-                    )
-                })?;
+                .map_err(|_| Error::invalid_parameter(format!("{RECORD} must be on or off")))?;
             set_recorded(change, def, value == kernel_sql_types::Value::Bool(true))
         }
         (Action::Reset(Some(name)), Object::Function(def)) if name.eq_ignore_ascii_case(RECORD) => {

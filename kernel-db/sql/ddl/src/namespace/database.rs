@@ -75,10 +75,7 @@ fn check_database_option(change: &mut Change<'_>, option: &str, value: Option<&s
         "is_template" => &["false", "off"],
         "oid" => &[],
         _ => {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("option \"{option}\" not recognized"),
-            ));
+            return Err(Error::syntax(format!("option \"{option}\" not recognized")));
         }
     };
     match value.filter(|value| !allowed.iter().any(|a| a.eq_ignore_ascii_case(value))) {

@@ -34,10 +34,7 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
     let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
     let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
         [] => {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "column name must be qualified",
-            ));
+            return Err(Error::syntax("column name must be qualified"));
         }
         [name] => (None, name.as_str()),
         [schema, name] => (Some(schema.as_str()), name.as_str()),

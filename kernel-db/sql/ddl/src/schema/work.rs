@@ -144,8 +144,7 @@ fn reserve_ids(store: &mut dyn Store, count: u32) -> Result<Range<u32>> {
     let start = stored.map_or(FIRST_TABLE_ID, |bytes| u32::from_be_bytes(*bytes));
     let end = start.saturating_add(count);
     if end > ID_MAX {
-        return Err(Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+        return Err(Error::limit_exceeded(
             "the cluster has used up its object ids",
         ));
     }

@@ -21,10 +21,7 @@ pub(super) fn set_capture(table: &mut Table, options: &[String]) -> Result<()> {
     table.capture = match (level.or(old.map(|old| old.level)), omitted.transpose()?) {
         (None, None) => None,
         (None, Some(_)) => {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("{OMIT} needs {LEVEL}"),
-            ));
+            return Err(Error::invalid_parameter(format!("{OMIT} needs {LEVEL}")));
         }
         (Some(level), omitted) => {
             let omitted = omitted.or(old.map(|old| old.omitted.clone()));
@@ -50,8 +47,7 @@ fn level(name: &str) -> Result<CaptureLevel> {
     found.ok_or_else(|| {
         let names = CaptureLevel::ALL.map(CaptureLevel::name).join(", ");
         let message = format!("invalid value for option \"{LEVEL}\": {name}");
-        Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-            .hint(format!("the levels are {names}"))
+        Error::invalid_parameter(message).hint(format!("the levels are {names}"))
     })
 }
 
@@ -60,7 +56,7 @@ fn columns(table: &Table, list: &str) -> Result<Vec<u16>> {
     if let Some(key) = positions.iter().find(|at| table.primary_key.contains(at)) {
         let name = &table.columns[*key].name;
         let message = format!("events cannot omit \"{name}\", a column of the primary key");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(Error::invalid_parameter(message));
     }
     Ok(positions.iter().map(|at| table.number_of(*at)).collect())
 }

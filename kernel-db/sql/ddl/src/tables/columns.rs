@@ -97,12 +97,7 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
         None => bind::named_type(&change.shared(), &spec.data_type)?,
     };
     let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
-    let conflict = |what: &str| {
-        Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            format!("{what} for column \"{name}\""),
-        ))
-    };
+    let conflict = |what: &str| Err(Error::syntax(format!("{what} for column \"{name}\"")));
     if serial.is_some() && spec.value.is_some() {
         return conflict("multiple default values specified");
     }

@@ -21,16 +21,10 @@ pub(super) fn create_from_query(
     // The query is bound first, so that the new table's name does not hide one that it reads.
     let prepared = change.prepare_statement(&ast::Statement::Query(source.query.clone()))?;
     let Plan::Query(query) = &prepared.plan else {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            "CREATE TABLE AS takes a query",
-        ));
+        return Err(Error::syntax("CREATE TABLE AS takes a query"));
     };
     if source.columns.len() > prepared.columns.len() {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            "too many column names were specified",
-        ));
+        return Err(Error::syntax("too many column names were specified"));
     }
     for (i, (column, origin)) in prepared.columns.iter().zip(prepared.origins()).enumerate() {
         let name = source.columns.get(i).unwrap_or(&column.name);

@@ -35,7 +35,7 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
         let overloads = change.catalog.functions_in(Some(&table.schema), check);
         if overloads.is_empty() {
             let message = format!("{OPT_OUTS} must name a function in the table's schema");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
         table.opt_outs = Some(check.to_string());
     }
@@ -47,7 +47,7 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
         }
         Some(_) => {
             let message = format!("{CLUSTER_LOCAL} must be false, or true in the default database");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
     }
     Ok(())

@@ -120,7 +120,7 @@ fn check_actions(child: &Table, columns: &[usize], spec: &ForeignKeySpec) -> Res
             .any(|c| child.columns[*c].generated.is_some())
     {
         let message = "invalid action for foreign key constraint containing generated column";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(super) fn set_personal(table: &mut Table, options: &[String]) -> Result<()> 
     let mut columns = numbers(PERSONAL, old.map(|old| old.columns.clone()))?;
     let (&[subject], false) = (&subject[..], columns.is_empty()) else {
         let message = format!("{SUBJECT} must name one column, and {PERSONAL} at least one");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(Error::invalid_parameter(message));
     };
     // A new list cannot name the dropped columns, whose values older backups still hold.
     for number in old.iter().flat_map(|old| &old.columns) {

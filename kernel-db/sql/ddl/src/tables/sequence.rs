@@ -13,7 +13,7 @@ use kernel_sql_engine::catalog::{
 use kernel_sql_syntax::ddl::tables::{CreateSequence, Name, SequenceOptions};
 
 fn invalid<T>(message: impl Into<String>) -> Result<T> {
-    Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+    Err(Error::invalid_parameter(message))
 }
 
 /// Changes a sequence's type. A bound that was the old type's limit becomes the new type's.
@@ -166,10 +166,7 @@ fn apply_options(
     is_new: bool,
 ) -> Result<()> {
     if options.name.is_some() {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            "invalid sequence option SEQUENCE NAME",
-        ));
+        return Err(Error::syntax("invalid sequence option SEQUENCE NAME"));
     }
     if let Some(sql) = &options.data_type {
         let Some(new) = SequenceType::of(bind::named_type(&change.shared(), sql)?.0) else {
@@ -212,10 +209,7 @@ pub(super) fn add_column_sequence(
     identity: Option<Identity>,
 ) -> Result<()> {
     if options.data_type.is_some() {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
-            "conflicting or redundant options",
-        ));
+        return Err(Error::syntax("conflicting or redundant options"));
     }
     let mut sequence = Sequence {
         value_type: identity_type(change.definition(target.oid)?.columns[position].data_type)?,

@@ -113,7 +113,7 @@ pub(super) fn take_index_id(table: &mut Table) -> Result<u16> {
     let id = table.next_index_id;
     let next = id
         .checked_add(1)
-        .ok_or_else(|| Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "too many indexes"));
+        .ok_or_else(|| Error::limit_exceeded("too many indexes"));
     table.next_index_id = next?;
     Ok(id)
 }
@@ -129,12 +129,7 @@ pub(super) fn option_value<'o>(options: &'o [String], name: &str) -> Option<&'o 
 
 /// The columns in `list`, which is the value of `option`.
 pub(super) fn column_positions(table: &Table, option: &str, list: &str) -> Result<Vec<usize>> {
-    let invalid = || {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("{option} must be a list of column names"),
-        )
-    };
+    let invalid = || Error::invalid_parameter(format!("{option} must be a list of column names"));
     let names = identifier_list(list, ',').ok_or_else(invalid)?;
     names.iter().map(|name| column_of(table, name)).collect()
 }
@@ -176,7 +171,7 @@ pub(super) fn set_options(
             _ => Some(format!("unrecognized parameter \"{name}\"")),
         };
         if let Some(message) = message {
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
         options.push(option.clone());
     }

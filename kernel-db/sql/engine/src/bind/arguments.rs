@@ -43,7 +43,7 @@ const VARIADIC_BUILT_IN: &str = "concat concat_ws format num_nulls num_nonnulls 
 
 impl<'a> Call<'a> {
     pub(super) fn add_argument(&mut self, arg: &'a FunctionArg) -> Result<()> {
-        let syntax = |message: &str| Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        let syntax = |message: &str| Err(Error::syntax(message));
         if self.variadic {
             return syntax("VARIADIC must be the last argument");
         }

@@ -57,10 +57,7 @@ impl Binder<'_> {
     pub(super) fn array_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
         let query = self.query(query)?;
         let [column] = query.columns.as_slice() else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "subquery must return only one column",
-            ));
+            return Err(Error::syntax("subquery must return only one column"));
         };
         let element = column.data_type;
         let data_type = element.array()?;
@@ -224,10 +221,7 @@ impl Binder<'_> {
                 ]
             }
             Subscript::Slice { .. } => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "syntax error at or near \":\"",
-                ));
+                return Err(Error::syntax("syntax error at or near \":\""));
             }
         };
         for (written, default) in bounds {

@@ -35,7 +35,7 @@ impl Binder<'_> {
                 {
                     let name = &table.columns[position].name;
                     let message = format!("multiple assignments to same column \"{name}\"");
-                    return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+                    return Err(Error::syntax(message));
                 }
                 seen.push(position);
             }
@@ -119,8 +119,7 @@ impl Binder<'_> {
 fn check_width(columns: usize, values: usize) -> Result<()> {
     match columns == values {
         true => Ok(()),
-        false => Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        false => Err(Error::syntax(
             "number of columns does not match number of values",
         )),
     }

@@ -66,8 +66,7 @@ fn parts(call: &ast::Function) -> Result<Call<'_>> {
     let FunctionArguments::List(list) = &call.args else {
         return match &call.args {
             FunctionArguments::None => Ok(parts),
-            _ => Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
+            _ => Err(Error::syntax(
                 "a subquery as an argument needs its own parentheses",
             )),
         };
@@ -103,8 +102,7 @@ fn within_group<'a>(call: &'a ast::Function, parts: &mut Call<'a>) -> Result<()>
             "WITHIN GROUP is required for ordered-set aggregate {name}"
         )),
         _ if call.over.is_some() => Err(Error::unsupported(format!("OVER for {name}"))),
-        _ if parts.distinct || !parts.order.is_empty() => Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        _ if parts.distinct || !parts.order.is_empty() => Err(Error::syntax(
             "cannot use DISTINCT or ORDER BY with WITHIN GROUP",
         )),
         (true, false) => {
@@ -373,10 +371,7 @@ impl Binder<'_> {
 
     fn all_args(&mut self, call: &Call<'_>, least: usize) -> Result<(Vec<Expr>, DataType)> {
         if call.args.len() < least {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("{} needs arguments", call.name),
-            ));
+            return Err(Error::syntax(format!("{} needs arguments", call.name)));
         }
         let mut args = Vec::with_capacity(call.args.len());
         for arg in &call.args {
@@ -403,10 +398,7 @@ impl Binder<'_> {
 
     fn null_if(&mut self, call: &Call<'_>) -> Result<Typed> {
         let [left, right] = call.args.as_slice() else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "nullif takes two arguments",
-            ));
+            return Err(Error::syntax("nullif takes two arguments"));
         };
         let left = self.expr(left)?;
         let right = self.expr(right)?;

@@ -30,8 +30,7 @@ impl Binder<'_> {
             ast::OnConflictAction::DoNothing => ConflictAction::Nothing,
             ast::OnConflictAction::DoUpdate(update) => {
                 if targets.is_empty() {
-                    return Err(Error::new(
-                        sqlstate::SYNTAX_ERROR,
+                    return Err(Error::syntax(
                         "ON CONFLICT DO UPDATE requires inference specification or constraint name",
                     )
                     .hint("For example, ON CONFLICT (column_name)."));

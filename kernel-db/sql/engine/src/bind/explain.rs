@@ -27,7 +27,7 @@ impl Binder<'_> {
             Kind::Select | Kind::Insert | Kind::Update | Kind::Delete
         ) {
             let message = "EXPLAIN takes SELECT, INSERT, UPDATE or DELETE";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         prepared.plan = Plan::Explain(Box::new(Explain {
             plan: std::mem::replace(&mut prepared.plan, Plan::Nothing),
@@ -63,10 +63,7 @@ impl Binder<'_> {
             let refused = |error| Err(self.at(error, option.name.span));
             let flag = || match text::from_text(&value, DataType::Bool) {
                 Ok(flag) => Ok(flag == Value::Bool(true)),
-                Err(_) => Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("{name} requires a Boolean value"),
-                )),
+                Err(_) => Err(Error::syntax(format!("{name} requires a Boolean value"))),
             };
             match (name.as_str(), value.as_str()) {
                 ("analyze" | "analyse", _) => analyze = flag()?,
@@ -81,17 +78,17 @@ impl Binder<'_> {
                 ("format", _) => {
                     let message =
                         format!("unrecognized value for EXPLAIN option \"format\": \"{value}\"");
-                    return refused(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                    return refused(Error::invalid_parameter(message));
                 }
                 _ => {
                     let message = format!("unrecognized EXPLAIN option \"{name}\"");
-                    return refused(Error::new(sqlstate::SYNTAX_ERROR, message));
+                    return refused(Error::syntax(message));
                 }
             }
         }
         if let Some(name) = needs_analyze.filter(|_| !analyze) {
             let message = format!("EXPLAIN option {name} requires ANALYZE");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
         Ok(Options {
             analyze,

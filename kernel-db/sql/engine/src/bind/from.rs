@@ -171,7 +171,7 @@ impl Binder<'_> {
     pub(super) fn check_new_table(&mut self, alias: &str, from: &From) -> Result<()> {
         if from.steps.len() >= TABLES_MAX {
             let message = format!("more than {TABLES_MAX} tables in one FROM");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
         self.check_new_alias(alias)
     }

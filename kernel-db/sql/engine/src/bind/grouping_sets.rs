@@ -237,10 +237,7 @@ impl Binder<'_> {
     /// `GROUPING(a, b)`: a bit for each argument, set if the row's grouping set lacks it.
     pub(super) fn grouping_call(&mut self, call: &Call<'_>) -> Result<Typed> {
         if call.args.is_empty() {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "GROUPING needs arguments",
-            ));
+            return Err(Error::syntax("GROUPING needs arguments"));
         }
         if call.args.len() > GROUPING_ARGUMENTS_MAX {
             let message = "GROUPING must have fewer than 32 arguments";

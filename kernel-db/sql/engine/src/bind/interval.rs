@@ -15,12 +15,7 @@ impl Binder<'_> {
         let mut args = Vec::with_capacity(4);
         for side in [left, right] {
             let pair = super::rows::row_fields(side).filter(|fields| fields.len() == 2);
-            let wrong = || {
-                Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "each side of OVERLAPS must be a pair",
-                )
-            };
+            let wrong = || Error::syntax("each side of OVERLAPS must be a pair");
             for field in pair.ok_or_else(wrong)? {
                 args.push(self.expr(field)?);
             }
@@ -32,17 +27,11 @@ impl Binder<'_> {
         let text = match literal.value.as_ref() {
             ast::Expr::Value(v) => self.literal(v)?,
             other => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("invalid interval {other}"),
-                ));
+                return Err(Error::syntax(format!("invalid interval {other}")));
             }
         };
         let Expr::Const(Value::Text(text)) = text.expr else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "an interval is written as a string",
-            ));
+            return Err(Error::syntax("an interval is written as a string"));
         };
         let value = match (&literal.leading_field, literal_modifier(literal)) {
             (_, Some(modifier)) => interval::parse_as(&text, modifier)?,
@@ -53,10 +42,7 @@ impl Binder<'_> {
                 interval::parse(&format!("{text} {unit}"))?
             }
             _ => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("invalid fields in {literal}"),
-                ));
+                return Err(Error::syntax(format!("invalid fields in {literal}")));
             }
         };
         Ok(Typed::new(Expr::Const(value), DataType::Interval))

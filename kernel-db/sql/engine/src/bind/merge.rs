@@ -43,10 +43,7 @@ impl Binder<'_> {
             name, args: None, ..
         } = &written.table
         else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "MERGE takes a table as its target",
-            ));
+            return Err(Error::syntax("MERGE takes a table as its target"));
         };
         let table = self.target(name)?;
         if self.is_restricted(self.catalog.current_role(), &table)? {
@@ -236,10 +233,7 @@ impl Merge<'_> {
         let values = match &action.kind {
             ast::MergeInsertKind::Values(values) if values.rows.len() == 1 => &values.rows[0],
             _ => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "INSERT in MERGE takes one row of VALUES",
-                ));
+                return Err(Error::syntax("INSERT in MERGE takes one row of VALUES"));
             }
         };
         let (_, named) = overriding(&action.columns);
@@ -253,7 +247,7 @@ impl Merge<'_> {
         }
         if columns.len() != values.len() {
             let message = "INSERT has different numbers of target columns and expressions";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         let is_default = |e: &Expr| matches!(e, Expr::Identifier(id) if id.quote_style.is_none() && id.value.eq_ignore_ascii_case("default"));
         let pairs = columns.into_iter().zip(values.iter().cloned());
@@ -268,7 +262,7 @@ fn check_clauses(merge: &ast::Merge) -> Result<()> {
     for clause in &merge.clauses {
         if closed.contains(&clause.clause_kind) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         closed.extend(clause.predicate.is_none().then_some(clause.clause_kind));
     }
@@ -288,8 +282,7 @@ fn check_clauses(merge: &ast::Merge) -> Result<()> {
         || clauses.is_empty()
         || !clauses.iter().all(is_standard)
     {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        return Err(Error::syntax(
             "this form of MERGE is not valid PostgreSQL 15 syntax",
         ));
     }

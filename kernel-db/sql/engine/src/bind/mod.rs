@@ -193,8 +193,7 @@ fn bind_text(
 ) -> Result<Prepared> {
     let mut statements = parser::parse_request(text)?;
     if statements.len() > 1 {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        return Err(Error::syntax(
             "cannot insert multiple commands into a prepared statement",
         ));
     }
@@ -212,8 +211,7 @@ fn bind_text(
             let mut prepared = binder.syntax(&parsed.statement, &parsed.text)?;
             let reads = matches!(prepared.kind, Kind::Select | Kind::Explain) && !prepared.writes;
             if as_of.is_some() && !reads {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
+                return Err(Error::syntax(
                     "AS OF SYSTEM TIME is only allowed in a read-only SELECT",
                 ));
             }

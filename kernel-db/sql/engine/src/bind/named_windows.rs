@@ -112,10 +112,7 @@ impl Binder<'_> {
                 return Err(located(windowing(message)));
             }
             let NamedWindowExpr::WindowSpec(spec) = made else {
-                let error = Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "a window definition must be in parentheses",
-                );
+                let error = Error::syntax("a window definition must be in parentheses");
                 return Err(located(error));
             };
             let mut has_order = is_ordered(spec);

@@ -17,10 +17,7 @@ use kernel_sql_types::errors::no_column;
 impl Binder<'_> {
     pub(super) fn query(&mut self, query: &ast::Query) -> Result<Query> {
         if let Some(statement) = super::with_writes::written(query) {
-            let error = Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "a statement that writes cannot be a subquery",
-            );
+            let error = Error::syntax("a statement that writes cannot be a subquery");
             return Err(self.at(error, ast::Spanned::span(statement)));
         }
         let ctes = self.ctes.len();
@@ -31,10 +28,7 @@ impl Binder<'_> {
 
     pub(super) fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
         if query.fetch.as_ref().is_some_and(|fetch| fetch.percent) {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "syntax error at or near \"PERCENT\"",
-            ));
+            return Err(Error::syntax("syntax error at or near \"PERCENT\""));
         }
         let order: &[ast::OrderByExpr] = match query.order_by.as_ref().map(|o| &o.kind) {
             None => &[],
@@ -53,10 +47,7 @@ impl Binder<'_> {
                 let sorted = !inner.sort.is_empty() || !inner.presorted.is_empty();
                 let has_limit = inner.limit.is_some() || inner.offset.is_some();
                 if sorted && !order.is_empty() {
-                    return Err(Error::new(
-                        sqlstate::SYNTAX_ERROR,
-                        "multiple ORDER BY clauses not allowed",
-                    ));
+                    return Err(Error::syntax("multiple ORDER BY clauses not allowed"));
                 }
                 if has_limit {
                     return Err(Error::unsupported(
@@ -92,11 +83,8 @@ impl Binder<'_> {
                 (limit.as_ref(), offset.as_ref().map(|o| &o.value))
             }
             Some(ast::LimitClause::OffsetCommaLimit { .. }) => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "LIMIT #,# syntax is not supported",
-                )
-                .hint("Use separate LIMIT and OFFSET clauses."));
+                return Err(Error::syntax("LIMIT #,# syntax is not supported")
+                    .hint("Use separate LIMIT and OFFSET clauses."));
             }
         };
         let fetch = query.fetch.as_ref();
@@ -115,7 +103,7 @@ impl Binder<'_> {
         bound.with_ties = fetch.is_some_and(|fetch| fetch.with_ties);
         if bound.with_ties && bound.sort.is_empty() && bound.presorted.is_empty() {
             let message = "WITH TIES cannot be specified without ORDER BY clause";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         Ok(())
     }
@@ -203,10 +191,9 @@ impl Binder<'_> {
         let left = self.untyped_side(left)?;
         let right = self.untyped_side(right)?;
         if left.columns.len() != right.columns.len() {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("each {op} query must have the same number of columns"),
-            ));
+            return Err(Error::syntax(format!(
+                "each {op} query must have the same number of columns"
+            )));
         }
         let mut types = Vec::with_capacity(left.columns.len());
         for (l, r) in left.columns.iter().zip(&right.columns) {
@@ -294,10 +281,7 @@ impl Binder<'_> {
 }
 
 pub(super) fn uneven_values() -> Error {
-    Error::new(
-        sqlstate::SYNTAX_ERROR,
-        "VALUES lists must all be the same length",
-    )
+    Error::syntax("VALUES lists must all be the same length")
 }
 
 /// A query that selects from this one, with its columns cast: for one whose own rows must stay as they are.

@@ -323,7 +323,7 @@ fn in_step(step: &Step, id: usize, outer: &mut bool) -> usize {
 fn same_types(name: &str, base: &Query, step: Query) -> Result<Query> {
     if base.columns.len() != step.columns.len() {
         let message = "each UNION query must have the same number of columns";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     let mut types = Vec::with_capacity(base.columns.len());
     for (i, (own, other)) in base.columns.iter().zip(&step.columns).enumerate() {

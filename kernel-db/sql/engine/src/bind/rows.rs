@@ -117,7 +117,7 @@ impl Binder<'_> {
     ) -> Result<Vec<(Expr, Expr)>> {
         if left.len() != right.len() {
             let message = "unequal number of entries in row expressions";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         let mut pairs = Vec::with_capacity(left.len());
         for (l, r) in left.iter().zip(right) {

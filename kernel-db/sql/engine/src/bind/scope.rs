@@ -333,7 +333,7 @@ impl Binder<'_> {
         let (Some(column), Some(table)) =
             (names.last(), names.len().checked_sub(2).map(|i| &names[i]))
         else {
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, "a name is missing"));
+            return Err(Error::syntax("a name is missing"));
         };
         let place = self.column_of(table, column);
         let place = place.map_err(|e| self.at(e, parts[0].span))?;

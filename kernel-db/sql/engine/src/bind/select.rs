@@ -138,8 +138,7 @@ impl Binder<'_> {
             match item {
                 SelectItem::Wildcard(_) => {
                     if self.scope()?.tables.is_empty() {
-                        return Err(Error::new(
-                            sqlstate::SYNTAX_ERROR,
+                        return Err(Error::syntax(
                             "SELECT * with no tables specified is not valid",
                         ));
                     }

@@ -28,10 +28,7 @@ impl Binder<'_> {
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
         let query = self.query(query)?;
         let [column] = query.columns.as_slice() else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "subquery must return only one column",
-            ));
+            return Err(Error::syntax("subquery must return only one column"));
         };
         let data_type = column.data_type;
         Ok(Typed::new(
@@ -82,10 +79,7 @@ pub(super) fn check_width(query: &Query, fields: usize) -> Result<()> {
         Ordering::Greater => "many",
         Ordering::Less => "few",
     };
-    Err(Error::new(
-        sqlstate::SYNTAX_ERROR,
-        format!("subquery has too {what} columns"),
-    ))
+    Err(Error::syntax(format!("subquery has too {what} columns")))
 }
 
 /// EXISTS asks for rows, not for what is in them: as in PostgreSQL, `SELECT 1/0` does not fail there.

@@ -27,10 +27,7 @@ impl Binder<'_> {
             for arg in args {
                 let FunctionArg::Unnamed(FunctionArgExpr::Expr(ast::Expr::Function(call))) = arg
                 else {
-                    return Err(Error::new(
-                        sqlstate::SYNTAX_ERROR,
-                        "ROWS FROM takes function calls",
-                    ));
+                    return Err(Error::syntax("ROWS FROM takes function calls"));
                 };
                 self.table_calls(call.clone(), &mut calls)?;
             }
@@ -51,13 +48,10 @@ impl Binder<'_> {
         }
         if calls.iter().any(|call| call.columns.is_empty()) {
             let message = "a column definition list is required for functions returning \"record\"";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         let Some(first) = calls.first() else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "ROWS FROM takes function calls",
-            ));
+            return Err(Error::syntax("ROWS FROM takes function calls"));
         };
         let alias_name = alias.and_then(alias_name);
         let alias_name = alias_name.unwrap_or_else(|| first.name.clone());
@@ -115,10 +109,7 @@ impl Binder<'_> {
         for definition in list {
             let name = ident(&definition.name);
             let Some(data_type) = &definition.data_type else {
-                let error = Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("column \"{name}\" has no type"),
-                );
+                let error = Error::syntax(format!("column \"{name}\" has no type"));
                 return Err(self.at(error, definition.name.span));
             };
             if columns.iter().any(|(other, _)| *other == name) {
@@ -169,7 +160,7 @@ fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) ->
         [_] => "a column definition list is only allowed for functions returning \"record\"",
         _ => "several functions cannot have a column definition list",
     };
-    Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+    Err(Error::syntax(message))
 }
 
 fn plain_call(name: &ast::ObjectName, args: &[FunctionArg]) -> ast::Function {

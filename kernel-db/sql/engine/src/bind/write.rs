@@ -41,8 +41,7 @@ impl Binder<'_> {
             || insert.replace_into
             || !insert.assignments.is_empty()
         {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
+            return Err(Error::syntax(
                 "this form of INSERT is not valid PostgreSQL syntax",
             ));
         }
@@ -66,11 +65,10 @@ impl Binder<'_> {
             None => None,
             Some(ast::OnInsert::OnConflict(on)) => Some(self.on_conflict(&table, &alias, on)?),
             Some(_) => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "ON DUPLICATE KEY is not valid PostgreSQL syntax",
-                )
-                .hint("use ON CONFLICT"));
+                return Err(
+                    Error::syntax("ON DUPLICATE KEY is not valid PostgreSQL syntax")
+                        .hint("use ON CONFLICT"),
+                );
             }
         };
         let assigned = conflict.as_ref().map_or(&[][..], Conflict::assignments);
@@ -292,8 +290,7 @@ impl Binder<'_> {
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<(Update, Vec<Column>)> {
         if !update.table.joins.is_empty() || !update.order_by.is_empty() || update.limit.is_some() {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
+            return Err(Error::syntax(
                 "UPDATE takes no JOIN on its target, ORDER BY or LIMIT",
             ));
         }
@@ -345,15 +342,14 @@ impl Binder<'_> {
         let (ast::FromTable::WithFromKeyword(list) | ast::FromTable::WithoutKeyword(list)) =
             &delete.from;
         let [target] = list.as_slice() else {
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, "DELETE takes one table"));
+            return Err(Error::syntax("DELETE takes one table"));
         };
         if !target.joins.is_empty()
             || !delete.tables.is_empty()
             || !delete.order_by.is_empty()
             || delete.limit.is_some()
         {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
+            return Err(Error::syntax(
                 "DELETE takes one target table, and no JOIN, ORDER BY or LIMIT",
             ));
         }
@@ -397,10 +393,7 @@ impl Binder<'_> {
             ..
         } = relation
         else {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "UPDATE and DELETE take a table",
-            ));
+            return Err(Error::syntax("UPDATE and DELETE take a table"));
         };
         let table = self.target(name)?;
         let alias = alias
@@ -432,14 +425,12 @@ fn in_assignments(list: &[Assignment]) -> bool {
 /// Too many values; or too few, when the INSERT names its columns.
 fn check_count(given: usize, targets: usize, named: bool) -> Result<()> {
     if named && given < targets {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        return Err(Error::syntax(
             "INSERT has more target columns than expressions",
         ));
     }
     if given > targets {
-        return Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        return Err(Error::syntax(
             "INSERT has more expressions than target columns",
         ));
     }

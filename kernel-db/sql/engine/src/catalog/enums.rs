@@ -82,10 +82,9 @@ impl EnumDef {
     pub fn insert(&mut self, at: usize, name: &str) -> Result<()> {
         self.check_label(name)?;
         if self.labels.len() >= LABELS_MAX {
-            return Err(Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                format!("an enum has at most {LABELS_MAX} labels"),
-            ));
+            return Err(Error::limit_exceeded(format!(
+                "an enum has at most {LABELS_MAX} labels"
+            )));
         }
         let rank = match (self.labels[..at].last(), self.labels.get(at)) {
             (None, None) => 0,
@@ -96,7 +95,7 @@ impl EnumDef {
             }
             (Some(before), Some(_)) => {
                 let message = format!("too many enum labels were added after \"{}\"", before.name);
-                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                return Err(Error::limit_exceeded(message)
                     .hint("create a new type with all labels, and change the columns to it"));
             }
         };

@@ -380,9 +380,6 @@ fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         .checked_mul(u64::from(SLOTS))
         .and_then(|n| i64::try_from(n + slot).ok());
     id.map(Value::Int8).ok_or_else(|| {
-        Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            format!("table \"{}\" has no row ids left", table.name),
-        )
+        Error::limit_exceeded(format!("table \"{}\" has no row ids left", table.name))
     })
 }

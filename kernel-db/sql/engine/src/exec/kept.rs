@@ -42,7 +42,7 @@ impl Kept {
             _ => return Ok(()),
         };
         let message = format!("{} would keep more than {most} in memory", self.what);
-        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        Err(Error::limit_exceeded(message)
             .hint("narrow the WHERE clause, or raise result_bytes_max in the node's configuration"))
     }
 }

@@ -113,8 +113,8 @@ pub fn entry_key(table: &Table, index: &Index, row: &[Value]) -> Vec<u8> {
 
 /// The value of an entry in whose key the primary key begins at offset `begins`.
 pub fn entry_value(begins: usize) -> Result<Bytes> {
-    let begins = u32::try_from(begins)
-        .map_err(|_| Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "index key is too long"))?;
+    let begins =
+        u32::try_from(begins).map_err(|_| Error::limit_exceeded("index key is too long"))?;
     Ok(begins_at(begins))
 }
 

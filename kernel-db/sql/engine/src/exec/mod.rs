@@ -229,7 +229,7 @@ impl<'a> ExecCtx<'a> {
         let most = self.env.budget.result_bytes_max();
         if self.notice_bytes + bytes > most {
             let message = format!("the transaction's notices exceed {most} bytes");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(
+            return Err(Error::limit_exceeded(message).hint(
                 "emit fewer notices, or raise result_bytes_max in the node's configuration",
             ));
         }

@@ -41,11 +41,9 @@ impl Outbox {
         let bytes = pending.bytes + notification.payload.len();
         if pending.in_order.len() >= COUNT_MAX || bytes > BYTES_MAX {
             let hint = format!("a transaction may send {COUNT_MAX} notifications of 4 MiB in all");
-            return Err(Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                "too many notifications in the NOTIFY queue",
-            )
-            .hint(hint));
+            return Err(
+                Error::limit_exceeded("too many notifications in the NOTIFY queue").hint(hint),
+            );
         }
         pending.bytes = bytes;
         pending.distinct.insert_mut(notification.clone());
@@ -59,20 +57,11 @@ pub fn send(args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
     let text = |n: usize| args.get(n).and_then(Value::as_str).unwrap_or_default();
     let (channel, payload) = (text(0), text(1));
     if channel.is_empty() {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "channel name cannot be empty",
-        ));
+        return Err(Error::invalid_parameter("channel name cannot be empty"));
     } else if channel.len() > CHANNEL_BYTES_MAX {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "channel name too long",
-        ));
+        return Err(Error::invalid_parameter("channel name too long"));
     } else if payload.len() > PAYLOAD_BYTES_MAX {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "payload string too long",
-        ));
+        return Err(Error::invalid_parameter("payload string too long"));
     }
     ctx.steps(4 + payload.len() as u64 / 256)?;
     let context = ctx.env.context.as_deref();

@@ -164,17 +164,14 @@ impl<'p> Series<'p> {
         };
         let beyond = compare(&step, &zero);
         if beyond.is_eq() {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "step size cannot equal zero",
-            ));
+            return Err(Error::invalid_parameter("step size cannot equal zero"));
         }
         for value in [&start, &stop, &step] {
             let is_number = matches!(value.data_type(), crate::DataType::Numeric);
             let text = is_number.then(|| crate::text::to_text(value)).flatten();
             if text.is_some_and(|text| text.ends_with(char::is_alphabetic)) {
                 let message = "arguments of generate_series cannot be NaN or infinity";
-                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(Error::invalid_parameter(message));
             }
         }
         Ok(Cursor::Series(Self {

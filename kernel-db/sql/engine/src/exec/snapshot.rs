@@ -79,7 +79,7 @@ fn too_large(bytes_max: u64) -> Error {
     let message = format!(
         "a statement that reads a table while it writes it has replaced more than {bytes_max} bytes"
     );
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(
+    Error::limit_exceeded(message).hint(
         "change fewer rows in one statement, or raise result_bytes_max in the node's configuration",
     )
 }

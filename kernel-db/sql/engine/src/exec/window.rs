@@ -340,8 +340,7 @@ fn size(value: &Value) -> usize {
 
 fn too_long() -> Error {
     let message = format!("window aggregates would keep more than {BYTES_MAX} bytes for one query");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .hint("use a frame that does not grow, or fewer rows")
+    Error::limit_exceeded(message).hint("use a frame that does not grow, or fewer rows")
 }
 
 fn number(n: usize) -> Value {

@@ -156,13 +156,10 @@ fn check_length(table: &Table, length: usize) -> Result<()> {
     if length <= ROW_BYTES_MAX {
         return Ok(());
     }
-    Err(Error::new(
-        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-        format!(
-            "row of \"{}\" is {length} bytes long; at most {ROW_BYTES_MAX} are allowed",
-            table.name,
-        ),
-    )
+    Err(Error::limit_exceeded(format!(
+        "row of \"{}\" is {length} bytes long; at most {ROW_BYTES_MAX} are allowed",
+        table.name,
+    ))
     .hint("split large values over several rows"))
 }
 

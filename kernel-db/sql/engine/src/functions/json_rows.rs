@@ -57,10 +57,11 @@ fn expect<'a>(function: &SetFunction, text: &'a str, kind: Kind) -> Result<&'a s
     if Kind::of(text) == kind {
         return Ok(text);
     }
-    Err(Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("cannot call {} on a non-{}", function.name, kind.name()),
-    ))
+    Err(Error::invalid_parameter(format!(
+        "cannot call {} on a non-{}",
+        function.name,
+        kind.name()
+    )))
 }
 
 /// The rows for the children of a document, which are found only as they are asked for. `row` gets

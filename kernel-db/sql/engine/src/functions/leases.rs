@@ -22,11 +22,8 @@ fn lease_reads(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         _ => return Err(mismatch(args)),
     };
     if length_us == 0 || length_us > LEASE_US_MAX {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "lease duration is out of range",
-        )
-        .hint("use 1 to 10000 milliseconds"));
+        return Err(Error::invalid_parameter("lease duration is out of range")
+            .hint("use 1 to 10000 milliseconds"));
     }
     if let Some(layout) = catalog_of(context).grown()
         && !kernel_base::lease_holder::assumes(holder, layout.partitions)

@@ -84,10 +84,9 @@ impl Scopes {
     /// A slot without a name.
     pub fn slot(&mut self, data_type: DataType) -> Result<usize> {
         if self.slots.len() >= SLOTS_MAX {
-            return Err(Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                format!("more than {SLOTS_MAX} variables in a procedure"),
-            ));
+            return Err(Error::limit_exceeded(format!(
+                "more than {SLOTS_MAX} variables in a procedure"
+            )));
         }
         self.slots.push(Slot {
             data_type,
@@ -124,10 +123,9 @@ impl Scopes {
             return Err(Error::internal("variable outside of a block"));
         };
         if level.names.iter().any(|(n, _, _)| n == name) {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("duplicate declaration of \"{name}\""),
-            ));
+            return Err(Error::syntax(format!(
+                "duplicate declaration of \"{name}\""
+            )));
         }
         level.names.push((name.to_string(), variable, constant));
         Ok(())
@@ -266,12 +264,9 @@ impl Scopes {
     /// The variable to assign to; marks its slots.
     pub fn target(&mut self, name: &Name) -> Result<Variable> {
         let shown = name.join(".");
-        let (variable, constant) = self.resolve(name).ok_or_else(|| {
-            Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("\"{shown}\" is not a known variable"),
-            )
-        })?;
+        let (variable, constant) = self
+            .resolve(name)
+            .ok_or_else(|| Error::syntax(format!("\"{shown}\" is not a known variable")))?;
         if constant {
             return Err(Error::new(
                 sqlstate::ERROR_IN_ASSIGNMENT,

@@ -38,12 +38,8 @@ fn now(_: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
 /// The transaction's time in the function's result type, with an optional precision.
 fn current(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     let precision = if args.is_empty() { 6 } else { args.int(0)? };
-    let precision = u32::try_from(precision).map_err(|_| {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "precision must not be negative",
-        )
-    })?;
+    let precision = u32::try_from(precision)
+        .map_err(|_| Error::invalid_parameter("precision must not be negative"))?;
     let now = Value::Timestamptz(time::round(context.wall_us, precision));
     cast::cast(&now, context.ret, CastContext::Explicit)
 }

@@ -193,7 +193,7 @@ fn timezone(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         }
         Value::Interval { .. } => {
             let message = "interval time zone must be shorter than a week, without months or days";
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
         _ => Zone::lookup(args.text(0)?)?,
     };
@@ -249,10 +249,7 @@ fn make_timestamptz(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         // Unlike in AT TIME ZONE, a signed number counts eastwards.
         Some(name) if name.starts_with(|c: char| c.is_ascii_digit() || c == '+' || c == '-') => {
             let offset = time::parse_offset(name).ok_or_else(|| {
-                Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("invalid numeric time zone: \"{name}\""),
-                )
+                Error::invalid_parameter(format!("invalid numeric time zone: \"{name}\""))
             })?;
             Zone::fixed(offset)
         }

@@ -86,11 +86,10 @@ fn object_of(items: &[Value], padding: &str, null_key: &str, to: DataType) -> Re
 
 fn build_object(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
     if !args.len().is_multiple_of(2) {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "argument list must have even number of elements",
-        )
-        .hint("The arguments must consist of alternating keys and values."));
+        return Err(
+            Error::invalid_parameter("argument list must have even number of elements")
+                .hint("The arguments must consist of alternating keys and values."),
+        );
     }
     object_of(args, "", sqlstate::INVALID_PARAMETER_VALUE, context.ret)
 }

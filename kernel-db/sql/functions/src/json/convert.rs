@@ -46,8 +46,7 @@ pub(super) fn write_key(out: &mut String, key: &Value) -> Result<()> {
         key,
         Value::Array { .. } | Value::Record(_) | Value::Json(_) | Value::Jsonb(_)
     ) {
-        return Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
+        return Err(Error::invalid_parameter(
             "key value must be scalar, not array, composite, or json",
         ));
     }

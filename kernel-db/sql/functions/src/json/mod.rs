@@ -239,12 +239,10 @@ fn array_length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = document(args, 0)?;
     match Kind::of(text) {
         Kind::Array => Ok(Value::Int4(scan::children(text).count() as i32)),
-        Kind::Object => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
+        Kind::Object => Err(Error::invalid_parameter(
             "cannot get array length of a non-array",
         )),
-        _ => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
+        _ => Err(Error::invalid_parameter(
             "cannot get array length of a scalar",
         )),
     }

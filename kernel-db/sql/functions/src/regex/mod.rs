@@ -52,7 +52,7 @@ fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
     for flag in flags.chars().filter(|flag| *flag != 'g') {
         if !options.set(flag)? {
             let message = format!("invalid regular expression option: \"{flag}\"");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
     }
     Ok((
@@ -64,8 +64,7 @@ fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
 fn compile_without_global(args: &[Value], flags_index: usize) -> Result<Rc<Pattern>> {
     match compile(args, flags_index)? {
         (pattern, false) => Ok(pattern),
-        _ => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
+        _ => Err(Error::invalid_parameter(
             "this function does not support the \"global\" option",
         )),
     }
@@ -75,10 +74,9 @@ fn compile_without_global(args: &[Value], flags_index: usize) -> Result<Rc<Patte
 fn parameter(args: &[Value], index: usize, name: &str, least: i64) -> Result<usize> {
     match args.get(index).and_then(Value::as_int).unwrap_or(least) {
         value if value >= least => Ok(value as usize),
-        value => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"{name}\": {value}"),
-        )),
+        value => Err(Error::invalid_parameter(format!(
+            "invalid value for parameter \"{name}\": {value}"
+        ))),
     }
 }
 
@@ -158,8 +156,7 @@ fn instr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let wants_end = match parameter(args, 4, "endoption", 0)? {
         option @ 0..=1 => option == 1,
         _ => {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "invalid value for parameter \"endoption\"",
             ));
         }

@@ -53,8 +53,7 @@ fn unicode(text: &str) -> Result<(char, usize)> {
         length += 1 + more;
     }
     let value = char::from_u32(code).filter(|c| *c != '\0');
-    let value =
-        value.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape value"))?;
+    let value = value.ok_or_else(|| Error::syntax("invalid Unicode escape value"))?;
     Ok((value, length))
 }
 

@@ -193,7 +193,7 @@ pub fn syntax_error(body: &str, offset: usize, message: &str) -> Error {
     let before = body.get(..offset).unwrap_or(body);
     let line = before.matches('\n').count() + 1;
     let position = u32::try_from(before.chars().count() + 1).unwrap_or(u32::MAX);
-    Error::new(sqlstate::SYNTAX_ERROR, message)
+    Error::syntax(message)
         .at(position)
         .detail(format!("line {line} of the function's body"))
 }

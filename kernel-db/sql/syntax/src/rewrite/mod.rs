@@ -75,15 +75,12 @@ fn take_as_of(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<Expr>> {
             return Ok(found);
         };
         if found.is_some() {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "AS OF SYSTEM TIME is given twice",
-            ));
+            return Err(Error::syntax("AS OF SYSTEM TIME is given twice"));
         }
         let rest = places.get(first + 4).copied().unwrap_or(tokens.len());
         let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(tokens[rest..].to_vec());
         let time = parser.parse_expr().map_err(|e| {
-            Error::new(sqlstate::SYNTAX_ERROR, format!("syntax error after AS OF SYSTEM TIME: {e}"))
+            Error::syntax(format!("syntax error after AS OF SYSTEM TIME: {e}"))
                 .hint("write a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', or a commit stamp")
         })?;
         // Blanks are among what the parser has passed.

@@ -150,16 +150,13 @@ struct Given(Vec<(String, Argument)>);
 impl Given {
     fn add(&mut self, name: &str, argument: Argument) -> Result<()> {
         if self.0.iter().any(|(given, _)| given == name) {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "conflicting or redundant options",
-            ));
+            return Err(Error::syntax("conflicting or redundant options"));
         }
         const KNOWN: &str = "format freeze delimiter null header quote escape encoding \
             force_quote force_not_null force_null";
         if !KNOWN.split_whitespace().any(|known| known == name) {
             let message = format!("option \"{name}\" not recognized");
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         self.0.push((name.to_owned(), argument));
         Ok(())
@@ -225,10 +222,7 @@ impl Given {
         match self.get(name) {
             None => Ok(None),
             Some(Argument::Word(word)) => Ok(Some(word)),
-            Some(_) => Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("{name} requires a parameter"),
-            )),
+            Some(_) => Err(Error::syntax(format!("{name} requires a parameter"))),
         }
     }
 
@@ -250,7 +244,7 @@ impl Given {
             Some(_) => {
                 let message =
                     format!("argument to option \"{name}\" must be a list of column names");
-                Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+                Err(Error::invalid_parameter(message))
             }
         }
     }
@@ -267,7 +261,7 @@ impl Given {
             "match" => Ok(Header::Match),
             _ => {
                 let message = "header requires a Boolean value or \"match\"";
-                Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+                Err(Error::syntax(message))
             }
         }
     }
@@ -279,7 +273,7 @@ impl Given {
             Some("binary") => Format::Binary,
             Some(other) => {
                 let message = format!("COPY format \"{other}\" not recognized");
-                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(Error::invalid_parameter(message));
             }
         };
         let is_csv = format == Format::Csv;
@@ -310,7 +304,7 @@ impl Given {
             match name.as_str() {
                 "delimiter" | "null" if is_binary => {
                     let message = format!("cannot specify {} in BINARY mode", name.to_uppercase());
-                    return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+                    return Err(Error::syntax(message));
                 }
                 "header" if is_binary && options.header != Header::Absent => {
                     return refused("cannot specify HEADER in BINARY mode".into());

@@ -51,10 +51,7 @@ pub(crate) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
             Some("main") => (true, false),
             Some("fsm" | "vm" | "init") => (false, false),
             _ => {
-                return Err(Error::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    "invalid fork name",
-                ));
+                return Err(Error::invalid_parameter("invalid fork name"));
             }
         },
         Lookup::RelationSize | Lookup::TableSize => (true, false),

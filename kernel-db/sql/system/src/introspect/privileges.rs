@@ -89,8 +89,8 @@ impl<'a> Inquiry<'a> {
             let plain = upper.trim_end_matches(" WITH GRANT OPTION");
             let plain = plain.trim_end_matches(" WITH ADMIN OPTION");
             let message = || format!("unrecognized privilege type: \"{privilege}\"");
-            found |= holds(plain, plain != upper)
-                .ok_or_else(|| Error::new(sqlstate::INVALID_PARAMETER_VALUE, message()))?;
+            found |=
+                holds(plain, plain != upper).ok_or_else(|| Error::invalid_parameter(message()))?;
         }
         Ok(found)
     }
@@ -265,7 +265,7 @@ pub(super) fn default_acl(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> 
         "F" | "S" => ("", "U"),
         other => {
             let message = format!("unrecognized object type abbreviation: {other}");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
     };
     let oid = oid_of(&args[1]);

@@ -92,10 +92,7 @@ fn split_name(catalog: &Catalog, text: &str) -> Result<(Option<String>, String)>
             )));
         }
         _ => {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                format!("too many dotted names: {text}"),
-            ));
+            return Err(Error::syntax(format!("too many dotted names: {text}")));
         }
     }
     match schema {
@@ -125,12 +122,7 @@ fn names_trigger(text: &str) -> bool {
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {
-    let invalid = || {
-        Error::new(
-            sqlstate::SYNTAX_ERROR,
-            format!("invalid type name \"{text}\""),
-        )
-    };
+    let invalid = || Error::syntax(format!("invalid type name \"{text}\""));
     match parse_expression(&format!("CAST(NULL AS {text})")).map_err(|_| invalid())? {
         ast::Expr::Cast {
             expr, data_type, ..

@@ -183,22 +183,14 @@ fn feed(args: &[DataType]) -> Option<SetFunction> {
 
 pub(super) fn not_negative(value: &Value, what: &str) -> Result<u64> {
     let number = value.as_int().and_then(|int| u64::try_from(int).ok());
-    number.ok_or_else(|| {
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("the {what} must be 0 or more"),
-        )
-    })
+    number.ok_or_else(|| Error::invalid_parameter(format!("the {what} must be 0 or more")))
 }
 
 pub(super) fn partition_id(value: &Value, ctx: &ExecCtx<'_>) -> Result<u32> {
     let id = value.as_int().and_then(|int| u32::try_from(int).ok());
     id.filter(|id| *id < ctx.env.partitions).ok_or_else(|| {
         let last = ctx.env.partitions - 1;
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("the partition must be from 0 to {last}"),
-        )
+        Error::invalid_parameter(format!("the partition must be from 0 to {last}"))
     })
 }
 

@@ -54,10 +54,7 @@ fn require_access(ctx: &ExecCtx<'_>) -> Result<()> {
 fn period_of(args: &[Value]) -> Result<Range<i64>> {
     match *args {
         [Value::Timestamptz(from), Value::Timestamptz(to), ..] if from <= to => Ok(from..to),
-        _ => Err(Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "the period ends before it starts",
-        )),
+        _ => Err(Error::invalid_parameter("the period ends before it starts")),
     }
 }
 

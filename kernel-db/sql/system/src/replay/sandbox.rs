@@ -93,9 +93,7 @@ impl<'a> Sandbox<'a> {
         if self.bytes as u64 > most {
             let message = format!("the replayed period writes more than {most} bytes");
             let hint = "shorten the period, or raise result_bytes_max in the node's configuration";
-            return self.checked(Err(
-                Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).hint(hint)
-            ));
+            return self.checked(Err(Error::limit_exceeded(message).hint(hint)));
         }
         // The caller's bytes may be a part of a larger buffer.
         let (key, row) = (

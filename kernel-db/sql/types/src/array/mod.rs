@@ -59,24 +59,21 @@ pub fn check_bytes(items: &[Value]) -> Result<()> {
         bytes = item.bytes().saturating_add(bytes);
         if bytes > BYTES_MAX {
             let message = format!("an array or row of more than {BYTES_MAX} bytes");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
     }
     Ok(())
 }
 
 pub fn too_many_elements() -> Error {
-    Error::new(
-        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-        format!("an array of more than {ELEMENTS_MAX} elements"),
-    )
+    Error::limit_exceeded(format!("an array of more than {ELEMENTS_MAX} elements"))
 }
 
 pub fn too_many_dimensions(count: usize) -> Error {
     let message = format!(
         "number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"
     );
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::limit_exceeded(message)
 }
 
 /// The number of elements in these dimensions; 54000 beyond the limits.
@@ -90,7 +87,7 @@ pub fn count(dimensions: &[Dimension]) -> Result<usize> {
         count = count.saturating_mul(length);
         if dimension.lower.checked_add(dimension.length).is_none() {
             let message = format!("array lower bound is too large: {}", dimension.lower);
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(Error::limit_exceeded(message));
         }
     }
     if count > ELEMENTS_MAX {

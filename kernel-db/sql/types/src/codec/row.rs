@@ -129,12 +129,8 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
         out.push(tag::SHORT);
         out.push(length);
     } else {
-        let length = u32::try_from(bytes.len()).map_err(|_| {
-            Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                "a value is longer than 4 GiB",
-            )
-        })?;
+        let length = u32::try_from(bytes.len())
+            .map_err(|_| Error::limit_exceeded("a value is longer than 4 GiB"))?;
         out.push(tag::LONG);
         out.extend_from_slice(&length.to_le_bytes());
     }

@@ -18,10 +18,6 @@ pub enum Edit {
     InsertAfter(Node),
 }
 
-fn refused(message: &str) -> Error {
-    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-}
-
 /// `left || right`. Two objects are merged; anything else is joined as arrays.
 pub fn concatenate(left: Node, right: Node) -> Node {
     let items = |node: Node| match node {
@@ -45,7 +41,7 @@ pub fn delete_keys(node: &mut Node, keys: &HashSet<&str>) -> Result<()> {
             items
                 .retain(|item| !matches!(item, Node::String(text) if keys.contains(text.as_str())));
         }
-        _ => return Err(refused("cannot delete from scalar")),
+        _ => return Err(Error::invalid_parameter("cannot delete from scalar")),
     }
     Ok(())
 }
@@ -53,8 +49,12 @@ pub fn delete_keys(node: &mut Node, keys: &HashSet<&str>) -> Result<()> {
 pub fn delete_element(node: &mut Node, index: i64) -> Result<()> {
     match node {
         Node::Array(items) => edit_element(items, index, Edit::Delete),
-        Node::Object(_) => return Err(refused("cannot delete from object using integer index")),
-        _ => return Err(refused("cannot delete from scalar")),
+        Node::Object(_) => {
+            return Err(Error::invalid_parameter(
+                "cannot delete from object using integer index",
+            ));
+        }
+        _ => return Err(Error::invalid_parameter("cannot delete from scalar")),
     }
     Ok(())
 }
@@ -64,8 +64,10 @@ pub fn edit_path(root: &mut Node, path: &[Option<&str>], edit: Edit) -> Result<(
     let empty = match &*root {
         Node::Array(items) => items.is_empty(),
         Node::Object(members) => members.is_empty(),
-        _ if matches!(edit, Edit::Delete) => return Err(refused("cannot delete path in scalar")),
-        _ => return Err(refused("cannot set path in scalar")),
+        _ if matches!(edit, Edit::Delete) => {
+            return Err(Error::invalid_parameter("cannot delete path in scalar"));
+        }
+        _ => return Err(Error::invalid_parameter("cannot set path in scalar")),
     };
     if empty && matches!(edit, Edit::Delete | Edit::Replace(_)) {
         return Ok(());
@@ -132,7 +134,7 @@ fn edit_member(members: &mut Vec<(String, Node)>, key: &str, edit: Edit) -> Resu
         (Ok(at), Edit::Delete) => drop(members.remove(at)),
         (Ok(at), Edit::Replace(new) | Edit::Set(new)) => members[at].1 = new,
         (Ok(_), Edit::InsertBefore(_) | Edit::InsertAfter(_)) => {
-            return Err(refused("cannot replace existing key")
+            return Err(Error::invalid_parameter("cannot replace existing key")
                 .hint("Try using the function jsonb_set to replace key value."));
         }
         (Err(_), Edit::Delete | Edit::Replace(_)) => {}

@@ -146,7 +146,7 @@ fn working_digits(needed: i64) -> Result<i64> {
     if needed > WORKING_DIGITS_MAX {
         let message =
             format!("a power or logarithm that takes more than {WORKING_DIGITS_MAX} digits");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::limit_exceeded(message));
     }
     Ok(needed + GUARD_DIGITS)
 }

@@ -21,7 +21,7 @@ pub(super) fn check(value: &str) -> Result<String> {
     let stamp = moment(&Value::text(value), wall_us);
     let micros = stamp.and_then(|stamp| time::check_timestamp(stamp.into()));
     let micros = micros.map_err(|_| {
-        Error::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid value").hint(
+        Error::invalid_parameter("invalid value").hint(
             "use a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', a commit \
              stamp in microseconds, or '' for the present",
         )
@@ -61,11 +61,8 @@ pub const AS_OF_HINT: &str = "write a time such as '2026-01-31 12:00:00+00', an 
 pub fn moment(value: &Value, wall_us: i64) -> Result<u64> {
     let invalid = || {
         let shown = text::to_text(value).unwrap_or_else(|| "NULL".to_string());
-        Error::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid time for AS OF SYSTEM TIME: {shown}"),
-        )
-        .hint(AS_OF_HINT)
+        Error::invalid_parameter(format!("invalid time for AS OF SYSTEM TIME: {shown}"))
+            .hint(AS_OF_HINT)
     };
     let back = |interval: &Value| match interval {
         Value::Interval {

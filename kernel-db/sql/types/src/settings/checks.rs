@@ -30,7 +30,7 @@ pub(super) fn in_units(number: u64, unit: &str) -> String {
 }
 
 fn bad(hint: impl Into<String>) -> Error {
-    Error::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid value").hint(hint)
+    Error::invalid_parameter("invalid value").hint(hint)
 }
 
 fn other(hint: &str) -> Error {

@@ -172,14 +172,14 @@ pub fn unrecognized(name: &str) -> Error {
 /// The error for a context with more than [`SETTINGS_MAX`] settings.
 pub fn too_many() -> Error {
     let message = format!("more than {SETTINGS_MAX} settings on one connection");
-    Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+    Error::limit_exceeded(message)
 }
 
 /// Checks an assignment and returns the value to store. `None` resets the setting.
 pub fn check(name: &str, value: Option<&str>) -> Result<Option<String>> {
     if name.len() + value.map_or(0, str::len) > SETTING_BYTES_MAX {
         let message = format!("a setting is longer than {SETTING_BYTES_MAX} bytes");
-        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        return Err(Error::limit_exceeded(message));
     }
     let Some(definition) = definition(name) else {
         return match is_custom(name) {

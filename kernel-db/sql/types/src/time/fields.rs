@@ -111,10 +111,9 @@ impl<'a> Request<'a> {
 }
 
 fn unrecognized(name: &str, type_name: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("unit \"{name}\" not recognized for type {type_name}"),
-    )
+    Error::invalid_parameter(format!(
+        "unit \"{name}\" not recognized for type {type_name}"
+    ))
 }
 
 fn timestamp_name(zone: Option<&Zone>) -> &'static str {

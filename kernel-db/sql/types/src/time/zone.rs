@@ -171,10 +171,7 @@ impl Zone {
 }
 
 pub(super) fn unknown_zone(name: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("time zone \"{name}\" not recognized"),
-    )
+    Error::invalid_parameter(format!("time zone \"{name}\" not recognized"))
 }
 
 fn iana(name: &str) -> Option<TimeZone> {

@@ -44,7 +44,7 @@ pub fn cast(text: &str, to: DataType) -> Result<Value> {
         }
         (kind, _) => {
             let message = format!("cannot cast jsonb {} to type {to}", kind.name());
-            Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+            Err(Error::invalid_parameter(message))
         }
     }
 }

@@ -84,7 +84,7 @@ impl DataType {
 /// The modifier for the numbers in parentheses after a type's name.
 pub(super) fn of_arguments(data_type: DataType, arguments: &[i64]) -> Result<Option<u32>> {
     use DataType::*;
-    let invalid = |message: String| Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    let invalid = |message: String| Err(Error::invalid_parameter(message));
     let name = if data_type == Bpchar {
         "char"
     } else {
@@ -107,7 +107,7 @@ pub(super) fn of_arguments(data_type: DataType, arguments: &[i64]) -> Result<Opt
         }
         _ => {
             let message = format!("type modifier is not allowed for type \"{name}\"");
-            Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+            Err(Error::syntax(message))
         }
     }
 }
@@ -116,11 +116,11 @@ fn of_numeric(precision: i64, scale: i64) -> Result<u32> {
     const MAX: i64 = NUMERIC_DIGITS_MAX;
     if !(1..=MAX).contains(&precision) {
         let message = format!("NUMERIC precision {precision} must be between 1 and {MAX}");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(Error::invalid_parameter(message));
     }
     if !(-MAX..=MAX).contains(&scale) {
         let message = format!("NUMERIC scale {scale} must be between -{MAX} and {MAX}");
-        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(Error::invalid_parameter(message));
     }
     Ok((precision << 16 | scale & 0x7ff) as u32)
 }
@@ -140,8 +140,7 @@ pub(super) fn of_interval(
     match precision {
         None if bits == ALL_FIELDS => Ok(None),
         None => Ok(Some(bits << 16 | FULL_PRECISION)),
-        Some(_) if bits & SECOND == 0 => Err(Error::new(
-            sqlstate::SYNTAX_ERROR,
+        Some(_) if bits & SECOND == 0 => Err(Error::syntax(
             "only the seconds of an interval have a precision",
         )),
         Some(digits) => Ok(Some(

@@ -67,12 +67,7 @@ impl DataType {
             Sql::Custom(name, arguments) => {
                 let numbers = arguments.iter().map(|argument| argument.parse::<i64>());
                 let numbers = numbers.collect::<std::result::Result<Vec<_>, _>>();
-                let invalid = |_| {
-                    Error::new(
-                        sqlstate::SYNTAX_ERROR,
-                        "type modifiers must be integer constants",
-                    )
-                };
+                let invalid = |_| Error::syntax("type modifiers must be integer constants");
                 (custom(name, user_types)?, numbers.map_err(invalid)?)
             }
             other => (without_modifier(other)?, Vec::new()),
@@ -119,7 +114,7 @@ fn without_modifier(sql: &ast::DataType) -> Result<DataType> {
         }
         Sql::Float(_) => {
             let message = "precision for type float must be between 1 and 53 bits";
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(Error::invalid_parameter(message));
         }
         Sql::Text => DataType::Text,
         Sql::Bytea => DataType::Bytea,

@@ -91,7 +91,7 @@ pub fn define(catalog: &Arc<Catalog>, query: &ast::Query, names: &[String]) -> R
 fn columns_of(prepared: &Prepared, names: &[String]) -> Result<Vec<ColumnDef>> {
     if names.len() > prepared.columns.len() {
         let message = "CREATE VIEW specifies more column names than columns";
-        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        return Err(Error::syntax(message));
     }
     let mut taken = HashSet::new();
     let mut columns = Vec::with_capacity(prepared.columns.len());

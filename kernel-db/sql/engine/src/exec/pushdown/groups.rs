@@ -238,12 +238,8 @@ impl<'q> Merged<'q> {
                 if self.overflow.is_none() {
                     self.overflow = Sorter::new(ctx)?;
                 }
-                let full = || {
-                    Error::new(
-                        sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                        "GROUP BY needs a temporary file, and has none",
-                    )
-                };
+                let full =
+                    || Error::limit_exceeded("GROUP BY needs a temporary file, and has none");
                 self.overflow
                     .as_mut()
                     .ok_or_else(full)?

@@ -294,8 +294,7 @@ impl Table<'_> {
         if self.bytes > OUTPUT_BYTES_MAX {
             let message =
                 format!("one row joins into more than {OUTPUT_BYTES_MAX} bytes of groups");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .hint("narrow the conditions of the join"));
+            return Err(Error::limit_exceeded(message).hint("narrow the conditions of the join"));
         }
         self.heads.push(head);
         self.states

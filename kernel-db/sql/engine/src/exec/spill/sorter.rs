@@ -25,12 +25,7 @@ const PREFETCHED_RECORDS: usize = 64;
 pub(super) fn put_record(out: &mut Vec<u8>, key: &[u8], payload: &[u8]) -> Result<()> {
     for part in [key, payload] {
         let length = u32::try_from(part.len());
-        let length = length.map_err(|_| {
-            Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                "a row to sort exceeds 4 GiB",
-            )
-        })?;
+        let length = length.map_err(|_| Error::limit_exceeded("a row to sort exceeds 4 GiB"))?;
         out.extend_from_slice(&length.to_le_bytes());
     }
     out.extend_from_slice(key);

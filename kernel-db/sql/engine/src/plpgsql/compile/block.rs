@@ -65,7 +65,7 @@ impl Compiler<'_> {
             let message = format!(
                 "variable \"{name}\" must have a default value, since it's declared NOT NULL"
             );
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         match self.declared(of)? {
             Declared::Scalar(data_type, max_len) => {
@@ -176,10 +176,10 @@ impl Compiler<'_> {
             [table] => (table, None),
             [schema, table] => (table, Some(schema.as_str())),
             _ => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("improper relation name {}", name.join(".")),
-                ));
+                return Err(Error::syntax(format!(
+                    "improper relation name {}",
+                    name.join(".")
+                )));
             }
         };
         let found = self.catalog.table(schema, table);

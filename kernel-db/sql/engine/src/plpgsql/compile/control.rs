@@ -131,10 +131,7 @@ impl Compiler<'_> {
     ) -> Result<Code> {
         let query = self.prepare(query)?;
         if query.columns.is_empty() {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "FOR needs a query that returns rows",
-            ));
+            return Err(Error::syntax("FOR needs a query that returns rows"));
         }
         let into = self.row_places(targets, &query.columns)?;
         let (target, body) = self.loop_body(label, body)?;
@@ -162,7 +159,7 @@ impl Compiler<'_> {
                         "EXIT cannot be used outside a loop, unless it has a label".to_string()
                     }
                 };
-                innermost.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, outside))?
+                innermost.ok_or_else(|| Error::syntax(outside))?
             }
             Some(label) => {
                 let named = self
@@ -174,7 +171,7 @@ impl Compiler<'_> {
                     let message = format!(
                         "there is no label \"{label}\" attached to any block or loop enclosing this statement"
                     );
-                    Error::new(sqlstate::SYNTAX_ERROR, message)
+                    Error::syntax(message)
                 };
                 named.ok_or_else(missing)?
             }
@@ -184,7 +181,7 @@ impl Compiler<'_> {
                 "block label \"{}\" cannot be used in {word}",
                 label.unwrap_or_default()
             );
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(Error::syntax(message));
         }
         let target = target.target;
         let when = when.map(|w| self.condition(w)).transpose()?;

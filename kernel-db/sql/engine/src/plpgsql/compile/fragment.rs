@@ -16,10 +16,7 @@ impl Compiler<'_> {
         let located = |error| self.locate(error, fragment);
         let statements = parser::parse_many(&fragment.text).map_err(located)?;
         let [(statement, text)] = statements.as_slice() else {
-            return Err(located(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "one SQL statement is expected",
-            )));
+            return Err(located(Error::syntax("one SQL statement is expected")));
         };
         let prepared =
             prepare::prepare_syntax(self.catalog, statement, text, &self.scopes.params())

@@ -52,7 +52,7 @@ impl Compiler<'_> {
                     "record variable \"{}\" cannot be part of multiple-item INTO list",
                     name.join(".")
                 );
-                Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+                Err(Error::syntax(message))
             }
             variable => Ok(variable),
         };
@@ -101,10 +101,7 @@ impl Compiler<'_> {
         let want = match (&self.shape, value) {
             (ResultShape::Scalar(want), Some(_)) => *want,
             (ResultShape::Scalar(_), None) => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "missing expression at or near \";\"",
-                ));
+                return Err(Error::syntax("missing expression at or near \";\""));
             }
             (_, None) => return Ok(Code::Return(None)),
             (ResultShape::Void, Some(_)) => return refuse("returning void"),
@@ -130,10 +127,7 @@ impl Compiler<'_> {
         }
         let Some(fragment) = value else {
             if self.outs.is_empty() {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "missing expression at or near \";\"",
-                ));
+                return Err(Error::syntax("missing expression at or near \";\""));
             }
             return Ok(Code::ReturnNext(NextRow::Slots(self.outs.clone())));
         };
@@ -244,10 +238,10 @@ impl Compiler<'_> {
         let mut codes = Vec::with_capacity(items.len());
         for (target, item) in items {
             let Variable::Scalar(slot) = self.scopes.target(target)? else {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("\"{}\" is not a scalar variable", target.join(".")),
-                ));
+                return Err(Error::syntax(format!(
+                    "\"{}\" is not a scalar variable",
+                    target.join(".")
+                )));
             };
             let (item, from) = match item.as_str() {
                 "returned_sqlstate" => (Item::State, DataType::Text),

@@ -62,7 +62,7 @@ impl<'p> Run<'p> {
             Destination::Nowhere => {}
             Destination::Into { strict, targets } => {
                 let message = "INTO used with a command that cannot return data";
-                let columns = columns.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, message))?;
+                let columns = columns.ok_or_else(|| Error::syntax(message))?;
                 match rows.len() {
                     0 if *strict => {
                         return Err(Error::new(

@@ -78,8 +78,7 @@ impl Run<'_> {
             None => 1,
         };
         if by <= 0 {
-            return Err(Error::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            return Err(Error::invalid_parameter(
                 "BY value of FOR loop must be greater than zero",
             ));
         }

@@ -370,10 +370,10 @@ impl Run<'_> {
         if self.rows.len() <= ROWS_MAX {
             return Ok(());
         }
-        Err(Error::new(
-            sqlstate::PROGRAM_LIMIT_EXCEEDED,
-            format!("{} returned more than {ROWS_MAX} rows", self.program.name),
-        ))
+        Err(Error::limit_exceeded(format!(
+            "{} returned more than {ROWS_MAX} rows",
+            self.program.name
+        )))
     }
 
     fn diagnostics(&mut self, items: &[(Place, Item)]) -> Result<()> {

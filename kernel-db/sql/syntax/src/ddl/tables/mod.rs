@@ -58,7 +58,7 @@ fn unsupported<T>(what: impl std::fmt::Display) -> Read<T> {
 }
 
 fn invalid<T>(message: impl Into<String>) -> Read<T> {
-    Err(Error::new(sqlstate::SYNTAX_ERROR, message).into())
+    Err(Error::syntax(message).into())
 }
 
 struct Reader<'p, 'a> {

@@ -61,11 +61,9 @@ impl Reader<'_, '_> {
         match (parts.pop(), parts.pop(), parts.pop()) {
             (Some(column), Some(name), schema) => Ok(Some((Name { schema, name }, column))),
             (Some(word), ..) if word == "none" => Ok(None),
-            _ => Err(
-                Error::new(sqlstate::SYNTAX_ERROR, "invalid OWNED BY option")
-                    .hint("Specify OWNED BY table.column or OWNED BY NONE.")
-                    .into(),
-            ),
+            _ => Err(Error::syntax("invalid OWNED BY option")
+                .hint("Specify OWNED BY table.column or OWNED BY NONE.")
+                .into()),
         }
     }
 
