@@ -146,48 +146,39 @@ fn set(words: &mut Words<'_>) -> Result<Command> {
 }
 
 fn show(words: &mut Words<'_>) -> Result<Command> {
-    let name = words.name()?;
-    Ok(match name.as_str() {
-        "all" => Command::ShowAll,
-        "time" => {
-            words.expect("ZONE")?;
-            Command::Show {
-                name: "timezone".to_owned(),
-            }
-        }
+    let name = match words.name()?.as_str() {
+        "all" => return Ok(Command::ShowAll),
         "transaction" => {
             words.expect("ISOLATION")?;
             words.expect("LEVEL")?;
-            Command::Show {
-                name: "transaction_isolation".to_owned(),
-            }
+            "transaction_isolation".to_owned()
         }
-        "session" => {
-            words.expect("AUTHORIZATION")?;
-            let name = "session_authorization".to_owned();
-            Command::Show { name }
-        }
-        _ => Command::Show { name },
-    })
+        first => setting_name(first, words)?,
+    };
+    Ok(Command::Show { name })
 }
 
 fn reset(words: &mut Words<'_>) -> Result<Command> {
-    let name = words.name()?;
-    Ok(match name.as_str() {
-        "all" => Command::ResetAll,
+    match words.name()?.as_str() {
+        "all" => Ok(Command::ResetAll),
+        first => setting_name(first, words).map(|name| Command::Reset { name }),
+    }
+}
+
+/// The name of a setting after SHOW or RESET. Two names are spelled as two words.
+fn setting_name(first: &str, words: &mut Words<'_>) -> Result<String> {
+    let name = match first {
         "time" => {
             words.expect("ZONE")?;
-            Command::Reset {
-                name: "timezone".to_owned(),
-            }
+            "timezone"
         }
         "session" => {
             words.expect("AUTHORIZATION")?;
-            let name = "session_authorization".to_owned();
-            Command::Reset { name }
+            "session_authorization"
         }
-        _ => Command::Reset { name },
-    })
+        name => name,
+    };
+    Ok(name.to_owned())
 }
 
 fn discard(words: &mut Words<'_>) -> Result<Command> {

@@ -210,9 +210,15 @@ impl Binder<'_> {
     }
 
     /// RETURNING: like a select list over the current scope.
-    pub(super) fn returning(&mut self, items: &[SelectItem]) -> Result<(Vec<Expr>, Vec<Column>)> {
+    pub(super) fn returning(
+        &mut self,
+        items: Option<&[SelectItem]>,
+    ) -> Result<(Option<Vec<Expr>>, Vec<Column>)> {
+        let Some(items) = items else {
+            return Ok((None, Vec::new()));
+        };
         let selected = self.select_list(items, &[])?;
-        Ok((selected.project, selected.columns))
+        Ok((Some(selected.project), selected.columns))
     }
 
     /// The columns of `*`, or of `table.*`.

@@ -102,10 +102,9 @@ impl Binder<'_> {
         };
         let target = Self::target_scope(table, alias.to_string(), 0);
         self.scopes.push(Scope::of(target));
-        let bound = self.without_aggregates("RETURNING", |b| b.returning(items));
+        let bound = self.without_aggregates("RETURNING", |b| b.returning(Some(items)));
         self.scopes.pop();
-        let (exprs, columns) = bound?;
-        Ok((Some(exprs), columns))
+        bound
     }
 
     /// Places of the columns an INSERT names; all visible ones if it names none.
@@ -308,13 +307,7 @@ impl Binder<'_> {
                 binder.targets((&table, command), alias, others, update.selection.as_ref())?;
             let assignments = binder.assignments(&table, &update.assignments)?;
             let mut rules = binder.rules(&table, Writes::Update(&assignments))?;
-            let (returning, columns) = match &update.returning {
-                Some(items) => {
-                    let (exprs, columns) = binder.returning(items)?;
-                    (Some(exprs), columns)
-                }
-                None => (None, Vec::new()),
-            };
+            let (returning, columns) = binder.returning(update.returning.as_deref())?;
             let values = assignments.iter().map(|assignment| &assignment.value);
             let values = values.chain(returning.iter().flatten());
             binder.refuse_personal_reads(&table, values.clone(), &[])?;
@@ -360,13 +353,7 @@ impl Binder<'_> {
             let command = PolicyCommand::Delete;
             let (mut steps, planned, reads) =
                 binder.targets((&table, command), alias, others, delete.selection.as_ref())?;
-            let (returning, columns) = match &delete.returning {
-                Some(items) => {
-                    let (exprs, columns) = binder.returning(items)?;
-                    (Some(exprs), columns)
-                }
-                None => (None, Vec::new()),
-            };
+            let (returning, columns) = binder.returning(delete.returning.as_deref())?;
             binder.refuse_personal_reads(&table, returning.iter().flatten(), &[])?;
             let reads = reads || reads_target(table.columns.len(), returning.iter().flatten());
             binder.authorize_change(command, &mut rules, &mut steps, reads)?;
