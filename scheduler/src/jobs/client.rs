@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, ToSql, field, first_field};
-use dbos_operation::{Failure, service};
+use dbos_operation::Failure;
 use serde_json::Value;
 
 /// The procedures of one pool. A job's specification is JSON, as docs/reference/jobs-sql.md
@@ -43,14 +43,13 @@ pub fn is_not_installed(error: &Error) -> bool {
     )
 }
 
-/// An error of the procedures as a failure. They refuse invalid arguments with SQLSTATE class 22.
+/// An error of the procedures as a failure. They refuse invalid arguments with SQLSTATE class 22,
+/// which the plain conversion by `?` does not report as a usage error.
 pub fn failure(error: Error) -> Failure {
-    if is_not_installed(&error) {
-        service::failure(error).hint(service::NOT_INSTALLED)
-    } else if error.sqlstate().is_some_and(|code| code.starts_with("22")) {
+    if error.sqlstate().is_some_and(|code| code.starts_with("22")) {
         Failure::usage(error.message())
     } else {
-        service::failure(error)
+        error.into()
     }
 }
 

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use dbos_client::first_field;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Progress, Result, notify};
 use rustix::process::Signal;
 use scheduler::{Registration, Scheduler};
@@ -152,20 +151,22 @@ async fn job_worker_id(scheduler: &Scheduler, node: u16) -> Result<Option<i32>> 
     let sql = "SELECT max(worker_id) FROM sched.worker WHERE pool = $1 AND name = $2";
     let name = format!("node-{node}");
     let rows = scheduler.client().read(POOL, sql, &[&POOL, &name]).await;
-    rows.and_then(|rows| first_field(&rows)).map_err(failure)
+    Ok(first_field(&rows?)?)
 }
 
 /// A worker that is shutting down is registered with no slots.
 async fn accepts_tasks(scheduler: &Scheduler, id: i32) -> Result<bool> {
     let sql = "SELECT slots FROM worker WHERE p_key = $1 AND worker_id = $2 AND slots > 0";
-    let rows = scheduler.client().read(KEY, sql, &[&KEY, &id]).await;
-    Ok(!rows.map_err(failure)?.is_empty())
+    Ok(!scheduler
+        .client()
+        .read(KEY, sql, &[&KEY, &id])
+        .await?
+        .is_empty())
 }
 
 /// Removes the row that a killed worker left, so that it is not mistaken for the new worker's.
 async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
-    let last_seen = async || scheduler.last_seen(KEY, id).await.map_err(failure);
-    let Some(seen) = last_seen().await? else {
+    let Some(seen) = scheduler.last_seen(KEY, id).await? else {
         return Ok(());
     };
     let registration = Registration {
@@ -177,8 +178,8 @@ async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
     };
     let heartbeat = scheduler::worker::Options::new(registration).heartbeat;
     tokio::time::sleep(heartbeat * 2).await;
-    scheduler.expire(KEY, id, seen).await.map_err(failure)?;
-    match last_seen().await? {
+    scheduler.expire(KEY, id, seen).await?;
+    match scheduler.last_seen(KEY, id).await? {
         None => Ok(()),
         Some(_) => Err(Failure::new(format!(
             "the background worker needs id {id} of key {KEY}, but another worker is using it"

@@ -35,7 +35,7 @@ pub async fn find(spec: &ClusterSpec, before: u64) -> Result<Vec<Share>> {
         return Ok(Vec::new());
     }
     let go_back = format!("SET dbos.as_of = '{before}'");
-    (client.batch_execute(&go_back).await).map_err(|error| db::failure(&error))?;
+    client.batch_execute(&go_back).await?;
     let earlier = all(&client).await?;
     // An object that was removed returns with its owner, which is no news.
     let objects: BTreeSet<_> = earlier.iter().map(|s| (&s.kind, &s.name)).collect();

@@ -143,9 +143,15 @@ pub fn failure(error: &tokio_postgres::Error) -> Failure {
     Failure::with_code(code, describe(error))
 }
 
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        failure(&error)
+    }
+}
+
 /// The rows of a query as text. `None` is NULL.
 pub async fn text_rows(client: &Client, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
-    let messages = client.simple_query(sql).await.map_err(|e| failure(&e))?;
+    let messages = client.simple_query(sql).await?;
     let cells = |message: &SimpleQueryMessage| {
         let SimpleQueryMessage::Row(row) = message else {
             return None;

@@ -10,30 +10,30 @@ pub const NOT_INSTALLED: &str = "the service is not installed: run `dbos up` to 
 /// For a command that shares something in a database without the services' access rules.
 pub const NO_ACCESS_CONTROL: &str = "nothing can be shared, because this database has no access control for the service; `dbos up --secure` and `dbos install --access-rules` install it";
 
+/// The default options of a command's client.
+pub fn options() -> Options {
+    Options {
+        application_name: "dbos".into(),
+        ..Options::default()
+    }
+}
+
 /// A client of the target.
 pub async fn client(target: &dyn Servers) -> Result<Client> {
-    client_at(&target.urls()?, target).await
+    client_with(target, options()).await
 }
 
 /// As [`client`], with `urls` in place of the target's own.
 pub async fn client_at(urls: &[String], target: &dyn Servers) -> Result<Client> {
-    let options = Options {
-        application_name: "dbos".into(),
-        ..Options::default()
-    };
-    connect(urls, target, options).await
+    connect_to(&servers(urls)?, target, options()).await
 }
 
 pub async fn client_with(target: &dyn Servers, options: Options) -> Result<Client> {
-    connect(&target.urls()?, target, options).await
+    connect_to(&servers(&target.urls()?)?, target, options).await
 }
 
 pub fn servers(urls: &[String]) -> Result<dbos_client::Target> {
-    urls.join(",").parse().map_err(failure)
-}
-
-async fn connect(urls: &[String], target: &dyn Servers, options: Options) -> Result<Client> {
-    connect_to(&servers(urls)?, target, options).await
+    Ok(urls.join(",").parse()?)
 }
 
 /// A client of `servers`, which are those of `target`.
@@ -44,41 +44,43 @@ pub async fn connect_to(
 ) -> Result<Client> {
     let connected = Client::connect_with(servers, options).await;
     connected.map_err(|error| match error.class() {
-        Class::Environment => target.unanswered(failure(error)),
-        _ => failure(error),
+        Class::Environment => target.unanswered(error.into()),
+        _ => error.into(),
     })
 }
 
 /// Class, SQLSTATE and hint of a client error, as an exit code and a message.
-pub fn failure(error: Error) -> Failure {
-    let code = match (error.class(), error.sqlstate()) {
-        (Class::Unknown, _) => 5,
-        (Class::Retry, _) => 6,
-        (_, Some(sqlstate::UNDEFINED_FILE | sqlstate::NO_DATA_FOUND)) => 4,
-        _ => 1,
-    };
-    let mut text = error.message().to_owned();
-    if error.is_unknown() {
-        text = format!("outcome unknown: {text}");
-    }
-    if let Some(sqlstate) = error.sqlstate() {
-        text = format!("{text} ({sqlstate})");
-    }
-    if let Some(detail) = error.get_detail() {
-        text = format!("{text}; {detail}");
-    }
-    let failure = Failure::with_code(code, text);
-    match (error.sqlstate(), error.get_hint()) {
-        // Undefined table, undefined function: the server's own hint is about SQL that the user did not write.
-        (
-            Some(
-                sqlstate::UNDEFINED_TABLE
-                | sqlstate::UNDEFINED_FUNCTION
-                | sqlstate::INVALID_SCHEMA_NAME,
-            ),
-            _,
-        ) => failure.hint(NOT_INSTALLED),
-        (_, Some(hint)) => failure.hint(hint),
-        _ => failure,
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let code = match (error.class(), error.sqlstate()) {
+            (Class::Unknown, _) => 5,
+            (Class::Retry, _) => 6,
+            (_, Some(sqlstate::UNDEFINED_FILE | sqlstate::NO_DATA_FOUND)) => 4,
+            _ => 1,
+        };
+        let mut text = error.message().to_owned();
+        if error.is_unknown() {
+            text = format!("outcome unknown: {text}");
+        }
+        if let Some(sqlstate) = error.sqlstate() {
+            text = format!("{text} ({sqlstate})");
+        }
+        if let Some(detail) = error.get_detail() {
+            text = format!("{text}; {detail}");
+        }
+        let failure = Self::with_code(code, text);
+        match (error.sqlstate(), error.get_hint()) {
+            // Undefined table, undefined function: the server's own hint is about SQL that the user did not write.
+            (
+                Some(
+                    sqlstate::UNDEFINED_TABLE
+                    | sqlstate::UNDEFINED_FUNCTION
+                    | sqlstate::INVALID_SCHEMA_NAME,
+                ),
+                _,
+            ) => failure.hint(NOT_INSTALLED),
+            (_, Some(hint)) => failure.hint(hint),
+            _ => failure,
+        }
     }
 }

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use dbos_client::{Client, Service, field, first_row};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result, Servers, db, notify};
 use tokio::time::{sleep, timeout};
 
@@ -48,7 +47,7 @@ pub async fn progress(client: &Client) -> dbos_client::Result<(i64, i64)> {
 
 /// Evaluates as many events as are waiting now. Returns their number and that of the alerts.
 pub async fn catch_up(client: &Client, target: &dyn Servers) -> Result<(i64, i32)> {
-    let (waiting, _) = progress(client).await.map_err(failure)?;
+    let (waiting, _) = progress(client).await?;
     let connection = db::connect_to(target).await?;
     let (mut events, mut fired) = (0, 0);
     loop {
@@ -62,16 +61,13 @@ pub async fn catch_up(client: &Client, target: &dyn Servers) -> Result<(i64, i32
 
 /// An implicit transaction would lock what the rules read. After an error, drop the connection.
 async fn evaluate(connection: &tokio_postgres::Client, is_paced: bool) -> Result<(i64, i32)> {
-    let transaction = async {
-        connection
-            .batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-            .await?;
-        let sql = "SELECT events, fired FROM provenance.run_alerts($1)";
-        let row = connection.query_one(sql, &[&is_paced]).await?;
-        connection.batch_execute("COMMIT").await?;
-        Ok((row.get(0), row.get(1)))
-    };
-    transaction.await.map_err(|error| db::failure(&error))
+    connection
+        .batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        .await?;
+    let sql = "SELECT events, fired FROM provenance.run_alerts($1)";
+    let row = connection.query_one(sql, &[&is_paced]).await?;
+    connection.batch_execute("COMMIT").await?;
+    Ok((row.get(0), row.get(1)))
 }
 
 /// A worker's background task. Every worker runs it, so no particular process has to survive.
@@ -95,10 +91,9 @@ pub async fn watch(target: &dyn Servers) -> Infallible {
 
 async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
     let silent = |_| Failure::new("the database does not respond");
-    let failed = |error| db::failure(&error);
     loop {
         let trusted = timeout(CHECK_TIMEOUT, connection.query_one(TRUSTED, &[])).await;
-        if trusted.map_err(silent)?.map_err(failed)?.get(0) {
+        if trusted.map_err(silent)??.get(0) {
             break;
         }
         sleep(POLL).await;
@@ -108,10 +103,10 @@ async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
         connection.prepare("SELECT provenance.alerts_due()"),
     )
     .await;
-    let is_due = is_due.map_err(silent)?.map_err(failed)?;
+    let is_due = is_due.map_err(silent)??;
     loop {
         let due = timeout(CHECK_TIMEOUT, connection.query_one(&is_due, &[])).await;
-        if due.map_err(silent)?.map_err(failed)?.get(0) {
+        if due.map_err(silent)??.get(0) {
             timeout(RUN_TIMEOUT, evaluate(connection, true))
                 .await
                 .map_err(silent)??;

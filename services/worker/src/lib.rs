@@ -20,7 +20,7 @@ use std::time::Duration;
 use dbos_client::{CREDENTIAL_VARIABLES, Client, Login, first_field};
 use dbos_cluster::background::{self, KEY, POOL, SLOTS};
 use dbos_cluster::{ClusterSpec, Target};
-use dbos_operation::service::{client_at, failure};
+use dbos_operation::service::client_at;
 use dbos_operation::{Failure, Interrupts, Result, Servers, machine, notify, program};
 use futures::future::LocalBoxFuture;
 use provenance::alerts;
@@ -302,7 +302,7 @@ impl Worker {
         let shared = options.share_machine.as_deref();
         let work = agent::run_sharing(&jobs, &agent, shared, self.mode.clone());
         tokio::select! {
-            finished = work => finished.map_err(failure),
+            finished = work => Ok(finished?),
             never = recovery::run(&jobs, &options.target) => match never {},
             never = self.logins.follow_rotations() => match never {},
         }
@@ -338,7 +338,7 @@ impl Worker {
                 {
                     tried = id;
                 }
-                report => return report.map_err(failure),
+                report => return Ok(report?),
             }
         }
     }
@@ -348,9 +348,8 @@ impl Worker {
         let sql = "SELECT array_agg(worker_id ORDER BY worker_id) FROM worker \
                    WHERE p_key = $1 AND worker_id > $2 AND last_seen > now() - interval '5 seconds'";
         let key = self.options.key;
-        let rows = self.client.read(key, sql, &[&key, &above]).await;
-        let taken = rows.and_then(|rows| first_field::<Option<Vec<i32>>>(&rows));
-        let taken = taken.map_err(failure)?.unwrap_or_default();
+        let rows = self.client.read(key, sql, &[&key, &above]).await?;
+        let taken = first_field::<Option<Vec<i32>>>(&rows)?.unwrap_or_default();
         let in_a_row = taken
             .iter()
             .zip(above + 1..)

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use dbos_cluster::Target;
-use dbos_operation::{Failure, Result, db, notify, service};
+use dbos_operation::{Failure, Result, db, notify};
 use scheduler::jobs::Jobs;
 use workflows::{Caller, Error, Workflows, database_name, instance_name};
 
@@ -74,8 +74,12 @@ async fn services(jobs: &Jobs) -> dbos_client::Result<BTreeMap<String, Replicas>
 
 async fn search(jobs: &Jobs, target: &Target, name: &str, replicas: &Replicas) -> Result<()> {
     let database = database_name(name);
-    let found = jobs.client().read_all(HAS_DATABASE, &[&database]).await;
-    if found.map_err(service::failure)?.is_empty() {
+    if jobs
+        .client()
+        .read_all(HAS_DATABASE, &[&database])
+        .await?
+        .is_empty()
+    {
         return Ok(());
     }
     let connect = || db::connect_to_database(target, Some(&database));
@@ -98,8 +102,7 @@ async fn recover_retired(jobs: &Jobs, workflows: &Workflows, replicas: &Replicas
         let Some(instance) = instance.filter(|name| !replicas.contains_key(*name)) else {
             continue;
         };
-        let rows = jobs.query(IS_RETIRED, &[&instance]).await;
-        let rows = rows.map_err(service::failure)?;
+        let rows = jobs.query(IS_RETIRED, &[&instance]).await?;
         if rows.iter().any(|row| row["retired"] == true) {
             let count = workflows.recover(&executor).await.map_err(failure)?;
             notify(format!(

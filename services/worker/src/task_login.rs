@@ -9,7 +9,6 @@ use dbos_client::{Login, Node, ServerKind, url_encode, without_password};
 use dbos_cluster::Target;
 use dbos_cluster::security::ADMINISTRATOR;
 use dbos_operation::Result;
-use dbos_operation::service::failure;
 use scheduler::jobs::agent::TaskLogin;
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
@@ -42,7 +41,7 @@ impl TaskLogins {
         };
         let is_passed_on = |name: &str| ["PGSSLMODE", "PGSSLROOTCERT"].contains(&name);
         let variable = |name: &str| std::env::var(name).ok().filter(|_| is_passed_on(name));
-        let login = Login::parse_with(&first, variable).map_err(failure)?;
+        let login = Login::parse_with(&first, variable)?;
         let roots = login.roots().map(std::path::absolute).transpose()?;
         let local = target.cluster()?;
         Ok(Self {

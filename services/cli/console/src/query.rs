@@ -43,7 +43,7 @@ pub async fn query(
 
 /// Runs one statement and returns its rows.
 pub async fn rows(client: &Client, sql: &str) -> Result<Rows> {
-    last_rows(client, sql).await.map_err(|e| db::failure(&e))
+    Ok(last_rows(client, sql).await?)
 }
 
 /// As [`rows`], for a query of a service's own tables.

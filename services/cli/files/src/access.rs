@@ -4,7 +4,7 @@ use cli_console::table;
 use dbfs::posix::Volume;
 use dbfs::{FileSystem, Identity, NewUser, Right, Tree};
 use dbos_client::Client;
-use dbos_operation::service::{NO_ACCESS_CONTROL, failure};
+use dbos_operation::service::NO_ACCESS_CONTROL;
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ pub struct Actor {
 impl Actor {
     /// `user` is the value of `--user`.
     pub async fn new(client: &Client, user: Option<&str>) -> Result<Self> {
-        let identity = dbfs::identity(client).await.map_err(failure)?;
+        let identity = dbfs::identity(client).await?;
         let role = identity.as_ref().and_then(|own| own.role.as_deref());
         let user = user.or(role).unwrap_or(SHARED_USER).to_owned();
         Ok(Self { user, identity })
@@ -49,7 +49,7 @@ impl Actor {
                 Failure::new(format!("permission denied to create user {user} (42501)"))
                     .hint("a role creates only the user that has its name; leave out --user")
             }
-            _ => failure(error),
+            _ => error.into(),
         })
     }
 
@@ -67,11 +67,11 @@ impl Actor {
             }
             tree => tree,
         };
-        let tree = tree.map_err(failure)?.with_directory_times();
-        if !self.is_restricted() || tree.may(Right::Write).await.map_err(failure)? {
+        let tree = tree?.with_directory_times();
+        if !self.is_restricted() || tree.may(Right::Write).await? {
             return Ok(Volume::new(tree));
         }
-        if needed == Right::Read && tree.may(Right::Read).await.map_err(failure)? {
+        if needed == Right::Read && tree.may(Right::Read).await? {
             return Ok(Volume::new(tree).read_only());
         }
         Err(self.denial(needed))
@@ -115,7 +115,7 @@ pub fn needed_by(command: &FsCommand) -> Right {
 
 /// `None` takes the role's right away.
 pub async fn share(tree: &Tree, role: &str, right: Option<Right>, as_json: bool) -> Result<()> {
-    tree.share(role, right).await.map_err(failure)?;
+    tree.share(role, right).await?;
     if as_json {
         let privilege = right.map(Right::name);
         println!(
@@ -136,7 +136,7 @@ pub async fn share(tree: &Tree, role: &str, right: Option<Right>, as_json: bool)
 }
 
 pub async fn list(tree: &Tree, as_json: bool) -> Result<()> {
-    let shares = tree.shares().await.map_err(failure)?;
+    let shares = tree.shares().await?;
     let rows: Vec<Value> = shares
         .iter()
         .map(|own| json!({"role": own.role, "privilege": own.privilege, "is_valid": own.is_valid}))

@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use dbfs::posix::{Inode, Volume, name};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result, TRY_AGAIN};
 use dbos_text::escape;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -30,10 +29,7 @@ pub async fn get(volume: &Volume, args: &GetArgs) -> Result<()> {
         .path
         .strip_suffix("/.")
         .map(|path| if path.is_empty() { "/" } else { path });
-    let top = volume
-        .resolve(contents.unwrap_or(&args.path))
-        .await
-        .map_err(failure)?;
+    let top = volume.resolve(contents.unwrap_or(&args.path)).await?;
     if top.is_directory() && !args.recursive {
         let message = format!("{} is a directory", shown(&args.path));
         return Err(Failure::new(message).hint("`dbos fs get -r` copies a tree"));
@@ -82,7 +78,7 @@ impl Copier<'_> {
                 fs::create_dir(&local).map_err(of_file(&local))?;
             }
             let (mut files, mut links) = (Vec::new(), Vec::new());
-            for entry in self.volume.list_all(&directory).await.map_err(failure)? {
+            for entry in self.volume.list_all(&directory).await? {
                 let path = inside(&local, &entry)?;
                 if entry.is_directory() {
                     directories.push((entry, path));
@@ -122,7 +118,7 @@ impl Copier<'_> {
         let partial = match inode.file_type() {
             Inode::FILE => self.content(inode, local).await?,
             Inode::SYMLINK => {
-                let target = self.volume.read(inode, 0, 4096).await.map_err(failure)?;
+                let target = self.volume.read(inode, 0, 4096).await?;
                 beside(local, |at| {
                     std::os::unix::fs::symlink(OsStr::from_bytes(&target), at)
                 })?
@@ -145,9 +141,7 @@ impl Copier<'_> {
             .map_err(&unwritable)?
             .into_parts();
         let mut next = 0;
-        while let Some((offset, data)) =
-            self.volume.next_data(inode, next).await.map_err(failure)?
-        {
+        while let Some((offset, data)) = self.volume.next_data(inode, next).await? {
             file.write_all_at(&data, offset as u64)
                 .map_err(&unwritable)?;
             self.progress
@@ -156,7 +150,7 @@ impl Copier<'_> {
         }
         file.set_len(inode.size as u64).map_err(&unwritable)?;
         self.progress.add(0, (inode.size - next) as u64);
-        let after = self.volume.refresh(inode).await.map_err(failure)?;
+        let after = self.volume.refresh(inode).await?;
         if after.is_none_or(|after| after.version != inode.version) {
             let changed = format!("{} changed during the copy", shown(&inode.path()));
             return Err(Failure::with_code(TRY_AGAIN, changed).hint("run the command again"));

@@ -17,8 +17,8 @@ use cli_console::output::late_spinner;
 use cli_console::{TargetArgs, block_on};
 use dbfs::Right;
 use dbfs::posix::{Changes, Volume};
-use dbos_client::{Client, Options, first_field};
-use dbos_operation::service::{client_with, failure};
+use dbos_client::{Client, first_field};
+use dbos_operation::service::{self, client_with};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 
@@ -40,10 +40,7 @@ async fn run(command: FsCommand, target: &TargetArgs, user: Option<&str>) -> Res
         FsCommand::Unmount { directory } => return mount::unmount(directory),
         _ => {}
     }
-    let mut options = Options {
-        application_name: "dbos".into(),
-        ..Options::default()
-    };
+    let mut options = service::options();
     // These have a statement whose time grows with the tree. A write is resent with its request id.
     if let FsCommand::Mv { .. } | FsCommand::Restore { .. } | FsCommand::Quota { .. } = command {
         options.deadline = LONG_STATEMENT;
@@ -96,22 +93,18 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
         } => names::rename(volume, (&from, &to), to_user, force).await,
         FsCommand::Reblock { path, block_size } => {
             let _progress = late_spinner("changing blocks");
-            tree.set_block_size(&path, block_size)
-                .await
-                .map_err(failure)
+            Ok(tree.set_block_size(&path, block_size).await?)
         }
         FsCommand::Truncate { path, size } => {
             let _progress = late_spinner("changing blocks");
-            truncate(volume, &path, signed(size)?)
-                .await
-                .map_err(failure)
+            Ok(truncate(volume, &path, signed(size)?).await?)
         }
         FsCommand::Rm { path, recursive } => names::remove(volume, &path, recursive).await,
         FsCommand::Du { path, json } => space::du(volume, &path, json).await,
         FsCommand::Df { json } => space::df(volume, json).await,
         FsCommand::Quota { size, json } => {
             if let Some(limit) = size {
-                volume.set_quota(limit.0).await.map_err(failure)?;
+                volume.set_quota(limit.0).await?;
             }
             space::df(volume, json).await
         }
@@ -153,7 +146,7 @@ async fn install(client: &Client, actor: &Actor) -> Result<()> {
     let progress = late_spinner("installing");
     // Such a role finds the service installed, and may not change it.
     if !actor.is_restricted() {
-        dbfs::install(client).await.map_err(failure)?;
+        dbfs::install(client).await?;
     }
     let fresh = actor.create_user(client).await?;
     progress.finish_and_clear();
@@ -179,11 +172,11 @@ async fn upgrade(client: &Client) -> Result<()> {
                  AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
     let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
         Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => true,
-        rows => rows.and_then(|rows| first_field(&rows)).map_err(failure)?,
+        rows => first_field(&rows?)?,
     };
     if is_outdated {
         let _progress = late_spinner("migrating the file system");
-        dbfs::install(client).await.map_err(failure)?;
+        dbfs::install(client).await?;
     }
     Ok(())
 }
@@ -204,8 +197,7 @@ async fn destination(volume: &Volume, path: &str, name: Option<&str>) -> Result<
         .unwrap_or(path);
     let is_directory = volume
         .find(trimmed)
-        .await
-        .map_err(failure)?
+        .await?
         .is_some_and(|found| found.is_directory());
     Ok(match name {
         Some(name) if is_directory => child_path(path, name),

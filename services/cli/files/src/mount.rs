@@ -11,7 +11,7 @@ use cli_console::exit::written;
 use dbfs_mount::Mount;
 use dbos_client::{Login, without_password};
 use dbos_cluster::daemon::in_new_session;
-use dbos_operation::service::{self, failure};
+use dbos_operation::service;
 use dbos_operation::{Failure, Interrupts, Result, Servers};
 use dbos_text::escape;
 use serde_json::json;
@@ -38,10 +38,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let actor = Actor::new(&client, user).await?;
     let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
-        volume = volume
-            .as_of(&dbos_text::times::past_utc(time))
-            .await
-            .map_err(failure)?;
+        volume = volume.as_of(&dbos_text::times::past_utc(time)).await?;
     }
     let mut interrupts = Interrupts::listen()?;
     let mount = Mount::start(volume, id, &args.directory, args.allow_other).await;

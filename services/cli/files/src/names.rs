@@ -3,7 +3,6 @@
 use cli_console::output::late_spinner;
 use dbfs::posix::{Inode, Volume};
 use dbfs::{FileSystem, Tree};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use serde_json::json;
@@ -14,13 +13,12 @@ use crate::{destination, shown};
 
 pub async fn mkdir(volume: &Volume, path: &str, parents: bool) -> Result<()> {
     if !parents {
-        return volume.tree().mkdir(path).await.map_err(failure);
+        return Ok(volume.tree().mkdir(path).await?);
     }
     // This refuses a bad path before anything is created.
     if volume
         .find(path)
-        .await
-        .map_err(failure)?
+        .await?
         .is_some_and(|found| found.is_directory())
     {
         return Ok(());
@@ -34,19 +32,14 @@ pub async fn mkdir(volume: &Volume, path: &str, parents: bool) -> Result<()> {
                     Some(sqlstate::DUPLICATE_FILE | sqlstate::UNIQUE_VIOLATION)
                 ) =>
             {
-                if !volume
-                    .resolve(prefix)
-                    .await
-                    .map_err(failure)?
-                    .is_directory()
-                {
+                if !volume.resolve(prefix).await?.is_directory() {
                     return Err(Failure::new(format!(
                         "{} is not a directory",
                         shown(prefix)
                     )));
                 }
             }
-            result => result.map_err(failure)?,
+            result => result?,
         }
     }
     Ok(())
@@ -60,8 +53,7 @@ pub async fn rename(
 ) -> Result<()> {
     let (tree, name) = (volume.tree(), from.rsplit('/').next());
     if let Some(user) = to_user {
-        let other = FileSystem::new(tree.client().clone()).tree(&user).await;
-        let other = Volume::new(other.map_err(failure)?);
+        let other = Volume::new(FileSystem::new(tree.client().clone()).tree(&user).await?);
         return give(
             tree,
             from,
@@ -75,8 +67,8 @@ pub async fn rename(
         false => destination(volume, to, name).await?,
     };
     match force {
-        true => tree.replace(from, &to).await.map_err(failure),
-        false => tree.rename(from, &to).await.map_err(failure),
+        true => Ok(tree.replace(from, &to).await?),
+        false => Ok(tree.rename(from, &to).await?),
     }
 }
 
@@ -84,10 +76,10 @@ async fn give(tree: &Tree, from: &str, other: &Tree, to: &str) -> Result<()> {
     let given = tree.give(from, other, to).await;
     given.map_err(|error| match error.sqlstate() {
         // A localized file takes its blocks along.
-        Some(sqlstate::PROGRAM_LIMIT_EXCEEDED) => failure(error).hint(format!(
+        Some(sqlstate::PROGRAM_LIMIT_EXCEEDED) => Failure::from(error).hint(format!(
             "the file is too large to move between users; copy it: `dbos fs cat {from} | dbos fs put --user NAME - {to}`"
         )),
-        _ => failure(error),
+        _ => error.into(),
     })
 }
 
@@ -99,25 +91,23 @@ pub async fn remove(volume: &Volume, path: &str, recursive: bool) -> Result<()> 
     if matches!(&deleted, Err(error) if error.sqlstate() == NOT_EMPTY) {
         spinner.finish_and_clear();
         match recursive {
-            true => empty(volume, volume.resolve(path).await.map_err(failure)?)
-                .await
-                .map_err(failure)?,
+            true => empty(volume, volume.resolve(path).await?).await?,
             // A directory goes with what killed commands have left in it.
             false => remove_abandoned(volume, path).await?,
         }
         deleted = tree.delete(path).await;
     }
     deleted.map_err(|error| match error.sqlstate() == NOT_EMPTY {
-        true => failure(error).hint(format!(
+        true => Failure::from(error).hint(format!(
             "`dbos fs ls --all {path}` lists its entries, and `dbos fs rm -r` deletes them"
         )),
-        false => failure(error),
+        false => error.into(),
     })?;
     let _spinner = late_spinner("freeing blocks");
     volume
         .collect()
         .await
-        .map_err(|error| failure(error).behind_changes())
+        .map_err(|error| Failure::from(error).behind_changes())
 }
 
 /// Removes all that is below a directory.
@@ -157,11 +147,11 @@ async fn empty(volume: &Volume, top: Inode) -> dbos_client::Result<()> {
 
 pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> Result<()> {
     let time = dbos_text::times::past_utc(time);
-    let past = volume.as_of(&time).await.map_err(failure)?;
+    let past = volume.as_of(&time).await?;
     if let Some(time) = past.stamp().map(dbos_text::times::shown_stamp) {
         cli_console::exit::tell(format!("restoring the state of {time}"));
     }
-    if past.find(path).await.map_err(failure)?.is_none() {
+    if past.find(path).await?.is_none() {
         return Err(Failure::not_found(format!(
             "{} did not exist at that time",
             shown(path)
@@ -172,7 +162,7 @@ pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> 
         .restore(&past, path, &|bytes| progress.add(0, bytes as u64))
         .await;
     drop(progress);
-    let entries = restored.map_err(failure)?;
+    let entries = restored?;
     match as_json {
         true => println!("{}", json!({"path": path, "entries": entries})),
         false => println!("{} restored: {entries} entries", shown(path)),

@@ -9,7 +9,6 @@ use std::time::{Duration, SystemTime};
 use cli_console::output::spinner;
 use dbfs::posix::{Changes, Volume};
 use dbfs::{Kind, Tree};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result};
 use dbos_text::escape;
 use tokio::fs::File;
@@ -45,7 +44,7 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
                 .hint("give the full path of a new file, or use --force to replace a file"));
         }
         Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => {}
-        Err(error) => return Err(failure(error)),
+        Err(error) => return Err(error.into()),
     }
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     // What cannot be removed now is for a later one.
@@ -56,8 +55,7 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
         false => Kind::Localized,
     };
     let mut interrupts = Interrupts::listen()?;
-    let created = tree.create(&hidden, kind, args.block_size).await;
-    created.map_err(failure)?;
+    tree.create(&hidden, kind, args.block_size).await?;
     let mut done = 0;
     let mut result = tokio::select! {
         // First: Ctrl-C also ends who writes into a pipe, and what came through that may be half a file.
@@ -70,14 +68,14 @@ pub async fn put(volume: &Volume, args: &PutArgs, path: &str) -> Result<()> {
             let number = volume.resolve(&hidden).await?.number;
             volume.set_attributes(number, preserved(&local), None).await
         };
-        result = set.await.map_err(failure);
+        result = set.await.map_err(Failure::from);
     }
     if result.is_ok() {
         let named = match args.force {
             true => tree.replace(&hidden, path).await,
             false => tree.rename(&hidden, path).await,
         };
-        result = named.map_err(failure);
+        result = named.map_err(Failure::from);
     }
     if result.is_err() {
         // A second signal does not wait for that.
@@ -98,15 +96,14 @@ pub async fn remove_abandoned(volume: &Volume, folder: &str) -> Result<()> {
             .is_ok_and(|age| age > ABANDONED_AFTER)
     };
     let shown = if folder.is_empty() { "/" } else { folder };
-    for entry in tree.list(shown).await.map_err(failure)? {
+    for entry in tree.list(shown).await? {
         let hidden = entry.kind != Kind::Directory && dbfs::is_hidden_name(&entry.name);
         if hidden && is_old(entry.modified_at) {
             let path = format!("{folder}/{}", entry.name);
             // A `put` that is about to end has given its file the local file's modification time.
             if volume
                 .find(&path)
-                .await
-                .map_err(failure)?
+                .await?
                 .is_some_and(|file| !is_old(file.changed))
             {
                 continue;
@@ -114,7 +111,7 @@ pub async fn remove_abandoned(volume: &Volume, folder: &str) -> Result<()> {
             match tree.delete(&path).await {
                 // Another `put` was first.
                 Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => {}
-                result => result.map_err(failure)?,
+                result => result?,
             }
         }
     }
@@ -148,7 +145,7 @@ pub async fn append(tree: &Tree, local: &Path, path: &str) -> Result<()> {
 
 /// Puts `input` behind what the file has, and tells how many bytes are `done`.
 async fn copy(tree: &Tree, path: &str, mut input: File, done: &mut usize) -> Result<()> {
-    let file = tree.stat(path).await.map_err(failure)?;
+    let file = tree.stat(path).await?;
     let most = file.write_max();
     let mut chunk = Vec::with_capacity(most);
     let mut progress = None;
@@ -162,12 +159,12 @@ async fn copy(tree: &Tree, path: &str, mut input: File, done: &mut usize) -> Res
         // Not before: the input may be typed on the same terminal.
         let progress = progress.get_or_insert_with(|| spinner("writing"));
         // Another file may have the name by now: what is left of the input is not for that.
-        if *done > 0 && tree.stat(path).await.map_err(failure)?.file_id != file.file_id {
+        if *done > 0 && tree.stat(path).await?.file_id != file.file_id {
             return Err(Failure::new(format!(
                 "{path} was replaced or truncated during the write"
             )));
         }
-        tree.append(path, &chunk).await.map_err(failure)?;
+        tree.append(path, &chunk).await?;
         *done += chunk.len();
         if chunk.len() < most {
             return Ok(());

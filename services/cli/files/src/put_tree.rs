@@ -13,7 +13,6 @@ use std::time::SystemTime;
 
 use dbfs::Kind;
 use dbfs::posix::{Changes, Inode, NewInode, Session, Volume, Write, fresh_number, name};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -41,9 +40,7 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
         .filter(|rest| !rest.is_empty())
         .unwrap_or(&path);
     let mut interrupts = Interrupts::listen()?;
-    let session = Session::join(volume.clone(), "dbos fs put".into())
-        .await
-        .map_err(failure)?;
+    let session = Session::join(volume.clone(), "dbos fs put".into()).await?;
     let progress = Progress::new("copied");
     let copier = Copier {
         volume,
@@ -56,7 +53,7 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
         () = interrupts.recv() => Err(Failure::interrupted()),
         copied = copier.tree(path) => copied.map_err(Failure::behind_changes),
     };
-    let left = session.leave().await.map_err(failure);
+    let left = session.leave().await.map_err(Failure::from);
     copied.and(left).map(|()| progress.finish(args.json))
 }
 
@@ -88,7 +85,7 @@ impl Copier<'_> {
         let mut pending = vec![Item {
             local: local.clone(),
             metadata: fs::metadata(local).map_err(of_file(local))?,
-            directory: parent.await.map_err(failure)?.number,
+            directory: parent.await?.number,
             name: name.into(),
             path: path.into(),
         }];
@@ -128,7 +125,7 @@ impl Copier<'_> {
 
     /// Returns the number of the directory, which is created if it does not exist.
     async fn directory(&self, item: &Item) -> Result<i64> {
-        match self.volume.find(&item.path).await.map_err(failure)? {
+        match self.volume.find(&item.path).await? {
             Some(found) if found.is_directory() => Ok(found.number),
             Some(_) => Err(Failure::new(format!(
                 "{} is not a directory",
@@ -136,8 +133,8 @@ impl Copier<'_> {
             ))),
             None => {
                 let new = self.new_inode(item);
-                let created = self.volume.create(Some((item.directory, &item.name)), new);
-                created.await.map(|inode| inode.number).map_err(failure)
+                let entry = Some((item.directory, &*item.name));
+                Ok(self.volume.create(entry, new).await?.number)
             }
         }
     }
@@ -145,7 +142,7 @@ impl Copier<'_> {
     /// True if a file is there that may be replaced.
     async fn replaces(&self, item: &Item) -> Result<bool> {
         let path = shown(&item.path);
-        match self.volume.find(&item.path).await.map_err(failure)? {
+        match self.volume.find(&item.path).await? {
             None => Ok(false),
             Some(found) if found.is_directory() => {
                 Err(Failure::new(format!("{path} is a directory")))
@@ -176,7 +173,7 @@ impl Copier<'_> {
                     .await
             }
         };
-        named.map_err(failure)
+        Ok(named?)
     }
 
     /// Copies anything but a directory, and returns the number of the copy.
@@ -201,7 +198,7 @@ impl Copier<'_> {
         let is_staged = streams || replaces;
         let _handle = is_staged.then(|| self.session.hold(new.number));
         let entry = (!is_staged).then_some((item.directory, &*item.name));
-        self.volume.create(entry, new).await.map_err(failure)?;
+        self.volume.create(entry, new).await?;
         let mut changes = preserved(&item.metadata);
         if streams {
             let input = File::open(&item.local).map_err(&unreadable)?;
@@ -245,7 +242,7 @@ impl Copier<'_> {
                 let written = self
                     .volume
                     .write((number, kind), &writes, SystemTime::now(), None);
-                kind = written.await.map_err(failure)?;
+                kind = written.await?;
             } else {
                 // The heartbeat runs on this thread.
                 tokio::task::yield_now().await;
@@ -268,10 +265,7 @@ impl Copier<'_> {
     }
 
     async fn set(&self, number: i64, changes: Changes) -> Result<()> {
-        self.volume
-            .set_attributes(number, changes, None)
-            .await
-            .map_err(failure)
+        Ok(self.volume.set_attributes(number, changes, None).await?)
     }
 }
 

@@ -7,7 +7,6 @@ use cli_console::exit::written;
 use cli_console::output::{ColumnType, Rows};
 use dbfs::Tree;
 use dbfs::posix::{Inode, Volume};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result, TRY_AGAIN};
 use serde_json::json;
 
@@ -20,16 +19,13 @@ pub async fn cat(tree: &Tree, path: &str, offset: u64, length: Option<u64>) -> R
     let from = signed(offset)?;
     let mut at = from;
     let mut left = signed(length.unwrap_or(i64::MAX as u64))?;
-    let before = tree.stat(path).await.map_err(failure)?;
+    let before = tree.stat(path).await?;
     let mut out = std::io::stdout().lock();
     while left > 0 {
-        let data = tree
-            .read(path, at, left.min(CHUNK as i64))
-            .await
-            .map_err(failure)?;
+        let data = tree.read(path, at, left.min(CHUNK as i64)).await?;
         // A file that ends early has become shorter, or is another one.
         let goes_on = !data.is_empty() || at < before.size;
-        if at > from && goes_on && tree.stat(path).await.map_err(failure)? != before {
+        if at > from && goes_on && tree.stat(path).await? != before {
             let changed = format!("{path} changed during the read");
             return Err(Failure::with_code(TRY_AGAIN, changed)
                 .hint("the output is only the start of the old content: run the command again"));
@@ -60,9 +56,9 @@ fn kind(inode: &Inode) -> String {
 
 /// Lists a directory's entries, or the file itself.
 pub async fn list(volume: &Volume, path: &str, all: bool, json: bool) -> Result<()> {
-    let top = volume.resolve(path).await.map_err(failure)?;
+    let top = volume.resolve(path).await?;
     let mut entries = match top.is_directory() {
-        true => volume.list_all(&top).await.map_err(failure)?,
+        true => volume.list_all(&top).await?,
         false => vec![Inode {
             name: path.to_owned(),
             ..top
@@ -103,7 +99,7 @@ pub async fn stat(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
         }
         return Ok(());
     }
-    let stat = volume.resolve(path).await.map_err(failure)?;
+    let stat = volume.resolve(path).await?;
     if as_json {
         let line = json!({
             "path": path,

@@ -3,7 +3,6 @@
 use cli_console::output::late_spinner;
 use dbfs::posix::Volume;
 use dbos_client::Client;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use indicatif::HumanBytes;
@@ -13,9 +12,9 @@ use crate::shown;
 
 pub async fn du(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
     let spinner = late_spinner("adding up");
-    let top = volume.resolve(path).await.map_err(failure)?;
+    let top = volume.resolve(path).await?;
     let (entries, bytes) = match top.is_directory() {
-        true => volume.usage(&top).await.map_err(failure)?,
+        true => volume.usage(&top).await?,
         false => (1, top.stored_bytes),
     };
     spinner.finish_and_clear();
@@ -35,8 +34,8 @@ pub async fn du(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
 
 pub async fn df(volume: &Volume, as_json: bool) -> Result<()> {
     let spinner = late_spinner("adding up");
-    volume.collect().await.map_err(failure)?;
-    let space = volume.space().await.map_err(failure)?;
+    volume.collect().await?;
+    let space = volume.space().await?;
     spinner.finish_and_clear();
     let user = volume.tree().user();
     if as_json {
@@ -62,7 +61,7 @@ pub async fn df(volume: &Volume, as_json: bool) -> Result<()> {
 
 pub async fn check(client: &Client, as_json: bool) -> Result<()> {
     let spinner = late_spinner("checking");
-    let problems = dbfs::posix::check(client).await.map_err(failure)?;
+    let problems = dbfs::posix::check(client).await?;
     spinner.finish_and_clear();
     for problem in &problems {
         match as_json {

@@ -9,7 +9,7 @@ use cli_console::TargetArgs;
 use cli_console::exit::{tell, written};
 use cli_console::output::{late_spinner, spinner};
 use cli_console::query::service_rows;
-use dbos_operation::service::{client, failure};
+use dbos_operation::service::client;
 use dbos_operation::{Failure, Result, TRY_AGAIN, db};
 use ipc::{Message, Messages};
 use serde_json::json;
@@ -109,9 +109,7 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
     match command {
         MsgCommand::Install => {
             let progress = late_spinner("installing");
-            ipc::install(&client(target).await?)
-                .await
-                .map_err(failure)?;
+            ipc::install(&client(target).await?).await?;
             progress.finish_and_clear();
             println!("messages installed: tables mailbox and message, procedures msg_*");
             println!("queues and topics installed: schema mq");
@@ -125,11 +123,8 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
             json,
         } => {
             let messages = Messages::new(client(target).await?);
-            messages
-                .acknowledge(receiver, up_to)
-                .await
-                .map_err(failure)?;
-            let unread = messages.unread(receiver).await.map_err(failure)?;
+            messages.acknowledge(receiver, up_to).await?;
+            let unread = messages.unread(receiver).await?;
             match json {
                 true => println!("{}", json!({"receiver_id": receiver, "unread": unread})),
                 false => println!("{unread} messages are left for {receiver}"),
@@ -160,7 +155,7 @@ async fn send(target: &TargetArgs, args: &SendArgs) -> Result<()> {
         }
         all => messages.broadcast(all, args.from, &data).await,
     };
-    for (receiver, id) in sent.map_err(failure)? {
+    for (receiver, id) in sent? {
         match args.json {
             true => println!("{}", json!({"message_id": id, "receiver_id": receiver})),
             false => println!("message {id} to {receiver}"),
@@ -186,7 +181,7 @@ async fn receive(target: &TargetArgs, args: &ReceiveArgs) -> Result<()> {
             .receive_ack(receiver, 0, limit, wait.saturating_sub(start.elapsed()))
             .await;
         drop(progress);
-        let found = found.map_err(failure)?;
+        let found = found?;
         if found.is_empty() {
             break;
         } else if args.keep {
@@ -243,14 +238,15 @@ impl Turn {
 async fn print_and_remove(messages: &Messages, args: &ReceiveArgs) -> Result<bool> {
     let received = messages
         .receive_ack(args.receiver, 0, args.limit, Duration::ZERO)
-        .await;
-    let received = received.map_err(failure)?;
+        .await?;
     written(show(&received, args))?;
     let Some(last) = received.last() else {
         return Ok(false);
     };
     let removed = messages.acknowledge(args.receiver, last.message_id).await;
-    removed.map_err(|error| failure(error).hint("the printed messages may be delivered again"))?;
+    removed.map_err(|error| {
+        Failure::from(error).hint("the printed messages may be delivered again")
+    })?;
     Ok(true)
 }
 

@@ -5,7 +5,6 @@ mod capture;
 use dbfs::{FileSystem, NewUser};
 use dbos_client::{Client, Service};
 use dbos_operation::Result;
-use dbos_operation::service::failure;
 
 pub use capture::Provenance;
 
@@ -32,14 +31,14 @@ pub struct Installation {
 pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Installation> {
     let mut outcomes = Vec::new();
     for part in [Part::Scheduler, Part::Files, Part::Messages] {
-        outcomes.push(part.migrate(client, with_rules).await.map_err(failure)?);
+        outcomes.push(part.migrate(client, with_rules).await?);
     }
     let files = FileSystem::new(client.clone());
     let user = NewUser::named(FILE_SYSTEM_USER);
-    files.create_user(user).await.map_err(failure)?;
+    files.create_user(user).await?;
     Ok(Installation {
         services: outcomes,
-        provenance: capture::install(client).await.map_err(failure)?,
+        provenance: capture::install(client).await?,
     })
 }
 

@@ -58,34 +58,27 @@ pub async fn create(spec: &ClusterSpec, lifetime: Duration) -> Result<Token> {
         token.password(),
         format_rfc3339_seconds(expires)
     );
-    let stored = async {
-        let may_connect: bool = client.query_one(MAY_CONNECT, &[]).await?.try_get(0)?;
-        let transaction = client.transaction().await?;
-        transaction.batch_execute(&create_role).await?;
-        if !may_connect {
-            let grant = format!("GRANT CONNECT ON DATABASE dbos TO {role}");
-            transaction.batch_execute(&grant).await?;
-        }
-        let inserted = transaction
-            .execute(INSERT, &[&role, &expires, &sealed])
-            .await;
-        inserted?;
-        transaction.commit().await
-    };
-    stored.await.map_err(|error| db::failure(&error))?;
+    let may_connect: bool = client.query_one(MAY_CONNECT, &[]).await?.try_get(0)?;
+    let transaction = client.transaction().await?;
+    transaction.batch_execute(&create_role).await?;
+    if !may_connect {
+        let grant = format!("GRANT CONNECT ON DATABASE dbos TO {role}");
+        transaction.batch_execute(&grant).await?;
+    }
+    transaction
+        .execute(INSERT, &[&role, &expires, &sealed])
+        .await?;
+    transaction.commit().await?;
     Ok(token)
 }
 
 /// Creates the tables if they are missing. A restore drops them.
 pub async fn install(client: &Client) -> Result<()> {
-    let installed = async {
-        if client.query(TABLES, &[]).await?.len() < 2 {
-            let script = include_str!("sql/install.sql");
-            client.batch_execute(script).await?;
-        }
-        Ok(())
-    };
-    installed.await.map_err(|error| db::failure(&error))
+    if client.query(TABLES, &[]).await?.len() < 2 {
+        let script = include_str!("sql/install.sql");
+        client.batch_execute(script).await?;
+    }
+    Ok(())
 }
 
 /// Removes the expired invitations, or `all`, and returns their number. It also drops every token's
@@ -96,18 +89,15 @@ pub async fn withdraw(client: &Client, all: bool) -> Result<u64> {
         let rows = client.query(sql, &[]).await?;
         rows.iter().map(|row| row.try_get(0)).collect()
     };
-    let withdrawn = async {
-        let delete = include_str!("sql/withdraw.sql");
-        let count = client.execute(delete, &[&all]).await?;
-        // In this order, because another machine may add a role with its invitation meanwhile.
-        let (roles, invited) = (names(ROLES).await?, names(INVITED).await?);
-        let is_stale = |role: &&String| is_join_role(role) && !invited.contains(role);
-        for role in roles.iter().filter(is_stale) {
-            drop_role(client, role).await?;
-        }
-        Ok(count)
-    };
-    withdrawn.await.map_err(|error| db::failure(&error))
+    let delete = include_str!("sql/withdraw.sql");
+    let count = client.execute(delete, &[&all]).await?;
+    // In this order, because another machine may add a role with its invitation meanwhile.
+    let (roles, invited) = (names(ROLES).await?, names(INVITED).await?);
+    let is_stale = |role: &&String| is_join_role(role) && !invited.contains(role);
+    for role in roles.iter().filter(is_stale) {
+        drop_role(client, role).await?;
+    }
+    Ok(count)
 }
 
 /// Disables the role instead if somebody has made other objects depend on it.
@@ -141,9 +131,8 @@ pub async fn fetch(token: &Token, addresses: &[SocketAddr], roots: &Path) -> Res
     let urls: Vec<String> = addresses.iter().map(url).collect();
     let client = db::log_in(&urls).await;
     let client = client.map_err(|error| not_admitted(addresses, &error))?;
-    let row = client.query_opt(FETCH, &[&role]).await;
-    let sealed = row.and_then(|row| row.map(|row| row.try_get::<_, Vec<u8>>(0)).transpose());
-    let sealed = sealed.map_err(|error| db::failure(&error))?;
+    let row = client.query_opt(FETCH, &[&role]).await?;
+    let sealed: Option<Vec<u8>> = row.map(|row| row.try_get(0)).transpose()?;
     let opened = sealed.and_then(|sealed| serde_json::from_slice(&token.open(sealed)?).ok());
     opened.ok_or_else(|| {
         Failure::new("the cluster has no valid invitation for this token").hint(NEW_TOKEN)

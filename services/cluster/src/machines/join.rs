@@ -172,9 +172,8 @@ fn check_address(spec: &ClusterSpec, others: &[NodeAddress]) -> Result<()> {
 
 async fn take_id(client: &Client, machine: &Machine) -> Result<u16> {
     // A restore empties the table of ids, but the nodes remember those of removed nodes.
-    let highest = client.query_one("SELECT dbos_last_node_id()", &[]).await;
-    let highest = highest.and_then(|row| row.try_get::<_, i32>(0));
-    let highest = highest.map_err(|error| db::failure(&error))?;
+    let highest = client.query_one("SELECT dbos_last_node_id()", &[]).await?;
+    let highest: i32 = highest.try_get(0)?;
     let is_conflict = |error: &tokio_postgres::Error| {
         let code = error.code().map(|code| code.code());
         matches!(

@@ -117,9 +117,7 @@ impl Session<'_> {
                 problem: row.try_get(2)?,
             })
         };
-        let rows = self.query(HEALTH, &[]).await?;
-        let all: Result<_, tokio_postgres::Error> = rows.iter().map(health).collect();
-        all.map_err(|error| db::failure(&error))
+        self.query(HEALTH, &[]).await?.iter().map(health).collect()
     }
 
     async fn check(&mut self, node: i32) -> Result<()> {

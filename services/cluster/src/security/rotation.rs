@@ -29,9 +29,8 @@ fn check_secure(spec: &ClusterSpec) -> Result<()> {
 
 async fn check_role(spec: &ClusterSpec, role: &str) -> Result<()> {
     let client = db::connect_to(&spec.target()).await?;
-    let row = client.query_opt(CAN_LOG_IN, &[&role]).await;
-    let can_log_in = row.and_then(|row| row.map(|row| row.try_get::<_, bool>(0)).transpose());
-    match can_log_in.map_err(|error| db::failure(&error))? {
+    let row = client.query_opt(CAN_LOG_IN, &[&role]).await?;
+    match row.map(|row| row.try_get(0)).transpose()? {
         Some(true) => Ok(()),
         Some(false) => Err(Failure::new(format!("the role {role:?} may not log in"))
             .hint("allow it with ALTER ROLE ... LOGIN")),

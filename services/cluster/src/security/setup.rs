@@ -3,7 +3,6 @@
 
 use dbos_client::Client;
 use dbos_operation::Result;
-use dbos_operation::service::failure;
 
 const HAS_MAINTENANCE_DATABASE: &str = "SELECT 1 FROM pg_database WHERE datname = 'postgres'";
 /// A role, and a database, that exist already.
@@ -15,8 +14,11 @@ const DUPLICATES: [&str; 2] = [sqlstate::DUPLICATE_OBJECT, sqlstate::DUPLICATE_D
 /// does not need it, because any unknown name reaches `dbos` there.
 pub async fn set_up(administrator: &Client) -> Result<()> {
     create(administrator, include_str!("worker_role.sql")).await?;
-    let found = administrator.read_all(HAS_MAINTENANCE_DATABASE, &[]).await;
-    match found.map_err(failure)?.is_empty() {
+    match administrator
+        .read_all(HAS_MAINTENANCE_DATABASE, &[])
+        .await?
+        .is_empty()
+    {
         true => create(administrator, "CREATE DATABASE postgres").await,
         false => Ok(()),
     }
@@ -25,6 +27,6 @@ pub async fn set_up(administrator: &Client) -> Result<()> {
 async fn create(administrator: &Client, sql: &str) -> Result<()> {
     match administrator.script(sql).await {
         Err(error) if DUPLICATES.contains(&error.sqlstate().unwrap_or_default()) => Ok(()),
-        created => created.map_err(failure),
+        created => Ok(created?),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Result, TRY_AGAIN, UNKNOWN, db};
+use dbos_operation::{Failure, Result, TRY_AGAIN, UNKNOWN};
 use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, Row};
 
@@ -70,7 +70,7 @@ async fn poll(client: &Client, id: &mut Option<i64>) -> Result<PurgeReport> {
 
 async fn step(query: impl Future<Output = Result<Row, tokio_postgres::Error>>) -> Result<Row> {
     match tokio::time::timeout(STEP_TIMEOUT, query).await {
-        Ok(row) => row.map_err(|error| db::failure(&error)),
+        Ok(row) => Ok(row?),
         Err(_) => Err(Failure::with_code(TRY_AGAIN, "the node does not respond")),
     }
 }

@@ -43,8 +43,7 @@ pub struct Table {
 /// A purpose from the URL or from the role's settings would hide values from the commands.
 async fn connect(target: &dyn Servers) -> Result<Client> {
     let client = db::connect_to(target).await?;
-    let cleared = client.batch_execute("SET dbos.purpose = ''").await;
-    cleared.map_err(|error| db::failure(&error))?;
+    client.batch_execute("SET dbos.purpose = ''").await?;
     Ok(client)
 }
 
@@ -99,8 +98,7 @@ impl<'a> Session<'a> {
     }
 
     pub async fn value<T: FromSqlOwned>(&mut self, sql: &str, params: Params<'_>) -> Result<T> {
-        let value = self.row(sql, params).await?.try_get(0);
-        value.map_err(|error| db::failure(&error))
+        Ok(self.row(sql, params).await?.try_get(0)?)
     }
 
     /// Returns the number in the command's tag.
@@ -126,10 +124,7 @@ impl<'a> Session<'a> {
     pub async fn install(&mut self) -> Result<()> {
         if self.is_superuser().await? {
             let client = service::client(self.target).await?;
-            sql::SERVICE
-                .migrate(&client)
-                .await
-                .map_err(service::failure)?;
+            sql::SERVICE.migrate(&client).await?;
         } else if !self.is_installed().await? {
             return Err(Failure::new("only a superuser can add the first purpose"));
         }

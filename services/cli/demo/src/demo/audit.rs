@@ -1,7 +1,6 @@
 //! Compares what was acknowledged with the tables and the files, after the pipeline has ended.
 
 use dbos_operation::Result;
-use dbos_operation::service::failure;
 use serde_json::{Value, json};
 
 use super::ledger::{Counts, Ledger};
@@ -34,7 +33,7 @@ impl Audit {
             files_intact += usize::from(content == lines.collect::<String>().as_bytes());
         }
         let sql = "SELECT order_no, shop, cents FROM shop.sale";
-        let sales = pipeline.client.read_all(sql, &[]).await.map_err(failure)?;
+        let sales = pipeline.client.read_all(sql, &[]).await?;
         let mut total_cents = 0;
         for sale in &sales {
             let (order, shop, cents): (i64, &str, i64) = (sale.get(0), sale.get(1), sale.get(2));
@@ -88,6 +87,5 @@ fn shop_of(order: u64) -> &'static str {
 }
 
 async fn read(pipeline: &Pipeline, path: &str) -> Result<Vec<u8>> {
-    let content = pipeline.files.read(path, 0, FILE_BYTES_MAX).await;
-    Ok(content.map_err(failure)?.into())
+    Ok(pipeline.files.read(path, 0, FILE_BYTES_MAX).await?.into())
 }

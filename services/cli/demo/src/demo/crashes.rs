@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use cli_console::output::spinner;
 use dbos_client::first_field;
 use dbos_cluster::ClusterSpec;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 
 use super::pipeline::{Pipeline, QUEUE};
@@ -23,8 +22,7 @@ pub async fn kill_leader(
 ) -> Result<(u16, Option<u64>)> {
     let partition = pipeline.client.partition(QUEUE) as i32;
     let sql = "SELECT leader FROM dbos.partitions WHERE partition_id = $1";
-    let rows = pipeline.client.read_all(sql, &[&partition]).await;
-    let leader: Option<i32> = rows.and_then(|rows| first_field(&rows)).map_err(failure)?;
+    let leader: Option<i32> = first_field(&pipeline.client.read_all(sql, &[&partition]).await?)?;
     let node = leader
         .and_then(|node| u16::try_from(node).ok())
         .ok_or_else(|| Failure::new(format!("partition {partition} has no leader")))?;

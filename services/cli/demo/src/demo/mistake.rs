@@ -1,7 +1,7 @@
 //! Deletes all sales by mistake, and rolls the cluster back.
 
 use dbos_cluster::ClusterSpec;
-use dbos_operation::{Result, db};
+use dbos_operation::Result;
 use tokio_postgres::Client;
 
 use super::questions::show;
@@ -9,8 +9,10 @@ use super::questions::show;
 /// Returns the number of restored rows, or none if they differ from those that were deleted.
 pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i64>> {
     let before = checksum(sql).await?;
-    let clock = sql.query_one("SELECT stamp FROM dbos.clock", &[]).await;
-    let stamp: i64 = clock.map_err(|error| db::failure(&error))?.get(0);
+    let stamp: i64 = sql
+        .query_one("SELECT stamp FROM dbos.clock", &[])
+        .await?
+        .get(0);
     println!("Someone forgets a WHERE clause. The old rows stay readable for five minutes.");
     show(sql, "DELETE FROM shop.sale;").await?;
     show(sql, "SELECT count(*) AS sales_now FROM shop.sale;").await?;
@@ -33,7 +35,6 @@ pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i6
 
 /// The number of sales, and a hash of all their columns.
 async fn checksum(sql: &Client) -> Result<(i64, String)> {
-    let row = sql.query_one(include_str!("sql/checksum.sql"), &[]).await;
-    let row = row.map_err(|error| db::failure(&error))?;
+    let row = sql.query_one(include_str!("sql/checksum.sql"), &[]).await?;
     Ok((row.get(0), row.get(1)))
 }

@@ -10,7 +10,6 @@ use cli_console::output::spinner;
 use dbfs::{FileSystem, NewUser, Tree};
 use dbos_client::Client;
 use dbos_cluster::ClusterSpec;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use ipc::mq::{Broker, QueueSettings};
 use scheduler::jobs::{Jobs, has_ended};
@@ -61,11 +60,10 @@ pub struct Progress {
 impl Pipeline {
     pub async fn start(spec: &ClusterSpec, client: Client) -> Result<Self> {
         let broker = Broker::new(client.clone());
-        let created = broker.create_queue(QUEUE, QueueSettings::default()).await;
-        created.map_err(failure)?;
+        broker.create_queue(QUEUE, QueueSettings::default()).await?;
         let schema = include_str!("sql/schema.sql");
-        client.script(schema).await.map_err(failure)?;
-        let files = create_directories(&client).await.map_err(failure)?;
+        client.script(schema).await?;
+        let files = create_directories(&client).await?;
 
         let binary = std::env::current_exe()?;
         let env = json!({"BINARY": binary.to_string_lossy(), "CLUSTER": spec.name});
@@ -73,9 +71,8 @@ impl Pipeline {
         let cashier = json!({"command": shell(include_str!("scripts/cashier.sh")), "env": env});
         let create = "SELECT sched.create_service($1, 'cashier', $2, $3::text::jsonb)";
         let cashier = cashier.to_string();
-        let created = jobs.execute(create, &[&CASHIERS, &cashier]).await;
-        created.map_err(failure)?;
-        let job_id = jobs.submit(&graph(&env)).await.map_err(failure)?;
+        jobs.execute(create, &[&CASHIERS, &cashier]).await?;
+        let job_id = jobs.submit(&graph(&env)).await?;
         Ok(Self {
             client,
             files,
@@ -85,10 +82,10 @@ impl Pipeline {
 
     /// Lets the sending tasks send their last batch.
     pub async fn close_shops(&self) -> Result<()> {
-        let created = self
-            .files
-            .create("/orders/closed", dbfs::Kind::Localized, None);
-        created.await.map(drop).map_err(failure)
+        self.files
+            .create("/orders/closed", dbfs::Kind::Localized, None)
+            .await?;
+        Ok(())
     }
 
     /// Shows the progress until `is_reached` holds. `goal` completes "waiting for ...".
@@ -132,8 +129,12 @@ impl Pipeline {
 
     /// The first row of a query whose parameter is the job's id.
     pub async fn one_row(&self, sql: &str) -> Result<tokio_postgres::Row> {
-        let rows = self.client.read_all(sql, &[&self.job_id]).await;
-        let first = rows.map_err(failure)?.into_iter().next();
+        let first = self
+            .client
+            .read_all(sql, &[&self.job_id])
+            .await?
+            .into_iter()
+            .next();
         first.ok_or_else(|| Failure::new(format!("this query returned no row:\n{sql}")))
     }
 }

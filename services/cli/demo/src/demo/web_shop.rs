@@ -7,7 +7,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use dbos_client::Client;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use ipc::mq::{Broker, Queue, SendOptions};
 use tokio::task::JoinHandle;
@@ -35,7 +34,7 @@ pub struct WebShop {
 
 impl WebShop {
     pub async fn open(client: Client) -> Result<Self> {
-        let queue = Broker::new(client).open(QUEUE).await.map_err(failure)?;
+        let queue = Broker::new(client).open(QUEUE).await?;
         let shared = Rc::<Shared>::default();
         let sender = tokio::task::spawn_local(send_orders(queue, Rc::clone(&shared)));
         Ok(Self { shared, sender })

@@ -9,7 +9,7 @@ use cli_console::exit::tell;
 use cli_console::output::{late_spinner, spinner};
 use cli_console::query::{self, service_rows};
 use dbos_client::first_field;
-use dbos_operation::service::{client, failure};
+use dbos_operation::service::client;
 use dbos_operation::{Failure, Result, TRY_AGAIN, db};
 use scheduler::{Policy, Scheduler};
 use serde_json::json;
@@ -50,9 +50,7 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
     match command {
         TaskCommand::Install => {
             let progress = late_spinner("installing");
-            scheduler::install(&client(target).await?)
-                .await
-                .map_err(failure)?;
+            scheduler::install(&client(target).await?).await?;
             progress.finish_and_clear();
             println!(
                 "scheduler installed: tables worker and task, procedures sched_*, schema sched"
@@ -101,7 +99,7 @@ async fn wait(target: &TargetArgs, key: i32, id: i64, limit: Duration, json: boo
     let progress = late_spinner(format!("waiting for task {id}"));
     let ended = scheduler.wait(key, id, limit).await;
     progress.finish_and_clear();
-    let exit_code = ended.map_err(failure)?;
+    let exit_code = ended?;
     if json {
         println!(
             "{}",
@@ -146,7 +144,7 @@ async fn not_ended(
 
 async fn cancel(target: &TargetArgs, key: i32, id: i64, json: bool) -> Result<()> {
     let scheduler = Scheduler::new(client(target).await?);
-    let cancelled = scheduler.cancel(key, id).await.map_err(failure)?;
+    let cancelled = scheduler.cancel(key, id).await?;
     match (json, cancelled) {
         (true, _) => println!(
             "{}",
@@ -208,7 +206,7 @@ async fn submit(
     let said = match policy {
         None => {
             let submit = |task_id| scheduler.submit(key, task_id, &command);
-            while !submit(task_id).await.map_err(failure)? {
+            while !submit(task_id).await? {
                 task_id = fresh_id();
                 report["task_id"] = task_id.into();
             }
@@ -218,7 +216,7 @@ async fn submit(
             let placed;
             (task_id, placed) = place(&scheduler, policy, key, &command).await;
             report["task_id"] = task_id.into();
-            let Some(worker) = placed.map_err(failure)? else {
+            let Some(worker) = placed? else {
                 let message = format!("no worker of key {key} has a free slot for the task");
                 return Err(Failure::with_code(TRY_AGAIN, message)
                     .hint("nothing was submitted: start a `dbos worker` with this --key, or omit --policy to queue the task"));
@@ -251,7 +249,7 @@ async fn submit(
         // Whatever this code would say of a command that is tried again: this task is there.
         Err(error) => Err(Failure {
             code: 1,
-            ..failure(error)
+            ..Failure::from(error)
         }
         .hint(format!(
             "task {task_id} of key {key} was submitted: `dbos task list{flags}` shows it"

@@ -69,11 +69,8 @@ async fn connect(target: &Target, database: Option<&str>) -> Result<Client> {
 }
 
 async fn current_database(client: &Client) -> Result<String> {
-    let row = client
-        .query_one("SELECT current_database()::text", &[])
-        .await;
-    row.and_then(|row| row.try_get(0))
-        .map_err(|error| db::failure(&error))
+    let row = client.query_one("SELECT current_database()::text", &[]);
+    Ok(row.await?.try_get(0)?)
 }
 
 async fn in_database(client: &Client, database: &str) -> Result<Vec<Location>> {

@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 use cli_console::table;
-use dbos_operation::service::{NO_ACCESS_CONTROL, failure};
+use dbos_operation::service::NO_ACCESS_CONTROL;
 use dbos_operation::{Failure, Result};
 use ipc::mq::{Broker, Right};
 use serde_json::json;
@@ -63,10 +63,7 @@ impl Kind {
 }
 
 pub async fn run(broker: &Broker, kind: Kind, command: AccessCommand, as_json: bool) -> Result<()> {
-    if !ipc::has_access_control(broker.client())
-        .await
-        .map_err(failure)?
-    {
+    if !ipc::has_access_control(broker.client()).await? {
         return Err(Failure::new(NO_ACCESS_CONTROL));
     }
     match command {
@@ -102,7 +99,7 @@ async fn share(
         Kind::Queue => broker.share_queue(name, role, rights).await,
         Kind::Topic => broker.share_topic(name, role, rights).await,
     };
-    shared.map_err(failure)?;
+    shared?;
     let (kind, rights): (_, Vec<_>) = (kind.name(), rights.iter().map(|own| own.name()).collect());
     let text = match rights.is_empty() {
         true => format!("role {role} has no share of {kind} {name}"),

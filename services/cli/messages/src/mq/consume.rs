@@ -7,7 +7,6 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use cli_console::exit::tell;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result};
 use futures::future::join_all;
 use ipc::mq::{Delivery, NO_LEASE, PAYLOAD_BYTES_MAX, Queue, Rejection, Reply};
@@ -140,11 +139,11 @@ impl Consumer<'_> {
             }
             () = self.reached(Phase::Killing) => {
                 drop(handler);
-                return self.queue.release(&delivery.receipt).await.map_err(failure);
+                return Ok(self.queue.release(&delivery.receipt).await?);
             }
         };
         if self.was_stopped_too(status).await {
-            return self.queue.release(&delivery.receipt).await.map_err(failure);
+            return Ok(self.queue.release(&delivery.receipt).await?);
         }
         match self.settle(delivery, status, output).await {
             Ok(()) => {}

@@ -18,7 +18,7 @@ use std::time::Duration;
 use cli_console::TargetArgs;
 use cli_console::output::late_spinner;
 use dbos_client::{Options, Params, field};
-use dbos_operation::service::{client_with, failure};
+use dbos_operation::service::client_with;
 use dbos_operation::{Failure, Result};
 use ipc::mq::Broker;
 use serde_json::Value;
@@ -38,8 +38,8 @@ async fn rows(broker: &Broker, query: &str, params: Params<'_>) -> Result<Vec<Va
     let _progress = late_spinner("counting messages");
     let sql = format!("SELECT row_to_json(r)::text FROM ({query}) r");
     let found = broker.client().read_all(&sql, params).await;
-    let parse = |row| serde_json::from_str(field(row, 0).map_err(failure)?).map_err(Failure::new);
-    found.map_err(failure)?.iter().map(parse).collect()
+    let parse = |row| serde_json::from_str(field(row, 0)?).map_err(Failure::new);
+    found?.iter().map(parse).collect()
 }
 
 /// Prints the result of a change.

@@ -4,7 +4,6 @@ use std::io::Write;
 
 use cli_console::exit::{tell, written};
 use dbos_client::{Params, field};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use ipc::mq::Queue;
 use serde_json::Value;
@@ -21,7 +20,7 @@ pub async fn peek(queue: &Queue, dead: bool, limit: Option<u32>, format: Format)
             "this shows only what the subscription has fetched; `dbos topic subscribe` reads its topics",
         );
     }
-    queue.sweep().await.map_err(failure)?;
+    queue.sweep().await?;
     let mut pages: Vec<Page<'_>> = queue
         .shards()
         .map(|(home, shard)| Page::new(home, shard))
@@ -100,21 +99,11 @@ impl<'a> Page<'a> {
             .broker()
             .client()
             .read(self.home, &sql, params)
-            .await
-            .map_err(failure)?;
+            .await?;
         self.is_last = found.len() < PEEK_PAGE as usize;
         for row in found.iter().rev() {
-            let columns = (|| {
-                Ok((
-                    field(row, 0)?,
-                    field(row, 1)?,
-                    field(row, 2)?,
-                    field(row, 3)?,
-                    field(row, 4)?,
-                ))
-            })();
-            let (id, sent_at, payload, headers, json): (i64, _, _, Option<&str>, &str) =
-                columns.map_err(failure)?;
+            let (id, sent_at, payload) = (field(row, 0)?, field(row, 1)?, field(row, 2)?);
+            let (headers, json): (Option<&str>, &str) = (field(row, 3)?, field(row, 4)?);
             let mut fields: Value = serde_json::from_str(json).map_err(Failure::new)?;
             fields["headers"] = ipc::mq::parse_headers(headers.unwrap_or("{}")).into();
             self.after = self.after.max(id);

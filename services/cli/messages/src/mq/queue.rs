@@ -2,7 +2,6 @@
 
 use cli_console::output::late_spinner;
 use cli_console::table;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result};
 use dbos_text::escape;
 use ipc::mq::{Broker, Queue, Rejection, Start};
@@ -28,16 +27,15 @@ const LIST_COLUMNS: [&str; 9] = [
 pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
     use QueueCommand as C;
     let (broker, as_json) = (broker(&common.target).await?, common.json);
-    let open = async |name: &str| broker.open(name).await.map_err(failure);
     match command {
         C::Create(args) => create(&broker, &args, as_json).await,
         C::List => {
             let queues = rows(&broker, "SELECT * FROM mq.queues ORDER BY queue", &[]).await?;
             table::print(&queues, &LIST_COLUMNS, as_json)
         }
-        C::Show { queue } => show(&open(&queue).await?, as_json).await,
+        C::Show { queue } => show(&broker.open(&queue).await?, as_json).await,
         C::Purge { queue, dead } => {
-            let purged = purge(&open(&queue).await?, dead).await?;
+            let purged = purge(&broker.open(&queue).await?, dead).await?;
             let what = if dead { "dead letters" } else { "messages" };
             report(
                 as_json,
@@ -46,37 +44,37 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
             );
             Ok(())
         }
-        C::Rm { queue, force } => remove(&open(&queue).await?, force, as_json).await,
+        C::Rm { queue, force } => remove(&broker.open(&queue).await?, force, as_json).await,
         C::Send(args) => {
             let mut options = args.batch.message.options();
             (options.delay, options.ttl) = (args.delay, args.ttl);
-            let queue = open(&args.queue).await?;
+            let queue = broker.open(&args.queue).await?;
             Destination::Queue(&queue)
                 .send(&args.batch, options, as_json)
                 .await
         }
-        C::Receive(args) => receive(&open(&args.queue).await?, &args, as_json).await,
+        C::Receive(args) => receive(&broker.open(&args.queue).await?, &args, as_json).await,
         C::Peek(args) => {
             let limit = (!args.follow).then_some(args.limit);
             let format = Format::of(as_json, args.raw);
-            peek::peek(&open(&args.queue).await?, args.dead, limit, format).await
+            peek::peek(&broker.open(&args.queue).await?, args.dead, limit, format).await
         }
-        C::Ack { queue, receipts } => ack(&open(&queue).await?, &receipts, as_json).await,
-        C::Reject(args) => reject(&open(&args.queue).await?, &args, as_json).await,
+        C::Ack { queue, receipts } => ack(&broker.open(&queue).await?, &receipts, as_json).await,
+        C::Reject(args) => reject(&broker.open(&args.queue).await?, &args, as_json).await,
         C::Extend {
             queue,
             receipt,
             lease,
-        } => extend(&open(&queue).await?, &receipt, lease, as_json).await,
-        C::Redrive { queue, id } => redrive(&open(&queue).await?, id, as_json).await,
+        } => extend(&broker.open(&queue).await?, &receipt, lease, as_json).await,
+        C::Redrive { queue, id } => redrive(&broker.open(&queue).await?, id, as_json).await,
         C::Consume(args) => {
-            let (queue, interrupts) = (open(&args.queue).await?, &mut Interrupts::listen()?);
+            let (queue, interrupts) = (broker.open(&args.queue).await?, &mut Interrupts::listen()?);
             let work = consume::run(&queue, &args.consumer, &args.command, as_json, interrupts);
             missed::warning_during(&queue, work).await
         }
         C::Access(command) => access::run(&broker, access::Kind::Queue, command, as_json).await,
         C::Request { queue, request } => {
-            Destination::Queue(&open(&queue).await?)
+            Destination::Queue(&broker.open(&queue).await?)
                 .request(&request, as_json)
                 .await
         }
@@ -92,7 +90,7 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
             .map(|()| false),
         false => broker.create_queue(name, args.settings()).await,
     };
-    let created = created.map_err(failure)?;
+    let created = created?;
     let text = match created {
         true => format!("created queue {name}"),
         false => format!("queue {name} exists, and has the given settings"),
@@ -102,7 +100,7 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
 }
 
 async fn show(queue: &Queue, as_json: bool) -> Result<()> {
-    queue.sweep().await.map_err(failure)?;
+    queue.sweep().await?;
     let all = if queue.name().starts_with("sub:") {
         missed::subscriptions(queue.broker()).await
     } else {
@@ -127,32 +125,24 @@ async fn purge(queue: &Queue, dead: bool) -> Result<u64> {
         // Most messages of a subscription are still in its topics.
         let sql = "SELECT lag FROM mq.subscriptions WHERE queue = $1";
         let found = rows(queue.broker(), sql, &[&queue.name()]).await?;
-        queue
-            .broker()
-            .replay(group, Start::New)
-            .await
-            .map_err(failure)?;
+        queue.broker().replay(group, Start::New).await?;
         return Ok(found
             .first()
             .and_then(|row| row["lag"].as_u64())
             .unwrap_or(0));
     }
     let show = |count| progress.set_message(format!("deleted {count} messages"));
-    queue.purge(dead, show).await.map_err(failure)
+    Ok(queue.purge(dead, show).await?)
 }
 
 async fn remove(queue: &Queue, force: bool, as_json: bool) -> Result<()> {
-    queue.sweep().await.map_err(failure)?;
+    queue.sweep().await?;
     if force {
         purge(queue, false).await?;
         purge(queue, true).await?;
     }
     let name = queue.name();
-    queue
-        .broker()
-        .remove_queue(name, force)
-        .await
-        .map_err(failure)?;
+    queue.broker().remove_queue(name, force).await?;
     report(
         as_json,
         json!({"queue": name, "removed": true}),
@@ -183,7 +173,7 @@ async fn receive(queue: &Queue, args: &ReceiveArgs, as_json: bool) -> Result<()>
 
 async fn ack(queue: &Queue, receipts: &[String], as_json: bool) -> Result<()> {
     let receipts: Vec<&str> = receipts.iter().map(|receipt| receipt.trim()).collect();
-    let late = queue.ack(&receipts).await.map_err(failure)?;
+    let late = queue.ack(&receipts).await?;
     let done = receipts.len() - late.len();
     report(
         as_json,
@@ -207,7 +197,7 @@ async fn reject(queue: &Queue, args: &RejectArgs, as_json: bool) -> Result<()> {
         delay: args.delay,
         dead: args.dead,
     };
-    let dead = queue.reject(receipt.trim(), how).await.map_err(failure)?;
+    let dead = queue.reject(receipt.trim(), how).await?;
     let text = if dead {
         "the message is a dead letter"
     } else {
@@ -228,7 +218,7 @@ async fn extend(
     as_json: bool,
 ) -> Result<()> {
     let lease = lease.unwrap_or(queue.lease());
-    queue.extend(receipt.trim(), lease).await.map_err(failure)?;
+    queue.extend(receipt.trim(), lease).await?;
     let text = format!("the lease ends in {}", humantime::format_duration(lease));
     report(
         as_json,
@@ -241,7 +231,7 @@ async fn extend(
 async fn redrive(queue: &Queue, id: Option<i64>, as_json: bool) -> Result<()> {
     let progress = late_spinner("sending");
     let show = |count| progress.set_message(format!("sent {count} dead letters"));
-    let sent = queue.redrive(id, show).await.map_err(failure)?;
+    let sent = queue.redrive(id, show).await?;
     progress.finish_and_clear();
     if let (Some(id), 0) = (id, sent) {
         return Err(Failure::not_found(format!(

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cli_console::exit::{tell, written};
 use cli_console::output::late_spinner;
 use dbos_client::Class;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Interrupts, Result, TRY_AGAIN};
 use ipc::mq::{Delivery, Queue};
 
@@ -60,14 +59,14 @@ pub async fn next(
     lease: Option<Duration>,
 ) -> Result<Vec<Delivery>> {
     let mut wait = match until {
-        Until::Idle(wait) => return queue.receive(limit, wait, lease).await.map_err(failure),
+        Until::Idle(wait) => return Ok(queue.receive(limit, wait, lease).await?),
         Until::Drained => Duration::ZERO,
         Until::Interrupted => Duration::MAX,
     };
     loop {
         match queue.receive(limit, wait, lease).await {
             Ok(received) if !received.is_empty() => return Ok(received),
-            Ok(received) if queue.is_empty().await.map_err(failure)? => return Ok(received),
+            Ok(received) if queue.is_empty().await? => return Ok(received),
             Ok(_) => wait = POLL,
             // The cluster may come back, but a full subscription needs an operator.
             Err(error)
@@ -77,7 +76,7 @@ pub async fn next(
                 tell(format!("dbos: {error}; trying again"));
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
-            Err(error) => return Err(failure(error)),
+            Err(error) => return Err(error.into()),
         }
     }
 }
@@ -125,7 +124,7 @@ impl Printer<'_> {
             }
         }
         if self.acknowledges {
-            let late = self.queue.ack(&printed).await.map_err(failure)?;
+            let late = self.queue.ack(&printed).await?;
             if !late.is_empty() {
                 tell(format!(
                     "dbos: {} leases ended before the messages were printed; they may come again",

@@ -4,7 +4,6 @@ use std::io::Write;
 
 use cli_console::exit::{tell, written};
 use cli_console::output::late_spinner;
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result, UNKNOWN};
 use ipc::mq::{BATCH_BYTES_MAX, BATCH_MAX, Broker, PAYLOAD_BYTES_MAX, Queue, SendOptions, Sent};
 use serde_json::json;
@@ -61,7 +60,7 @@ impl Destination<'_> {
             Self::Topic(broker, topic) => broker.request(topic, &payload, &options, timeout).await,
         };
         progress.finish_and_clear();
-        let Some(reply) = reply.map_err(failure)? else {
+        let Some(reply) = reply? else {
             let message = format!("no reply within {}", humantime::format_duration(timeout));
             return Err(Failure::with_code(UNKNOWN, message)
                 .hint("a responder may have received the request"));
@@ -82,11 +81,10 @@ impl Destination<'_> {
     }
 
     async fn batch(&self, payloads: &[&[u8]], options: &SendOptions) -> Result<Vec<Sent>> {
-        let sent = match self {
-            Self::Queue(queue) => queue.send(payloads, options).await,
-            Self::Topic(broker, topic) => broker.publish(topic, payloads, options).await,
-        };
-        sent.map_err(failure)
+        Ok(match self {
+            Self::Queue(queue) => queue.send(payloads, options).await?,
+            Self::Topic(broker, topic) => broker.publish(topic, payloads, options).await?,
+        })
     }
 
     async fn send_lines(

@@ -5,7 +5,6 @@ use std::time::Duration;
 use cli_console::exit::tell;
 use cli_console::output::late_spinner;
 use cli_console::table;
-use dbos_operation::service::failure;
 use dbos_operation::{Interrupts, Result};
 use ipc::mq::{Broker, Retention, Start};
 use serde_json::json;
@@ -61,7 +60,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
                 messages: max_messages,
                 bytes: max_bytes,
             };
-            let created = broker.create_topic(&topic, keep).await.map_err(failure)?;
+            let created = broker.create_topic(&topic, keep).await?;
             maintain(&broker).await?;
             let text = match created {
                 true => format!("created topic {topic}"),
@@ -71,7 +70,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
         }
         C::Rm { topic, force } => {
             let progress = late_spinner("deleting");
-            broker.remove_topic(&topic, force).await.map_err(failure)?;
+            broker.remove_topic(&topic, force).await?;
             progress.finish_and_clear();
             report(
                 as_json,
@@ -80,10 +79,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
             );
         }
         C::Replay { group, start } => {
-            broker
-                .replay(&group, start.start())
-                .await
-                .map_err(failure)?;
+            broker.replay(&group, start.start()).await?;
             report(
                 as_json,
                 json!({"subscription": group, "moved": true}),
@@ -91,7 +87,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
             );
         }
         C::Unsubscribe { group } => {
-            broker.unsubscribe(&group).await.map_err(failure)?;
+            broker.unsubscribe(&group).await?;
             report(
                 as_json,
                 json!({"subscription": group, "removed": true}),
@@ -110,7 +106,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
 
 async fn maintain(broker: &Broker) -> Result<()> {
     let _progress = late_spinner("removing old messages");
-    broker.maintain().await.map_err(failure)
+    Ok(broker.maintain().await?)
 }
 
 async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()> {
@@ -136,10 +132,7 @@ async fn subscribe(broker: &Broker, args: &SubscribeArgs, as_json: bool) -> Resu
     let temporary = || format!("temporary-{}", uuid::Uuid::new_v4().simple());
     let name = args.group.clone().unwrap_or_else(temporary);
     let (start, idle) = (args.start.start(), args.group.is_none().then_some(IDLE));
-    let created = broker
-        .subscribe(&name, &args.pattern, start, idle)
-        .await
-        .map_err(failure)?;
+    let created = broker.subscribe(&name, &args.pattern, start, idle).await?;
     if !created && start != Start::New {
         tell(format!(
             "group {name} exists and continues where it was; `dbos topic replay` moves it"
@@ -166,7 +159,7 @@ async fn follow(
     as_json: bool,
     interrupts: &mut Interrupts,
 ) -> Result<()> {
-    let queue = &broker.open(&format!("sub:{name}")).await.map_err(failure)?;
+    let queue = &broker.open(&format!("sub:{name}")).await?;
     let consumer = &args.consumer;
     if !args.command.is_empty() {
         let consuming = consume::run(queue, consumer, &args.command, as_json, interrupts);

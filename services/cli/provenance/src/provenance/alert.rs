@@ -7,7 +7,6 @@ use clap::Subcommand;
 use cli_console::{TargetArgs, table};
 use cli_messages::{Common, ConsumerArgs, StartArgs, SubscribeArgs};
 use dbos_client::{Client, field, first_field};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use provenance::alerts::{LIST, catch_up, progress};
 use serde_json::{Value, json};
@@ -90,15 +89,15 @@ pub async fn run(
             let sql = "SELECT provenance.add_alert($1, $2, $3, $4, $5)";
             let rows = client
                 .call(0, sql, &[&name, &query, &threshold, &seconds, &enabled])
-                .await;
-            let created: bool = rows.and_then(|rows| first_field(&rows)).map_err(failure)?;
+                .await?;
+            let created: bool = first_field(&rows)?;
             let verb = if created { "created" } else { "changed" };
             let text = format!("{verb} alert {name}, which publishes to the topic alerts.{name}");
             (json!({"alert": name, "created": created}), text)
         }
         AlertCommand::Remove { name } => {
             let sql = "SELECT provenance.remove_alert($1)";
-            client.call(0, sql, &[&name]).await.map_err(failure)?;
+            client.call(0, sql, &[&name]).await?;
             (
                 json!({"alert": name, "removed": true}),
                 format!("removed alert {name}"),
@@ -141,11 +140,11 @@ pub async fn run(
 }
 
 async fn list(client: &Client, as_json: bool) -> Result<()> {
-    let rows = client.read_all(LIST, &[]).await.map_err(failure)?;
-    let parse = |row| serde_json::from_str(field(row, 0).map_err(failure)?).map_err(Failure::new);
+    let rows = client.read_all(LIST, &[]).await?;
+    let parse = |row| serde_json::from_str(field(row, 0)?).map_err(Failure::new);
     let alerts: Vec<Value> = rows.iter().map(parse).collect::<Result<_>>()?;
     table::print(&alerts, &COLUMNS, as_json)?;
-    let (waiting, missed) = progress(client).await.map_err(failure)?;
+    let (waiting, missed) = progress(client).await?;
     if !as_json {
         println!("{waiting} events are waiting, and {missed} expired before they were evaluated");
     }

@@ -4,7 +4,6 @@ use clap::Args;
 use cli_console::output::ColumnType::{self, Bool, Number, Text};
 use cli_console::output::Rows;
 use dbos_client::{Client, Params, Row, field, first_field};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use provenance::statements;
@@ -33,15 +32,14 @@ pub struct Table {
 
 impl Table {
     pub async fn find(client: &Client, name: &str) -> Result<Self> {
-        let rows = client.read_all(statements::TABLE, &[&name]).await;
-        match rows.map_err(failure)?.first() {
-            Some(row) => Self::from_row(row).map_err(failure),
+        match client.read_all(statements::TABLE, &[&name]).await?.first() {
+            Some(row) => Self::from_row(row),
             None => Err(Failure::not_found(format!("no such table: {name}"))
                 .hint("name it as in SQL, with double quotes around capitals and spaces")),
         }
     }
 
-    fn from_row(row: &Row) -> dbos_client::Result<Self> {
+    fn from_row(row: &Row) -> Result<Self> {
         Ok(Self {
             name: field(row, 0)?,
             level: field(row, 1)?,
@@ -71,8 +69,7 @@ impl Table {
 pub async fn enable(client: &Client, args: EnableArgs, json: bool) -> Result<()> {
     let table = Table::find(client, &args.table).await?;
     let params: Params = &[&table.name, &args.level, &args.omit];
-    let rows = client.read_all(statements::ENABLE, params).await;
-    let statement: String = rows.and_then(|rows| first_field(&rows)).map_err(failure)?;
+    let statement: String = first_field(&client.read_all(statements::ENABLE, params).await?)?;
     alter(client, &table, &statement, json).await
 }
 
@@ -83,7 +80,7 @@ pub async fn disable(client: &Client, name: &str, json: bool) -> Result<()> {
 }
 
 async fn alter(client: &Client, table: &Table, statement: &str, json: bool) -> Result<()> {
-    client.script(statement).await.map_err(failure)?;
+    client.script(statement).await?;
     Table::find(client, &table.name).await?.print(json);
     Ok(())
 }
@@ -95,10 +92,10 @@ pub async fn query(
     params: Params<'_>,
     columns: &[(&str, ColumnType)],
 ) -> Result<Rows> {
-    let rows = client.read_all(sql, params).await.map_err(failure)?;
+    let rows = client.read_all(sql, params).await?;
     let cells = |row: &Row| (0..columns.len()).map(|n| field(row, n)).collect();
     let rows: dbos_client::Result<_> = rows.iter().map(cells).collect();
-    Ok(Rows::new(columns, rows.map_err(failure)?))
+    Ok(Rows::new(columns, rows?))
 }
 
 pub async fn consumers(client: &Client) -> Result<Rows> {
@@ -112,9 +109,8 @@ pub async fn consumers(client: &Client) -> Result<Rows> {
 }
 
 pub async fn status(client: &Client, json: bool) -> Result<()> {
-    let rows = client.read_all(statements::TABLES, &[]).await;
-    let tables = rows.and_then(|rows| rows.iter().map(Table::from_row).collect());
-    let tables: Vec<Table> = tables.map_err(failure)?;
+    let rows = client.read_all(statements::TABLES, &[]).await?;
+    let tables: Vec<Table> = rows.iter().map(Table::from_row).collect::<Result<_>>()?;
     let columns = [
         ("partition_id", Number),
         ("first_position", Number),

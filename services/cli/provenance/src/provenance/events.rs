@@ -10,7 +10,6 @@ use std::time::Duration;
 use clap::Args;
 use cli_console::exit::{tell, written};
 use dbos_client::{Client, Params, field};
-use dbos_operation::service::failure;
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use provenance::statements;
@@ -86,7 +85,7 @@ pub async fn run(client: &Client, args: EventsArgs, json: bool) -> Result<()> {
         partitions: BTreeMap::new(),
     };
     loop {
-        feed.find_ends().await.map_err(failure)?;
+        feed.find_ends().await?;
         // This registers a new consumer before anything is printed.
         feed.ack().await?;
         while feed
@@ -94,7 +93,7 @@ pub async fn run(client: &Client, args: EventsArgs, json: bool) -> Result<()> {
             .values()
             .any(|p| p.position < p.end || !p.page.is_empty())
         {
-            feed.fetch().await.map_err(failure)?;
+            feed.fetch().await?;
             written(feed.print())?;
             feed.ack().await?;
         }
@@ -167,8 +166,7 @@ impl Feed<'_> {
             if partition.acked != Some(partition.position) {
                 // It may be repeated, as a read may.
                 let params: Params = &[consumer, id, &partition.position];
-                let acked = self.client.read_all(statements::ACK, params).await;
-                acked.map_err(failure)?;
+                self.client.read_all(statements::ACK, params).await?;
                 partition.acked = Some(partition.position);
             }
         }
@@ -186,8 +184,7 @@ pub async fn drop_consumer(client: &Client, name: &str, json: bool) -> Result<()
         return Err(Failure::not_found(format!("no such consumer: {name}"))
             .hint("`dbos provenance status` lists the consumers"));
     }
-    let dropped = client.read_all(statements::DROP_CONSUMER, &[&name]).await;
-    dropped.map_err(failure)?;
+    client.read_all(statements::DROP_CONSUMER, &[&name]).await?;
     match json {
         true => println!("{}", serde_json::json!({"consumer": name, "dropped": true})),
         false => println!("dropped the consumer {}", escape::line(name)),

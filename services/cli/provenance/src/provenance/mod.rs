@@ -9,7 +9,7 @@ mod undo;
 use clap::{Args, Subcommand};
 use cli_console::TargetArgs;
 use dbos_operation::Result;
-use dbos_operation::service::{self, failure};
+use dbos_operation::service;
 
 #[derive(Args)]
 pub struct ProvenanceArgs {
@@ -66,10 +66,10 @@ pub async fn run(args: ProvenanceArgs) -> Result<()> {
         target,
     } = args;
     let client = service::client(&target).await?;
-    ::provenance::require_kernel(&client).map_err(failure)?;
+    ::provenance::require_kernel(&client)?;
     match command {
         ProvenanceCommand::Install => {
-            let installed = ::provenance::install(&client).await.map_err(failure)?;
+            let installed = ::provenance::install(&client).await?;
             match (json, installed) {
                 (true, _) => println!("{}", serde_json::json!({"installed": installed})),
                 (false, true) => println!("installed the schema provenance"),

@@ -8,8 +8,8 @@ use cli_console::exit::tell;
 use cli_console::output::ColumnType::{self, Number, Text};
 use cli_console::output::{Rows, late_spinner};
 use dbos_client::{Client, Options, Params, first_field};
-use dbos_operation::Result;
-use dbos_operation::service::{self, failure};
+use dbos_operation::service;
+use dbos_operation::{Failure, Result};
 use dbos_text::times::{self, sql_interval as interval};
 use provenance::statements;
 
@@ -79,10 +79,9 @@ struct Asked {
 impl Asked {
     async fn new(target: &TargetArgs, question: &Question) -> Result<Self> {
         let options = Options {
-            application_name: "dbos".into(),
             deadline: TIME_LIMIT,
             attempt_timeout: TIME_LIMIT,
-            ..Options::default()
+            ..service::options()
         };
         let client = service::client_with(target, options).await?;
         let ago = times::age(&question.since);
@@ -90,7 +89,7 @@ impl Asked {
         let params: Params = &[&ago.map(interval), &ago.is_none().then_some(since)];
         let rows = client.read_all(statements::SINCE, params).await;
         let since = rows.and_then(|rows| first_field(&rows)).map_err(|error| {
-            failure(error).hint(
+            Failure::from(error).hint(
                 "--since takes a duration such as 10m, or a time such as '2030-01-31 12:00+00'",
             )
         })?;
@@ -115,7 +114,7 @@ impl Asked {
         progress.finish_and_clear();
         let rows = rows?;
         let lost = self.client.read_all(statements::LOST, &[&self.since]).await;
-        let lost: i64 = lost.and_then(|rows| first_field(&rows)).map_err(failure)?;
+        let lost: i64 = first_field(&lost?)?;
         if lost > 0 {
             tell(format!(
                 "dbos: the answer may be incomplete: {lost} events of the period were not recorded"
@@ -130,11 +129,10 @@ impl Asked {
     /// An empty answer about a misspelt name must not look like an all-clear.
     async fn require_known(&self, subject: &str) -> Result<()> {
         let params: Params = &[&subject, &self.since];
-        let known = self
-            .client
+        self.client
             .read_all(statements::REQUIRE_KNOWN, params)
-            .await;
-        known.map(drop).map_err(failure)
+            .await?;
+        Ok(())
     }
 }
 

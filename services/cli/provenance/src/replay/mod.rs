@@ -69,9 +69,8 @@ fn read_script(path: &Path) -> Result<String> {
 /// All parameters and columns are text.
 async fn select(client: &Client, sql: &str, params: &[&(dyn ToSql + Sync)]) -> Result<Rows> {
     let _progress = late_spinner("reading the recorded calls");
-    let statement = client.prepare(sql).await.map_err(|e| db::failure(&e))?;
-    let found = client.query(&statement, params).await;
-    let found = found.map_err(|e| db::failure(&e))?;
+    let statement = client.prepare(sql).await?;
+    let found = client.query(&statement, params).await?;
     let columns = statement.columns().iter();
     let columns: Vec<_> = columns.map(|own| (own.name(), ColumnType::Text)).collect();
     let cells = |row: &tokio_postgres::Row| (0..row.len()).map(|at| row.get(at)).collect();
@@ -96,8 +95,7 @@ async fn period(client: &Client, from: &str, to: Option<&str>) -> Result<(String
 async fn switch(client: &Client, function: &str, is_on: bool, json: bool) -> Result<()> {
     let signature = value(client, include_str!("sql/function.sql"), function).await?;
     let statement = format!("ALTER FUNCTION {signature} SET dbos.record = {is_on}");
-    let done = client.batch_execute(&statement).await;
-    done.map_err(|error| db::failure(&error))?;
+    client.batch_execute(&statement).await?;
     let columns = [
         ("function", ColumnType::Text),
         ("recorded", ColumnType::Bool),
