@@ -77,20 +77,14 @@ async fn start(options: &UpOptions) -> Result<Started> {
     let mut interrupts = Interrupts::listen()?;
     let (spec, created) = match ClusterSpec::load(&options.name)? {
         Some(spec) => (existing(spec, options)?, false),
-        None => tokio::select! {
-            created = create(options) => (created?, true),
-            () = interrupts.recv() => return Err(Failure::interrupted()),
-        },
+        None => (interrupts.during(create(options)).await?, true),
     };
     local_users::warn_if_open(&spec, options);
     let missing = to_start(&spec)?;
     if !created {
         check_ports(&spec, &missing)?;
     }
-    let result = tokio::select! {
-        result = start_all(&spec, &missing, created) => result,
-        () = interrupts.recv() => Err(Failure::interrupted()),
-    };
+    let result = interrupts.during(start_all(&spec, &missing, created)).await;
     if let Err(mut failure) = result {
         process::stop(&spec, missing.iter().copied())?;
         if created {

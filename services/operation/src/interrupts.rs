@@ -36,6 +36,14 @@ impl Interrupts {
         })
         .await;
     }
+
+    /// Awaits `work`, or drops it and fails when one of them arrives.
+    pub async fn during<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            result = work => result,
+            () = self.recv() => Err(Failure::interrupted()),
+        }
+    }
 }
 
 /// Started by `nohup`, which has the signal ignored.

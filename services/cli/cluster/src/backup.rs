@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use cli_console::TargetArgs;
+use cli_console::output::report;
 use dbos_backup::{Catalogues, CreateOptions, Created, Restored, Summary};
 use dbos_operation::Result;
 use dbos_text::escape;
@@ -86,24 +87,17 @@ async fn create(args: &CreateArgs, catalogues: &dyn Catalogues) -> Result<()> {
         summary,
         written_bytes,
     } = created.await?;
-    if args.json {
-        let mut json = summary.json();
-        json["written_bytes"] = written_bytes.into();
-        println!("{json}");
-    } else {
-        let (written, path) = (HumanBytes(written_bytes), escape::path(&args.directory));
-        println!("created {summary}; wrote {written} to {path}");
-    }
+    let mut json = summary.json();
+    json["written_bytes"] = written_bytes.into();
+    let (written, path) = (HumanBytes(written_bytes), escape::path(&args.directory));
+    let text = format!("created {summary}; wrote {written} to {path}");
+    report(args.json, json, text);
     Ok(())
 }
 
 fn verify(args: &VerifyArgs, catalogues: &dyn Catalogues) -> Result<()> {
     let mut print = |summary: Summary| {
-        if args.json {
-            println!("{}", summary.json());
-        } else {
-            println!("{summary} is intact");
-        }
+        report(args.json, summary.json(), format!("{summary} is intact"));
     };
     dbos_backup::verify(&args.directory, args.number, catalogues, &mut print)
 }

@@ -1,5 +1,6 @@
 //! What people and scripts see: tables, JSON rows, a spinner for anything over a second.
 
+use std::fmt::Display;
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
@@ -175,6 +176,23 @@ impl Step for Spinner {
     fn notice(&self, text: &str) {
         self.0.suspend(|| tell(text));
     }
+}
+
+/// Prints a command's result as one line: `json`, or `text` with its control characters escaped.
+pub fn report(as_json: bool, json: Value, text: impl Display) {
+    if as_json {
+        println!("{json}");
+    } else {
+        println!("{}", escape::line(&text.to_string()));
+    }
+}
+
+/// Awaits `work` under a [`late_spinner`].
+pub async fn waiting<T>(text: impl Into<String>, work: impl Future<Output = T>) -> T {
+    let progress = late_spinner(text);
+    let result = work.await;
+    progress.finish_and_clear();
+    result
 }
 
 #[cfg(test)]

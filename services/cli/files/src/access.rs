@@ -1,5 +1,6 @@
 //! Which tree a command acts on, what it may do there, and `dbos fs share`, `unshare` and `shares`.
 
+use cli_console::output::report;
 use cli_console::table;
 use dbfs::posix::Volume;
 use dbfs::{FileSystem, Identity, NewUser, Right, Tree};
@@ -116,14 +117,6 @@ pub fn needed_by(command: &FsCommand) -> Right {
 /// `None` takes the role's right away.
 pub async fn share(tree: &Tree, role: &str, right: Option<Right>, as_json: bool) -> Result<()> {
     tree.share(role, right).await?;
-    if as_json {
-        let privilege = right.map(Right::name);
-        println!(
-            "{}",
-            json!({"user": tree.user(), "role": role, "privilege": privilege})
-        );
-        return Ok(());
-    }
     let verb = match right {
         Some(Right::Read) => "may read",
         Some(Right::Write) => "may read and write",
@@ -131,7 +124,8 @@ pub async fn share(tree: &Tree, role: &str, right: Option<Right>, as_json: bool)
         None => "has no share of",
     };
     let text = format!("role {role} {verb} the files of user {}", tree.user());
-    println!("{}", escape::line(&text));
+    let json = json!({"user": tree.user(), "role": role, "privilege": right.map(Right::name)});
+    report(as_json, json, text);
     Ok(())
 }
 

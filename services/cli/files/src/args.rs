@@ -13,10 +13,7 @@ fn stored() -> impl TypedValueParser<Value = String> {
 
 /// The path of what may be a directory: with or without a slash at its end.
 fn directory() -> impl TypedValueParser<Value = String> {
-    stored().map(|path| match path.trim_end_matches('/') {
-        "" => path,
-        trimmed => trimmed.into(),
-    })
+    stored().map(|path| crate::without_end_slashes(&path).to_owned())
 }
 
 /// A quota in bytes, or none.

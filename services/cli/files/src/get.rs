@@ -50,11 +50,7 @@ pub async fn get(volume: &Volume, args: &GetArgs) -> Result<()> {
             false => copier.file(&top, &local).await,
         }
     };
-    let mut interrupts = Interrupts::listen()?;
-    tokio::select! {
-        () = interrupts.recv() => return Err(Failure::interrupted()),
-        copied = copy => copied?,
-    }
+    Interrupts::listen()?.during(copy).await?;
     progress.finish(args.json);
     Ok(())
 }

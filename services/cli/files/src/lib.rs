@@ -13,7 +13,7 @@ mod space;
 
 use std::time::{Duration, SystemTime};
 
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, waiting};
 use cli_console::{TargetArgs, block_on};
 use dbfs::Right;
 use dbfs::posix::{Changes, Volume};
@@ -175,8 +175,7 @@ async fn upgrade(client: &Client) -> Result<()> {
         rows => first_field(&rows?)?,
     };
     if is_outdated {
-        let _progress = late_spinner("migrating the file system");
-        dbfs::install(client).await?;
+        waiting("migrating the file system", dbfs::install(client)).await?;
     }
     Ok(())
 }
@@ -192,9 +191,7 @@ fn child_path(directory: &str, name: &str) -> String {
 
 /// Where `cp` and `mv` would put `name`: inside `path` if that is a directory, and else at `path`.
 async fn destination(volume: &Volume, path: &str, name: Option<&str>) -> Result<String> {
-    let trimmed = Some(path.trim_end_matches('/'))
-        .filter(|rest| !rest.is_empty())
-        .unwrap_or(path);
+    let trimmed = without_end_slashes(path);
     let is_directory = volume
         .find(trimmed)
         .await?
@@ -208,4 +205,12 @@ async fn destination(volume: &Volume, path: &str, name: Option<&str>) -> Result<
 
 fn signed(bytes: u64) -> Result<i64> {
     i64::try_from(bytes).map_err(|_| Failure::usage(format!("{bytes} is larger than any file")))
+}
+
+/// `path` without slashes at its end, unless it is the root.
+fn without_end_slashes(path: &str) -> &str {
+    match path.trim_end_matches('/') {
+        "" => path,
+        trimmed => trimmed,
+    }
 }

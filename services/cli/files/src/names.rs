@@ -1,6 +1,6 @@
 //! `dbos fs mkdir`, `mv`, `rm` and `restore`.
 
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, report};
 use dbfs::posix::{Inode, Volume};
 use dbfs::{FileSystem, Tree};
 use dbos_operation::{Failure, Result};
@@ -163,9 +163,7 @@ pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> 
         .await;
     drop(progress);
     let entries = restored?;
-    match as_json {
-        true => println!("{}", json!({"path": path, "entries": entries})),
-        false => println!("{} restored: {entries} entries", shown(path)),
-    }
+    let text = format!("{} restored: {entries} entries", shown(path));
+    report(as_json, json!({"path": path, "entries": entries}), text);
     Ok(())
 }

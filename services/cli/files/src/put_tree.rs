@@ -19,7 +19,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use crate::args::PutArgs;
 use crate::progress::{AT_ONCE, Progress};
 use crate::put::preserved;
-use crate::{child_path, destination, shown};
+use crate::{child_path, destination, shown, without_end_slashes};
 
 /// The most bytes that a file is created with in one call.
 const SMALL_BYTES_MAX: usize = 1 << 20;
@@ -36,9 +36,7 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
     if !args.recursive || local == b"-" || !args.local.is_dir() {
         return super::put::put(volume, args, &path).await;
     }
-    let path = Some(path.trim_end_matches('/'))
-        .filter(|rest| !rest.is_empty())
-        .unwrap_or(&path);
+    let path = without_end_slashes(&path);
     let mut interrupts = Interrupts::listen()?;
     let session = Session::join(volume.clone(), "dbos fs put".into()).await?;
     let progress = Progress::new("copied");
@@ -49,10 +47,8 @@ pub async fn put(volume: &Volume, args: &PutArgs) -> Result<()> {
         args,
         progress: &progress,
     };
-    let copied = tokio::select! {
-        () = interrupts.recv() => Err(Failure::interrupted()),
-        copied = copier.tree(path) => copied.map_err(Failure::behind_changes),
-    };
+    let copy = async { copier.tree(path).await.map_err(Failure::behind_changes) };
+    let copied = interrupts.during(copy).await;
     let left = session.leave().await.map_err(Failure::from);
     copied.and(left).map(|()| progress.finish(args.json))
 }

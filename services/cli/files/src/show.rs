@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::SystemTime;
 
 use cli_console::exit::written;
-use cli_console::output::{ColumnType, Rows};
+use cli_console::output::{ColumnType, Rows, report};
 use dbfs::Tree;
 use dbfs::posix::{Inode, Volume};
 use dbos_operation::{Failure, Result, TRY_AGAIN};
@@ -93,29 +93,23 @@ pub async fn list(volume: &Volume, path: &str, all: bool, json: bool) -> Result<
 pub async fn stat(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
     if path == "/" {
         // The root has no row of its own.
-        match as_json {
-            true => println!("{}", json!({"path": path, "kind": "directory"})),
-            false => println!("/: directory, the root"),
-        }
+        let json = json!({"path": path, "kind": "directory"});
+        report(as_json, json, "/: directory, the root");
         return Ok(());
     }
     let stat = volume.resolve(path).await?;
-    if as_json {
-        let line = json!({
-            "path": path,
-            "kind": kind(&stat),
-            "size": stat.size,
-            "block_size": stat.block_size,
-            "version": stat.version,
-            "mode": stat.mode & 0o7777,
-            "links": stat.links,
-            "created_at": utc(stat.created),
-            "modified_at": utc(stat.modified),
-        });
-        println!("{line}");
-        return Ok(());
-    }
-    println!(
+    let json = json!({
+        "path": path,
+        "kind": kind(&stat),
+        "size": stat.size,
+        "block_size": stat.block_size,
+        "version": stat.version,
+        "mode": stat.mode & 0o7777,
+        "links": stat.links,
+        "created_at": utc(stat.created),
+        "modified_at": utc(stat.modified),
+    });
+    let text = format!(
         "{}: {}, {} bytes in blocks of {}, version {}, created {}, modified {}",
         shown(path),
         kind(&stat),
@@ -125,5 +119,6 @@ pub async fn stat(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
         utc(stat.created),
         utc(stat.modified)
     );
+    report(as_json, json, text);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `dbos fs du`, `df`, `quota` and `check`.
 
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, report, waiting};
 use dbfs::posix::Volume;
 use dbos_client::Client;
 use dbos_operation::{Failure, Result};
@@ -18,17 +18,10 @@ pub async fn du(volume: &Volume, path: &str, as_json: bool) -> Result<()> {
         false => (1, top.stored_bytes),
     };
     spinner.finish_and_clear();
-    match as_json {
-        true => println!(
-            "{}",
-            json!({"path": path, "entries": entries, "bytes": bytes})
-        ),
-        false => println!(
-            "{}: {bytes} bytes ({}) in {entries} entries",
-            shown(path),
-            HumanBytes(bytes as u64)
-        ),
-    }
+    let (name, size) = (shown(path), HumanBytes(bytes as u64));
+    let text = format!("{name}: {bytes} bytes ({size}) in {entries} entries");
+    let json = json!({"path": path, "entries": entries, "bytes": bytes});
+    report(as_json, json, text);
     Ok(())
 }
 
@@ -38,31 +31,25 @@ pub async fn df(volume: &Volume, as_json: bool) -> Result<()> {
     let space = volume.space().await?;
     spinner.finish_and_clear();
     let user = volume.tree().user();
-    if as_json {
-        let line = json!({
-            "user": user,
-            "used_bytes": space.used,
-            "quota_bytes": space.quota,
-            "available_bytes": space.available,
-        });
-        println!("{line}");
-        return Ok(());
-    }
+    let json = json!({
+        "user": user,
+        "used_bytes": space.used,
+        "quota_bytes": space.quota,
+        "available_bytes": space.available,
+    });
     let size = |bytes: i64| HumanBytes(bytes as u64).to_string();
-    println!(
-        "user {}: used {}, quota {}, available {}",
-        escape::line(user),
+    let text = format!(
+        "user {user}: used {}, quota {}, available {}",
         size(space.used),
         space.quota.map_or("none".into(), size),
         space.available.map_or("unknown".into(), size)
     );
+    report(as_json, json, text);
     Ok(())
 }
 
 pub async fn check(client: &Client, as_json: bool) -> Result<()> {
-    let spinner = late_spinner("checking");
-    let problems = dbfs::posix::check(client).await?;
-    spinner.finish_and_clear();
+    let problems = waiting("checking", dbfs::posix::check(client)).await?;
     for problem in &problems {
         match as_json {
             true => println!(

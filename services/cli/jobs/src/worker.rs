@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use cli_console::TargetArgs;
+use cli_console::output::report;
 use dbos_operation::Result;
 use dbos_text::units;
-use dbos_worker::{Options, Totals};
+use dbos_worker::Options;
 use serde_json::json;
 
 #[derive(Args)]
@@ -84,11 +85,7 @@ pub async fn run(args: WorkerArgs) -> Result<()> {
         ..Options::default()
     };
     let totals = dbos_worker::run(options).await?;
-    if args.json {
-        let Totals { finished, lost } = totals;
-        println!("{}", json!({"finished": finished, "lost": lost}));
-    } else {
-        println!("{totals}");
-    }
+    let json = json!({"finished": totals.finished, "lost": totals.lost});
+    report(args.json, json, totals);
     Ok(())
 }

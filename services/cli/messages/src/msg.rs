@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use cli_console::TargetArgs;
 use cli_console::exit::{tell, written};
-use cli_console::output::{late_spinner, spinner};
+use cli_console::output::{late_spinner, report, spinner};
 use cli_console::query::service_rows;
 use dbos_operation::service::client;
 use dbos_operation::{Failure, Result, TRY_AGAIN, db};
@@ -125,10 +125,12 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
             let messages = Messages::new(client(target).await?);
             messages.acknowledge(receiver, up_to).await?;
             let unread = messages.unread(receiver).await?;
-            match json {
-                true => println!("{}", json!({"receiver_id": receiver, "unread": unread})),
-                false => println!("{unread} messages are left for {receiver}"),
-            }
+            let text = format!("{unread} messages are left for {receiver}");
+            report(
+                json,
+                json!({"receiver_id": receiver, "unread": unread}),
+                text,
+            );
             Ok(())
         }
         MsgCommand::Unread { json } => {
@@ -156,10 +158,8 @@ async fn send(target: &TargetArgs, args: &SendArgs) -> Result<()> {
         all => messages.broadcast(all, args.from, &data).await,
     };
     for (receiver, id) in sent? {
-        match args.json {
-            true => println!("{}", json!({"message_id": id, "receiver_id": receiver})),
-            false => println!("message {id} to {receiver}"),
-        }
+        let json = json!({"message_id": id, "receiver_id": receiver});
+        report(args.json, json, format!("message {id} to {receiver}"));
     }
     Ok(())
 }

@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use cli_console::output::Rows;
+use cli_console::output::{Rows, report};
 use cli_console::{TargetArgs, query};
 use dbos_backup::erasures;
 use dbos_operation::Result;
-use dbos_text::escape;
 use provenance::governance as sql;
 use provenance::governance::{Session, subject};
 use serde_json::json;
@@ -129,10 +128,7 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
             (text, json!({"erasures": all.len()}))
         }
     };
-    match args.json {
-        true => println!("{fields}"),
-        false => println!("{}", escape::line(&text)),
-    }
+    report(args.json, fields, text);
     Ok(())
 }
 

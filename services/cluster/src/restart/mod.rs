@@ -55,11 +55,7 @@ pub async fn restart(target: &Target, node: Option<u16>, report: Report<'_>) -> 
         }
     };
     // Heard where the command waits, which is never between the end of a node and its next start.
-    let mut interrupts = Interrupts::listen()?;
-    tokio::select! {
-        restarted = restart => restarted,
-        () = interrupts.recv() => Err(Failure::interrupted()),
-    }
+    Interrupts::listen()?.during(restart).await
 }
 
 async fn on_machines(spec: &ClusterSpec, node: Option<u16>, report: Report<'_>) -> Result<()> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use cli_console::exit::tell;
+use cli_console::output;
 use dbos_cluster::machines::{self, Address, Invite, JoinOptions, TOKEN_VARIABLE, Token};
 use dbos_cluster::up::UpOptions;
 use dbos_cluster::{ClusterSpec, check_name};
@@ -111,11 +112,8 @@ pub async fn token(args: TokenArgs, revoke: bool) -> Result<()> {
         return invite(&spec, args.valid, args.json).await;
     }
     let revoked = machines::revoke_tokens(&spec).await?;
-    if args.json {
-        println!("{}", json!({"revoked": revoked}));
-    } else {
-        println!("{revoked} tokens revoked");
-    }
+    let text = format!("{revoked} tokens revoked");
+    output::report(args.json, json!({"revoked": revoked}), text);
     Ok(())
 }
 

@@ -35,10 +35,7 @@ const BOOKED_BEFORE_CRASH: i64 = 800;
 pub async fn run(json: bool, keep: bool) -> Result<()> {
     let mut interrupts = Interrupts::listen()?;
     let mut own = Own::new()?;
-    let outcome = tokio::select! {
-        outcome = show(&own.name) => outcome,
-        () = interrupts.recv() => Err(Failure::interrupted()),
-    };
+    let outcome = interrupts.during(show(&own.name)).await;
     let mut line = outcome.as_ref().ok().map(Outcome::json);
     let ended = outcome
         .and_then(|outcome| outcome.check())

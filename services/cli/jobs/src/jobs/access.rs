@@ -1,13 +1,14 @@
 //! `dbos job share` and `dbos job run-as`.
 
 use cli_console::exit::tell;
+use cli_console::output::report;
 use cli_console::table;
 use dbos_client::{Params, Row, field};
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::Jobs;
 use serde_json::json;
 
-use super::{failure, report};
+use super::failure;
 
 const UNIX_USERS: &str = "SELECT role_name, unix_user FROM sched.unix_user \
     WHERE $1::text IS NULL OR role_name = $1 ORDER BY role_name";

@@ -1,5 +1,6 @@
 //! `dbos cron`.
 
+use cli_console::output::report;
 use cli_console::table;
 use dbos_client::Params;
 use dbos_operation::Result;
@@ -7,7 +8,7 @@ use scheduler::jobs::Jobs;
 use serde_json::json;
 
 use super::args::{CronCommand, PoolArgs};
-use super::{connect, failure, report};
+use super::{connect, failure};
 
 /// It leaves out the specification, which holds the environment.
 const SCHEDULES: &str = "SELECT name, schedule, time_zone, next_at IS NULL AS paused, next_at, \

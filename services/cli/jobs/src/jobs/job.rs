@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use cli_console::exit::tell;
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, report};
 use cli_console::table;
 use dbos_client::{Class, Params};
 use dbos_operation::{Failure, Result, TRY_AGAIN};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::args::{JobCommand, PoolArgs};
 use super::logs::{Printer, Reader};
-use super::{access, connect, failure, report, show};
+use super::{access, connect, failure, show};
 
 /// The longest wait of one call.
 pub const WAIT_STEP: Duration = Duration::from_secs(5);

@@ -24,11 +24,3 @@ async fn connect(args: &PoolArgs) -> Result<Jobs> {
     jobs.notice_lost_workers().await.map_err(failure)?;
     Ok(jobs)
 }
-
-/// Prints a command's result as one line of JSON or of text.
-fn report(as_json: bool, json: serde_json::Value, text: impl std::fmt::Display) {
-    match as_json {
-        true => println!("{json}"),
-        false => println!("{}", dbos_text::escape::line(&text.to_string())),
-    }
-}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli_console::exit::tell;
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, report};
 use cli_console::table;
 use dbos_client::Params;
 use dbos_operation::{Failure, Result};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::args::{OutputArgs, PoolArgs, ServiceCommand, ServiceName};
 use super::job::patiently;
 use super::logs::{Printer, Reader};
-use super::{connect, failure, report};
+use super::{connect, failure};
 
 const POLL: Duration = Duration::from_millis(200);
 const REPLICAS: &str = "SELECT * FROM sched.service_replicas($1, $2)";

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cli_console::TargetArgs;
 use cli_console::exit::tell;
-use cli_console::output::{late_spinner, spinner};
+use cli_console::output::{late_spinner, spinner, waiting};
 use cli_console::query::{self, service_rows};
 use dbos_client::first_field;
 use dbos_operation::service::client;
@@ -96,10 +96,8 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
 
 async fn wait(target: &TargetArgs, key: i32, id: i64, limit: Duration, json: bool) -> Result<()> {
     let scheduler = Scheduler::new(client(target).await?);
-    let progress = late_spinner(format!("waiting for task {id}"));
-    let ended = scheduler.wait(key, id, limit).await;
-    progress.finish_and_clear();
-    let exit_code = ended?;
+    let ended = scheduler.wait(key, id, limit);
+    let exit_code = waiting(format!("waiting for task {id}"), ended).await?;
     if json {
         println!(
             "{}",

@@ -5,9 +5,8 @@ mod locate;
 mod print;
 
 use cli_console::exit::tell;
-use cli_console::output::late_spinner;
+use cli_console::output::{report, waiting};
 use dbos_operation::{Failure, Result, UNKNOWN};
-use dbos_text::escape;
 use dbos_worker::workflow::failure;
 use serde_json::json;
 use workflows::{Filter, Fork, Placement, Workflows};
@@ -108,13 +107,8 @@ async fn fork(workflows: &mut Workflows, args: ForkArgs, as_json: bool) -> Resul
         }
         result => result?,
     };
-    match as_json {
-        true => println!(
-            "{}",
-            json!({"id": id, "forked_from": fork.original_id, "steps_copied": copied})
-        ),
-        false => println!("{}", escape::line(id)),
-    }
+    let json = json!({"id": id, "forked_from": fork.original_id, "steps_copied": copied});
+    report(as_json, json, id);
     Ok(())
 }
 
@@ -135,8 +129,6 @@ async fn placement(workflows: &Workflows, args: PlacementArgs) -> Result<Placeme
 
 /// Shows a spinner while a request is slow.
 async fn wait<T>(request: impl Future<Output = workflows::Result<T>>) -> Result<T> {
-    let progress = late_spinner("waiting for the database");
-    let result = request.await;
-    progress.finish_and_clear();
+    let result = waiting("waiting for the database", request).await;
     result.map_err(failure)
 }

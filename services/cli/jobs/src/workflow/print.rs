@@ -1,5 +1,6 @@
 //! Prints workflows and steps for people, or as JSON.
 
+use cli_console::output::report;
 use cli_console::table;
 use dbos_operation::Result;
 use dbos_text::escape;
@@ -74,18 +75,15 @@ pub fn show(mut workflow: Value, as_json: bool) {
 
 /// `verb` is what happened to the workflows that changed.
 pub fn outcomes(outcomes: &[Outcome], verb: &str, as_json: bool) {
-    for Outcome {
-        id,
-        status,
-        changed,
-    } in outcomes
-    {
-        let line = match (as_json, changed) {
-            (true, _) => json!({"id": id, "status": status, "changed": changed}).to_string(),
-            (false, true) => escape::line(&format!("workflow {id} {verb}")),
-            (false, false) => escape::line(&format!("workflow {id} has already ended: {status}")),
+    for outcome in outcomes {
+        let (id, status) = (&outcome.id, &outcome.status);
+        let text = if outcome.changed {
+            format!("workflow {id} {verb}")
+        } else {
+            format!("workflow {id} has already ended: {status}")
         };
-        println!("{line}");
+        let json = json!({"id": id, "status": status, "changed": outcome.changed});
+        report(as_json, json, text);
     }
 }
 

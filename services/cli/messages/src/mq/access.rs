@@ -1,13 +1,14 @@
 //! `share`, `unshare` and `shares` of `dbos queue` and `dbos topic`.
 
 use clap::{ArgGroup, Args, Subcommand};
+use cli_console::output::report;
 use cli_console::table;
 use dbos_operation::service::NO_ACCESS_CONTROL;
 use dbos_operation::{Failure, Result};
 use ipc::mq::{Broker, Right};
 use serde_json::json;
 
-use super::{report, rows};
+use super::rows;
 
 #[derive(Subcommand)]
 pub enum AccessCommand {

@@ -41,11 +41,3 @@ async fn rows(broker: &Broker, query: &str, params: Params<'_>) -> Result<Vec<Va
     let parse = |row| serde_json::from_str(field(row, 0)?).map_err(Failure::new);
     found?.iter().map(parse).collect()
 }
-
-/// Prints the result of a change.
-fn report(as_json: bool, json: Value, text: String) {
-    match as_json {
-        true => println!("{json}"),
-        false => println!("{}", dbos_text::escape::line(&text)),
-    }
-}

@@ -1,6 +1,6 @@
 //! `dbos queue`.
 
-use cli_console::output::late_spinner;
+use cli_console::output::{late_spinner, report};
 use cli_console::table;
 use dbos_operation::{Failure, Interrupts, Result};
 use dbos_text::escape;
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::args::{Common, CreateArgs, QueueCommand, ReceiveArgs, RejectArgs};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, missed, peek, report, rows};
+use super::{access, broker, consume, missed, peek, rows};
 
 const LIST_COLUMNS: [&str; 9] = [
     "queue",
@@ -203,11 +203,7 @@ async fn reject(queue: &Queue, args: &RejectArgs, as_json: bool) -> Result<()> {
     } else {
         "the message will be retried"
     };
-    report(
-        as_json,
-        json!({"receipt": receipt, "dead": dead}),
-        text.into(),
-    );
+    report(as_json, json!({"receipt": receipt, "dead": dead}), text);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli_console::exit::tell;
-use cli_console::output::late_spinner;
+use cli_console::output::{report, waiting};
 use cli_console::table;
 use dbos_operation::{Interrupts, Result};
 use ipc::mq::{Broker, Retention, Start};
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::args::{Common, SubscribeArgs, TopicCommand};
 use super::receive::{Format, Printer, Until};
 use super::send::Destination;
-use super::{access, broker, consume, missed, report, rows};
+use super::{access, broker, consume, missed, rows};
 
 /// The temporary subscription of a killed command is removed after this long.
 const IDLE: Duration = Duration::from_secs(120);
@@ -69,9 +69,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
             report(as_json, json!({"topic": topic, "created": created}), text);
         }
         C::Rm { topic, force } => {
-            let progress = late_spinner("deleting");
-            broker.remove_topic(&topic, force).await?;
-            progress.finish_and_clear();
+            waiting("deleting", broker.remove_topic(&topic, force)).await?;
             report(
                 as_json,
                 json!({"topic": topic, "removed": true}),
@@ -105,8 +103,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
 }
 
 async fn maintain(broker: &Broker) -> Result<()> {
-    let _progress = late_spinner("removing old messages");
-    Ok(broker.maintain().await?)
+    Ok(waiting("removing old messages", broker.maintain()).await?)
 }
 
 async fn list(broker: &Broker, subscriptions: bool, as_json: bool) -> Result<()> {

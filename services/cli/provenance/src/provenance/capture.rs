@@ -2,10 +2,9 @@
 
 use clap::Args;
 use cli_console::output::ColumnType::{self, Bool, Number, Text};
-use cli_console::output::Rows;
+use cli_console::output::{Rows, report};
 use dbos_client::{Client, Params, Row, field, first_field};
 use dbos_operation::{Failure, Result};
-use dbos_text::escape;
 use provenance::statements;
 use serde_json::{Value, json};
 
@@ -59,10 +58,7 @@ impl Table {
         if !self.omitted.is_empty() {
             state += &format!(", without {}", self.omitted.join(", "));
         }
-        match json {
-            true => println!("{}", self.to_json()),
-            false => println!("{}", escape::line(&format!("{} is {state}", self.name))),
-        }
+        report(json, self.to_json(), format!("{} is {state}", self.name));
     }
 }
 

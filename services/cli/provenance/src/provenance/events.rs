@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use cli_console::exit::{tell, written};
+use cli_console::output::report;
 use dbos_client::{Client, Params, field};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -185,9 +186,7 @@ pub async fn drop_consumer(client: &Client, name: &str, json: bool) -> Result<()
             .hint("`dbos provenance status` lists the consumers"));
     }
     client.read_all(statements::DROP_CONSUMER, &[&name]).await?;
-    match json {
-        true => println!("{}", serde_json::json!({"consumer": name, "dropped": true})),
-        false => println!("dropped the consumer {}", escape::line(name)),
-    }
+    let result = serde_json::json!({"consumer": name, "dropped": true});
+    report(json, result, format!("dropped the consumer {name}"));
     Ok(())
 }

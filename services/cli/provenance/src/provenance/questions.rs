@@ -6,7 +6,7 @@ use clap::Args;
 use cli_console::TargetArgs;
 use cli_console::exit::tell;
 use cli_console::output::ColumnType::{self, Number, Text};
-use cli_console::output::{Rows, late_spinner};
+use cli_console::output::{Rows, waiting};
 use dbos_client::{Client, Options, Params, first_field};
 use dbos_operation::service;
 use dbos_operation::{Failure, Result};
@@ -108,11 +108,10 @@ impl Asked {
         more: Params<'_>,
         columns: &[(&str, ColumnType)],
     ) -> Result<Rows> {
-        let progress = late_spinner("reading the events");
         let first: Params = &[&self.subject, &self.since];
-        let rows = query(&self.client, sql, &[first, more].concat(), columns).await;
-        progress.finish_and_clear();
-        let rows = rows?;
+        let params = [first, more].concat();
+        let rows = query(&self.client, sql, &params, columns);
+        let rows = waiting("reading the events", rows).await?;
         let lost = self.client.read_all(statements::LOST, &[&self.since]).await;
         let lost: i64 = first_field(&lost?)?;
         if lost > 0 {
