@@ -6,10 +6,10 @@ use std::collections::HashMap;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, cannot};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
 
-use crate::{cannot, power, say};
+use crate::{power, say};
 
 const POLL: Duration = Duration::from_millis(200);
 /// For `up --foreground` to stop the worker and then the node.

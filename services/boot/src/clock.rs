@@ -5,10 +5,10 @@
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use dbos_operation::Result;
+use dbos_operation::{Result, cannot};
 use rustix::time::{ClockId, Timespec, clock_settime};
 
-use crate::{cannot, say};
+use crate::say;
 
 const HARDWARE_CLOCK: &str = "/sys/class/rtc/rtc0/since_epoch";
 const INTERVAL: Duration = Duration::from_secs(60);

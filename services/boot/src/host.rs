@@ -9,10 +9,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use dbos_operation::Result;
+use dbos_operation::{Result, cannot};
 use rustix::fs::OFlags;
 
-use crate::cannot;
 use crate::children::Children;
 
 const PORT_NAME: &str = "dbos.host";

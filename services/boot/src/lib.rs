@@ -18,7 +18,7 @@ use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use dbos_operation::{Failure, INTERRUPTED, Result, notify};
+use dbos_operation::{INTERRUPTED, Result, notify};
 
 use children::Children;
 use settings::Settings;
@@ -66,9 +66,4 @@ fn start(children: &mut Children) -> Result<Infallible> {
 /// Prints a line on the console.
 fn say(text: impl Display) {
     notify(format!("boot: {text}"));
-}
-
-/// Turns an error into "cannot `action`: error".
-fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> Failure {
-    move |error| Failure::new(format!("cannot {action}: {error}"))
 }

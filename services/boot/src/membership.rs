@@ -14,14 +14,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dbos_cluster::TICK_VARIABLE;
 use dbos_cluster::security::write_private;
-use dbos_operation::{Failure, INTERRUPTED, Result};
+use dbos_operation::{Failure, INTERRUPTED, Result, cannot};
 use dbos_worker::CGROUP_VARIABLE;
 
 use crate::children::Children;
 use crate::host::Host;
+use crate::say;
 use crate::settings::Settings;
 use crate::system::{DATA, TASKS_CGROUP};
-use crate::{cannot, say};
 
 const MEMBER: &str = "/data/member";
 const TOKEN: &str = "/data/join-token";

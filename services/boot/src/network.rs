@@ -3,10 +3,9 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 
-use dbos_operation::Result;
+use dbos_operation::{Result, cannot};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
-use crate::cannot;
 use crate::settings::Interface;
 
 const RTM_NEWLINK: u16 = 16;

@@ -5,10 +5,10 @@ use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::Builder;
 
-use dbos_operation::{Interrupts, Result};
+use dbos_operation::{Interrupts, Result, cannot};
 use rustix::system::{RebootCommand, reboot};
 
-use crate::{cannot, say};
+use crate::say;
 
 /// The size of `struct input_event`: a time of 16 bytes, then type, code and value.
 const EVENT_BYTES: usize = 24;

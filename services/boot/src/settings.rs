@@ -2,9 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use dbos_operation::{Failure, Result};
-
-use crate::cannot;
+use dbos_operation::{Failure, Result, cannot};
 
 #[derive(Debug, PartialEq)]
 pub struct Settings {

@@ -4,11 +4,11 @@ use std::ffi::CStr;
 use std::fs;
 use std::path::Path;
 
-use dbos_operation::Result;
+use dbos_operation::{Result, cannot};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
-use crate::{cannot, say};
+use crate::say;
 
 /// Where the data disk is mounted.
 pub const DATA: &str = "/data";

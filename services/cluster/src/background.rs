@@ -49,11 +49,6 @@ pub fn of_node(spec: &ClusterSpec, node: u16) -> Daemon {
     daemon(spec, Some(node).filter(|node| *node != spec.first_node()))
 }
 
-/// Sends SIGKILL to the worker of a node. Returns false if it was not running.
-pub fn kill_worker(spec: &ClusterSpec, node: u16) -> Result<bool> {
-    of_node(spec, node).kill()
-}
-
 /// The id under which the first worker takes tasks. Each machine has its own.
 pub fn id(spec: &ClusterSpec) -> i32 {
     match spec.machine {

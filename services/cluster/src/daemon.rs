@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, cannot};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, setsid, waitpid};
 
 /// How long a process may take to disappear after SIGKILL.
@@ -63,8 +63,7 @@ impl Daemon {
         let binary = dbos_operation::program::path()?;
         let mut options = fs::File::options();
         let log = options.create(true).append(true).open(&self.log_path);
-        let log = log
-            .map_err(|e| Failure::new(format!("cannot write {}: {e}", self.log_path.display())))?;
+        let log = log.map_err(cannot(format!("write {}", self.log_path.display())))?;
         let _ = fs::remove_file(self.stopping_path());
         let mut command = Command::new(binary);
         command
@@ -78,7 +77,7 @@ impl Daemon {
         in_new_session(&mut command);
         let child = command
             .spawn()
-            .map_err(|e| Failure::new(format!("cannot start {}: {e}", binary.display())))?;
+            .map_err(cannot(format!("start {}", binary.display())))?;
         fs::write(&self.pid_path, child.id().to_string())?;
         Ok(child.id())
     }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use dashboard::Access;
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Result, cannot};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
@@ -79,12 +79,9 @@ pub async fn listen(spec: &ClusterSpec) -> Result<(TcpListener, Access)> {
         port: listener.local_addr()?.port(),
         token: token.unwrap_or_else(dashboard::new_token),
     };
-    record.write(spec).map_err(|error| {
-        Failure::new(format!(
-            "cannot write {}: {error}",
-            record_path(spec).display()
-        ))
-    })?;
+    record
+        .write(spec)
+        .map_err(cannot(format!("write {}", record_path(spec).display())))?;
     Ok((listener, record.access()))
 }
 

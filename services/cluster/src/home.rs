@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, cannot};
 use kernel_api::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
@@ -533,23 +533,21 @@ impl ClusterSpec {
 }
 
 fn create_dir(path: &Path) -> Result<()> {
-    fs::create_dir_all(path)
-        .map_err(|e| Failure::new(format!("cannot create {}: {e}", path.display())))
+    fs::create_dir_all(path).map_err(cannot(format!("create {}", path.display())))
 }
 
 /// Syncs the file, so that a power failure leaves no description that refers to empty files.
 fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text)
         .and_then(|()| fs::File::open(path)?.sync_all())
-        .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
+        .map_err(cannot(format!("write {}", path.display())))
 }
 
 /// Replaces a file atomically: after a crash it has either its old or its new content.
 pub fn replace_file(path: &Path, text: &str) -> Result<()> {
     let temporary = path.with_extension("toml.new");
     write(&temporary, text)?;
-    fs::rename(&temporary, path)
-        .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))
+    fs::rename(&temporary, path).map_err(cannot(format!("write {}", path.display())))
 }
 
 fn remove_dir(path: &Path) -> Result<()> {

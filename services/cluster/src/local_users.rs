@@ -7,9 +7,9 @@ use dbos_operation::{Failure, Result, notify};
 use kernel_api::NodeConfig;
 
 use crate::home::{ClusterSpec, replace_file};
+use crate::node_failure;
 use crate::settings::with_settings;
 use crate::up::UpOptions;
-use crate::{node_failure, process};
 
 impl ClusterSpec {
     /// True if any node admits every Unix user.
@@ -40,24 +40,15 @@ pub fn set(spec: &ClusterSpec, allow: bool) -> Result<()> {
         );
     }
     let mut files = Vec::new();
-    // A node that has lost its disk stays down, and has no file to change.
-    for node in (spec.ids().into_iter()).filter(|node| spec.config_path(*node).exists()) {
+    for node in spec.configured_nodes() {
         let loaded = spec.load_config(node)?;
         // A disk that is not mounted now may hold data that would admit everyone.
         let is_known = loaded.allow_local_users.is_some() || spec.check_data(node).is_ok();
         if loaded.admits_local_users() == allow && is_known {
             continue;
         }
-        if process::running(spec, node).is_some() {
-            return Err(Failure::new(format!(
-                "cluster {:?} is running with other settings: --allow-local-users is {}, not {allow}",
-                spec.name, !allow
-            ))
-            .hint(format!(
-                "to change it, stop the cluster with `dbos down{}` and repeat this command",
-                spec.name_flag()
-            )));
-        }
+        let difference = format!("--allow-local-users is {}, not {allow}", !allow);
+        spec.check_stopped(node, &difference)?;
         let text = fs::read_to_string(spec.config_path(node))?;
         let config = NodeConfig {
             allow_local_users: Some(allow),

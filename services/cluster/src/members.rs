@@ -272,7 +272,6 @@ pub(super) async fn watch(
     loop {
         let progress = progress_of(spec, asked).await;
         if progress.as_ref().is_ok_and(&done) {
-            bar.finish();
             return Ok(());
         }
         let progress = progress.map_err(|failure| failure.message);

@@ -67,13 +67,10 @@ pub fn move_cluster(spec: &ClusterSpec, port: u16) -> Result<ClusterSpec> {
     moved.check_new(moved.next_id() - 1)?;
     check_ports(&moved, &moved.ids())?;
     let mut files = Vec::new();
-    for node in moved.ids() {
-        // A node that has lost its disk stays down, and has no file to change.
-        if moved.config_path(node).exists() {
-            moved.check_fixed_settings(node, &moved.load_config(node)?)?;
-            let text = fs::read_to_string(moved.config_path(node))?;
-            files.push((node, with_new_ports(&moved, node, &text)?));
-        }
+    for node in moved.configured_nodes() {
+        moved.check_fixed_settings(node, &moved.load_config(node)?)?;
+        let text = fs::read_to_string(moved.config_path(node))?;
+        files.push((node, with_new_ports(&moved, node, &text)?));
     }
     for (node, text) in files {
         replace_file(&moved.config_path(node), &text)?;

@@ -42,11 +42,10 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
             true => UNKNOWN,
             false => code_of(&failure.sqlstate),
         };
-        let failed =
-            Failure::with_code(code, format!("{} ({})", failure.message, failure.sqlstate));
-        return Err(match failure.hint {
-            Some(hint) => failed.hint(hint),
-            None => failed,
+        return Err(Failure {
+            code,
+            message: format!("{} ({})", failure.message, failure.sqlstate),
+            hint: failure.hint,
         });
     }
     let shares = restored_shares::find(spec, progress.before.unwrap_or_default()).await;
@@ -65,7 +64,6 @@ async fn watch(spec: &ClusterSpec, node: u16) -> Result<RollbackProgress> {
             _ => format!("writing {} rows and index entries", progress.staged),
         });
         if matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed) {
-            bar.finish();
             return Ok(progress);
         }
         tokio::time::sleep(LOOK).await;

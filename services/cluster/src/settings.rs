@@ -17,6 +17,25 @@ impl ClusterSpec {
         NodeConfig::load(&self.config_path(node)).map_err(node_failure)
     }
 
+    /// The nodes that have a configuration file. A node that has lost its disk stays down, and has
+    /// no file to change.
+    pub(crate) fn configured_nodes(&self) -> impl Iterator<Item = u16> {
+        let has_file = |node: &u16| self.config_path(*node).exists();
+        self.ids().into_iter().filter(has_file)
+    }
+
+    /// Fails if the node runs, because `difference` needs a new start.
+    pub(crate) fn check_stopped(&self, node: u16, difference: &str) -> Result<()> {
+        if process::running(self, node).is_none() {
+            return Ok(());
+        }
+        let (name, flag) = (&self.name, self.name_flag());
+        let message = format!("cluster {name:?} is running with other settings: {difference}");
+        Err(Failure::new(message).hint(format!(
+            "to change it, stop the cluster with `dbos down{flag}` and repeat this command"
+        )))
+    }
+
     /// The durability that a node runs with, or that a stopped node will start with.
     pub fn node_durability(&self, node: u16) -> Durability {
         if process::running(self, node).is_none() {

@@ -327,31 +327,23 @@ async fn wait_led(spec: &ClusterSpec, nodes: &[u16], wanted: usize) -> Result<()
     while start.elapsed() < timeout {
         for node in nodes {
             if process::running(spec, *node).is_none() {
-                progress.finish();
                 return Err(process::daemon(spec, *node).failure("ended while starting"));
             }
         }
         match least_leaders(spec, nodes).await {
-            Ok(leaders) if leaders >= wanted => {
-                progress.finish();
-                return Ok(());
-            }
+            Ok(leaders) if leaders >= wanted => return Ok(()),
             Ok(leaders) => {
                 last = format!(
                     "{leaders} of {} partitions have a leader",
                     spec.current_partitions()
                 )
             }
-            Err(NotReady::Refused(failure)) => {
-                progress.finish();
-                return Err(failure);
-            }
+            Err(NotReady::Refused(failure)) => return Err(failure),
             Err(NotReady::Yet(failure)) => last = failure.message,
         }
         progress.update(format!("starting {} nodes: {last}", nodes.len()));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    progress.finish();
     Err(Failure::new(format!(
         "the cluster is not ready after {timeout:?}: {last}"
     ))

@@ -115,3 +115,8 @@ impl Display for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+/// For `map_err`: "cannot ACTION: CAUSE".
+pub fn cannot<E: Display>(action: impl Display) -> impl FnOnce(E) -> Failure {
+    move |error| Failure::new(format!("cannot {action}: {error}"))
+}

@@ -19,6 +19,6 @@ pub mod service;
 pub mod source;
 
 pub use db::Servers;
-pub use failure::{Failure, INTERRUPTED, Result, TRY_AGAIN, UNKNOWN, code_of};
+pub use failure::{Failure, INTERRUPTED, Result, TRY_AGAIN, UNKNOWN, cannot, code_of};
 pub use interrupts::Interrupts;
 pub use progress::{Observer, Progress, Step, notify, observe};

@@ -78,8 +78,7 @@ fn clock_duration(text: &str) -> Option<Duration> {
 }
 
 fn whole_number(text: &str) -> Option<u32> {
-    let digits = Some(text.trim()).filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
-    digits?.parse().ok()
+    crate::units::whole_number(text)?.try_into().ok()
 }
 
 /// A duration with units. A mistyped time of day, date or commit stamp must not pass for one.

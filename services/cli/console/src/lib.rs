@@ -6,7 +6,7 @@ pub mod query;
 pub mod table;
 mod target;
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Result, cannot};
 use futures::future::LocalBoxFuture;
 
 pub use target::TargetArgs;
@@ -21,7 +21,7 @@ fn block_on_boxed(command: LocalBoxFuture<'_, Result<()>>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Failure::new(format!("cannot start the runtime: {e}")))?;
+        .map_err(cannot("start the runtime"))?;
     let ended = runtime.block_on(tokio::task::LocalSet::new().run_until(command));
     // A task that reads standard input may never end.
     runtime.shutdown_background();

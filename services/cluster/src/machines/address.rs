@@ -1,9 +1,9 @@
 //! The address of a machine: a host name or an IP address, and perhaps a port.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::str::FromStr;
 
-use dbos_operation::{Failure, Result, notify};
+use dbos_operation::{Failure, Result, cannot, notify};
 use serde::{Deserialize, Serialize};
 
 use crate::home::BASE_PORT;
@@ -52,8 +52,7 @@ impl Address {
     /// All addresses of the host, with the default port if none was given.
     pub fn resolve(&self) -> Result<Vec<SocketAddr>> {
         let found = (self.host.as_str(), self.port.unwrap_or(BASE_PORT)).to_socket_addrs();
-        let found =
-            found.map_err(|e| Failure::new(format!("cannot resolve {}: {e}", self.host)))?;
+        let found = found.map_err(cannot(format!("resolve {}", self.host)))?;
         Ok(found.collect())
     }
 

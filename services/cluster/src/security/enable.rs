@@ -34,16 +34,13 @@ pub fn enable(spec: &ClusterSpec) -> Result<ClusterSpec> {
         ..spec.clone()
     };
     let mut files = Vec::new();
-    for node in secure.ids() {
+    for node in secure.configured_nodes() {
         let path = secure.config_path(node);
-        // A node that has lost its disk stays down, and has no file to change.
-        if path.exists() {
-            secure.check_fixed_settings(node, &secure.load_config(node)?)?;
-            let text = fs::read_to_string(&path)?;
-            let mut config = NodeConfig::from_toml(&text).map_err(node_failure)?;
-            config.tls_dir = secure.node_tls_dir(node);
-            files.push((path, with_settings(&text, &config, &["tls_dir"])));
-        }
+        secure.check_fixed_settings(node, &secure.load_config(node)?)?;
+        let text = fs::read_to_string(&path)?;
+        let mut config = NodeConfig::from_toml(&text).map_err(node_failure)?;
+        config.tls_dir = secure.node_tls_dir(node);
+        files.push((path, with_settings(&text, &config, &["tls_dir"])));
     }
     create(&secure)?;
     for (path, text) in files {

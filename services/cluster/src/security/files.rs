@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use dbos_client::url_encode;
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, cannot};
 
 use super::authority::{Authority, YEAR, not_after};
 use crate::home::ClusterSpec;
@@ -92,7 +92,7 @@ pub fn write_private(path: &Path, text: &str) -> Result<()> {
         file.persist(path)?;
         fs::File::open(directory)?.sync_all()
     };
-    write().map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
+    write().map_err(cannot(format!("write {}", path.display())))
 }
 
 /// `None` if the file does not exist.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use dbos_operation::{Failure, Progress, Result};
+use dbos_operation::{Progress, Result, cannot};
 use serde_json::json;
 
 use super::trail::{Event, Marks, Trail};
@@ -38,8 +38,7 @@ pub async fn find(
     let request: String = session
         .value(sql::ARCHIVE_REQUEST, &[&subject, &none])
         .await?;
-    let marks: Marks = serde_json::from_str(&request)
-        .map_err(|error| Failure::new(format!("cannot read the tables' marks: {error}")))?;
+    let marks: Marks = serde_json::from_str(&request).map_err(cannot("read the tables' marks"))?;
     let mut trail = Trail::new(marks);
     loop {
         search_journals(&mut trail, session, progress).await?;

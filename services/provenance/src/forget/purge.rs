@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Result, TRY_AGAIN, UNKNOWN};
+use dbos_operation::{Failure, Result, TRY_AGAIN, UNKNOWN, cannot};
 use serde::{Deserialize, Serialize};
 use tokio_postgres::{Client, Row};
 
@@ -64,8 +64,7 @@ async fn poll(client: &Client, id: &mut Option<i64>) -> Result<PurgeReport> {
         *id = step(client.query_one(BEGIN, &[])).await?.get(0);
     }
     let row = step(client.query_one(STATUS, &[&*id])).await?;
-    serde_json::from_str(row.get(0))
-        .map_err(|error| Failure::new(format!("cannot read the purge's report: {error}")))
+    serde_json::from_str(row.get(0)).map_err(cannot("read the purge's report"))
 }
 
 async fn step(query: impl Future<Output = Result<Row, tokio_postgres::Error>>) -> Result<Row> {

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use dbos_cluster::ClusterSpec;
 use dbos_cluster::up::UpOptions;
+use dbos_operation::Result;
 
 use super::cert::CertCommand;
 use super::machines::{InitArgs, JoinArgs, TokenArgs};
@@ -32,6 +34,12 @@ pub struct Name {
     /// Name of the cluster
     #[arg(long, default_value = "default")]
     pub name: String,
+}
+
+impl Name {
+    pub fn cluster(&self) -> Result<ClusterSpec> {
+        ClusterSpec::existing(&self.name)
+    }
 }
 
 /// The process whose log is printed.

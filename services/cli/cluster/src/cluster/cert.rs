@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use dbos_cluster::ClusterSpec;
 use dbos_cluster::security::{Issued, RELOAD, issue, rotate};
 use dbos_operation::Result;
 use dbos_text::escape;
@@ -58,7 +57,7 @@ pub async fn run(command: CertCommand) -> Result<()> {
             json,
             name,
         } => {
-            let spec = ClusterSpec::existing(&name.name)?;
+            let spec = name.cluster()?;
             let default = || format!("dbos-{}", dbos_client::url_encode(&role)).into();
             let out = out.unwrap_or_else(default);
             print_issued(issue(&spec, role, &out, valid).await?, json);

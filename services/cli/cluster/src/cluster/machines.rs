@@ -107,7 +107,7 @@ pub async fn init(args: InitArgs) -> Result<()> {
 }
 
 pub async fn token(args: TokenArgs, revoke: bool) -> Result<()> {
-    let spec = ClusterSpec::existing(&args.name.name)?;
+    let spec = args.name.cluster()?;
     if !revoke {
         return invite(&spec, args.valid, args.json).await;
     }

@@ -30,20 +30,12 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Join(args) => machines::join(args).await,
         ClusterCommand::Token { args, revoke } => machines::token(args, revoke).await,
         ClusterCommand::Cert { command } => cert::run(command).await,
-        ClusterCommand::Status { name, json } => {
-            status::print(&ClusterSpec::existing(&name.name)?, json).await
-        }
-        ClusterCommand::Logs { node, follow, name } => {
-            logs(&ClusterSpec::existing(&name.name)?, node, follow).await
-        }
-        ClusterCommand::Kill { node, name } => kill(&ClusterSpec::existing(&name.name)?, node),
+        ClusterCommand::Status { name, json } => status::print(&name.cluster()?, json).await,
+        ClusterCommand::Logs { node, follow, name } => logs(&name.cluster()?, node, follow).await,
+        ClusterCommand::Kill { node, name } => kill(&name.cluster()?, node),
         ClusterCommand::Restart(args) => restart::run(args).await,
-        ClusterCommand::Pause { node, name } => {
-            pause(&ClusterSpec::existing(&name.name)?, node, true)
-        }
-        ClusterCommand::Resume { node, name } => {
-            pause(&ClusterSpec::existing(&name.name)?, node, false)
-        }
+        ClusterCommand::Pause { node, name } => pause(&name.cluster()?, node, true),
+        ClusterCommand::Resume { node, name } => pause(&name.cluster()?, node, false),
         ClusterCommand::Add { node, name } => add(&name, node).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
         ClusterCommand::Repartition(args) => repartition::run(&args).await,
@@ -54,10 +46,10 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             yes,
             json,
             name,
-        } => rollback::run(&ClusterSpec::existing(&name.name)?, &to, &tables, yes, json).await,
+        } => rollback::run(&name.cluster()?, &to, &tables, yes, json).await,
         ClusterCommand::Down(args) => up::down(&args).await,
         ClusterCommand::Worker { name, data, node } => {
-            let spec = ClusterSpec::existing(&name.name)?;
+            let spec = name.cluster()?;
             let totals = dbos_worker::run_in_background(&spec, &data, node).await?;
             println!("{totals}");
             Ok(())

@@ -149,17 +149,11 @@ fn url(spec: &ClusterSpec) -> String {
 }
 
 fn print_text(system: &System) {
-    let System {
-        nodes,
-        services,
-        workers,
-        dashboard,
-    } = system;
-    let spec = &nodes.spec;
+    let spec = &system.nodes.spec;
     let flag = spec.name_flag();
-    print_started(nodes);
-    println!("{}", install::summary(services));
-    for worker in workers {
+    print_started(&system.nodes);
+    println!("{}", install::summary(&system.services));
+    for worker in &system.workers {
         let state = if worker.started {
             "running"
         } else {
@@ -170,7 +164,7 @@ fn print_text(system: &System) {
             worker.node, worker.pid
         );
     }
-    if let Some(url) = dashboard {
+    if let Some(url) = &system.dashboard {
         println!("\nOpen the dashboard:\n  {url}");
     }
     println!("\nConnect:\n  dbos sql{flag}\n  {}", psql(&url(spec)));
@@ -182,22 +176,16 @@ fn print_text(system: &System) {
 }
 
 fn print_json(system: &System) {
-    let System {
-        nodes,
-        services,
-        workers,
-        dashboard,
-    } = system;
-    let spec = &nodes.spec;
-    let mut report = started_json(nodes);
+    let spec = &system.nodes.spec;
+    let mut report = started_json(&system.nodes);
     report["url"] = url(spec).into();
-    install::add_to(services, &mut report);
-    if let Some(first) = workers.first() {
+    install::add_to(&system.services, &mut report);
+    if let Some(first) = system.workers.first() {
         report["worker"] = status::worker_json(spec, Some(first.pid));
         report["worker"]["started"] = first.started.into();
     }
     report["workers"] = status::workers_json(spec);
-    report["dashboard"] = json!(dashboard);
+    report["dashboard"] = json!(system.dashboard);
     report["examples"] = json!(examples(spec));
     println!("{report}");
 }

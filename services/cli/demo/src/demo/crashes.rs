@@ -49,7 +49,7 @@ pub async fn kill_worker(spec: &ClusterSpec, pipeline: &Pipeline) -> Result<()> 
     let node = node.ok_or_else(|| Failure::new(format!("worker {name} is not the demo's")))?;
     println!("kill -9 the worker {name}, which runs {runs}");
     let killed_at = Instant::now();
-    dbos_cluster::background::kill_worker(spec, node)?;
+    dbos_cluster::background::of_node(spec, node).kill()?;
     pipeline
         .wait_for("its lease", |now| now.interrupted > before.interrupted)
         .await?;

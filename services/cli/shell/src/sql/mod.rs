@@ -20,7 +20,7 @@ use std::path::Path;
 
 use cli_console::exit::tell;
 use dbos_operation::source::{Source, decode};
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, cannot};
 
 pub use args::SqlArgs;
 use script::{End, Script};
@@ -45,7 +45,7 @@ pub async fn run(args: SqlArgs) -> Result<()> {
         None => {
             let mut bytes = Vec::new();
             let read = std::io::stdin().read_to_end(&mut bytes);
-            read.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
+            read.map_err(cannot("read standard input"))?;
             decode(&bytes, args.file.as_ref().map(|_| "<stdin>".to_owned()))?
         }
     };
