@@ -1,11 +1,9 @@
 //! A compute-heavy procedure: one operation is one call, which runs a loop of arithmetic and updates
 //! one row. The calls are spread evenly over the partitions, so throughput should grow with cores.
 
-use std::rc::Rc;
-
 use dbos_client::Client;
 
-use crate::run::{Operation, Prepared, expect_equal};
+use crate::run::{Prepared, expect_equal, operation};
 
 const FILES: [(&str, &str); 1] = [("bench/sql/compute.sql", include_str!("../sql/compute.sql"))];
 /// Partition keys.
@@ -23,19 +21,15 @@ pub(crate) async fn prepare(client: Client, steps: u32) -> anyhow::Result<Prepar
     // The client checks each result with one multiplication, and leaves the cores to the server.
     let factor = (0..steps).fold(1, |x, _| x * MULTIPLIER % MODULUS);
     let calls = client.clone();
-    let operation: Operation = Rc::new(move |n| {
-        let client = calls.clone();
+    let operation = operation(async move |n| {
         let (shard, seed) = ((n % SHARDS as u64) as i32, (n % MODULUS as u64) as i64);
-        Box::pin(async move {
-            let sql = "SELECT bench_compute($1, $2, $3)";
-            let rows = client.call(shard, sql, &[&shard, &seed, &steps]).await;
-            let rows = rows.map_err(|e| e.to_string())?;
-            let expected = seed * factor % MODULUS;
-            match rows.first().map(|row| row.try_get::<_, i64>(0)) {
-                Some(Ok(result)) if result == expected => Ok(()),
-                found => Err(format!("seed {seed} gave {found:?}, not {expected}")),
-            }
-        })
+        let sql = "SELECT bench_compute($1, $2, $3)";
+        let rows = calls.call(shard, sql, &[&shard, &seed, &steps]).await?;
+        let expected = seed * factor % MODULUS;
+        match rows.first().map(|row| row.try_get::<_, i64>(0)) {
+            Some(Ok(result)) if result == expected => Ok(()),
+            found => anyhow::bail!("seed {seed} gave {found:?}, not {expected}"),
+        }
     });
     Ok(Prepared::new(operation, |acknowledged| async move {
         let sql = "SELECT sum(calls)::bigint FROM bench_compute_total";

@@ -4,13 +4,13 @@
 
 mod layout;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::str::FromStr;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::Client;
 use futures::future::try_join_all;
@@ -21,7 +21,7 @@ use rand::seq::index::sample;
 pub use self::layout::Layout;
 use crate::load::{BySource, Source};
 use crate::removal;
-use crate::run::{Operation, Prepared, expect_equal};
+use crate::run::{Operation, Prepared, expect_equal, on_slots, operation};
 
 /// Most bytes of a block.
 pub const BLOCK_MAX: usize = 4 << 20;
@@ -85,14 +85,6 @@ impl Shape {
 
     pub(crate) fn reads(self) -> bool {
         matches!(self, Self::Read | Self::Read1x20 | Self::Read20x1)
-    }
-}
-
-impl FromStr for Shape {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<Self> {
-        crate::named(&Self::ALL, "shape", text)
     }
 }
 
@@ -301,7 +293,7 @@ async fn fill_cache(run: &Run, shape: Shape, in_flight: u32) -> anyhow::Result<B
     let operations = (0..run.layout.users)
         .flat_map(|user| every_place(shape, &run.layout).map(move |places| (user, places)));
     let timed = RefCell::new(BySource::default());
-    stream::iter(operations.map(Ok::<_, String>))
+    stream::iter(operations.map(anyhow::Ok))
         .try_for_each_concurrent(in_flight as usize, |(user, places)| {
             let timed = &timed;
             async move {
@@ -311,8 +303,7 @@ async fn fill_cache(run: &Run, shape: Shape, in_flight: u32) -> anyhow::Result<B
                 Ok(())
             }
         })
-        .await
-        .map_err(anyhow::Error::msg)?;
+        .await?;
     Ok(timed.into_inner())
 }
 
@@ -365,86 +356,68 @@ async fn fill_tree(run: &Run) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn text<T>(result: dbos_client::Result<T>) -> Result<(), String> {
-    result.map(drop).map_err(|error| error.to_string())
-}
-
 fn create(run: Run) -> Operation {
-    Rc::new(move |n| {
-        let tree = run.tree(n);
-        Box::pin(async move { text(tree.create(&format!("/{n}"), Kind::Localized, None).await) })
+    operation(async move |n| {
+        let path = format!("/{n}");
+        run.tree(n).create(&path, Kind::Localized, None).await?;
+        Ok(())
     })
 }
 
 fn delete(run: Run) -> Operation {
-    Rc::new(move |n| {
-        let tree = run.tree(n);
-        Box::pin(async move { text(tree.delete(&format!("/{n}")).await) })
-    })
+    operation(async move |n| Ok(run.tree(n).delete(&format!("/{n}")).await?))
 }
 
 /// Makes files 0, 1, 2, ... for some time; returns how many.
 async fn create_for(run: &Run, in_flight: u32, time: Duration) -> anyhow::Result<u64> {
-    let next = Rc::new(RefCell::new(0));
-    let start = Instant::now();
-    let makers = (0..in_flight).map(|_| {
-        let (next, run) = (next.clone(), run.clone());
-        async move {
-            while start.elapsed() < time && *next.borrow() < DELETED_MAX {
-                let n = *next.borrow();
-                *next.borrow_mut() += 1;
-                run.tree(n)
-                    .create(&format!("/{n}"), Kind::Localized, None)
-                    .await?;
-            }
-            Ok::<_, dbos_client::Error>(())
+    let (next, start) = (Cell::new(0), Instant::now());
+    let make = async |_| {
+        while start.elapsed() < time && next.get() < DELETED_MAX {
+            let n = next.replace(next.get() + 1);
+            let path = format!("/{n}");
+            run.tree(n).create(&path, Kind::Localized, None).await?;
         }
-    });
-    try_join_all(makers).await?;
-    let made = *next.borrow();
-    Ok(made)
+        anyhow::Ok(())
+    };
+    try_join_all((0..in_flight).map(make)).await?;
+    Ok(next.get())
 }
 
 fn writes(run: Run, shape: Shape) -> Operation {
-    Rc::new(move |n| {
+    operation(async move |n| {
         let (tree, layout) = (run.tree(n), run.layout);
-        Box::pin(async move {
-            let data = vec![n as u8; layout.block];
-            let path = |(file, block)| (format!("/{file}"), (block as usize * layout.block) as i64);
-            let places: Vec<(String, i64)> = place(shape, &layout).into_iter().map(path).collect();
-            if let [(path, at)] = &places[..] {
-                return text(tree.write(path, *at, &data).await);
-            }
-            let pieces = places
-                .iter()
-                .map(|(path, at)| (path.as_str(), *at, &data[..]));
-            text(tree.write_many(&pieces.collect::<Vec<_>>()).await)
-        })
+        let data = vec![n as u8; layout.block];
+        let path = |(file, block)| (format!("/{file}"), (block as usize * layout.block) as i64);
+        let places: Vec<(String, i64)> = place(shape, &layout).into_iter().map(path).collect();
+        if let [(path, at)] = &places[..] {
+            tree.write(path, *at, &data).await?;
+            return Ok(());
+        }
+        let pieces = places
+            .iter()
+            .map(|(path, at)| (path.as_str(), *at, &data[..]));
+        tree.write_many(&pieces.collect::<Vec<_>>()).await?;
+        Ok(())
     })
 }
 
 fn reads(run: Run, shape: Shape) -> Operation<Option<Source>> {
-    let run = Rc::new(run);
-    Rc::new(move |n| {
-        let run = run.clone();
-        Box::pin(async move {
-            let places = place(shape, &run.layout);
-            read_blocks(&run, n, places).await.map(Some)
-        })
+    operation(async move |n| {
+        let places = place(shape, &run.layout);
+        read_blocks(&run, n, places).await.map(Some)
     })
 }
 
 /// Blocks of the `n`-th user. Those that are not in memory are asked for together.
-async fn read_blocks(run: &Run, n: u64, places: Vec<(u64, u64)>) -> Result<Source, String> {
+async fn read_blocks(run: &Run, n: u64, places: Vec<(u64, u64)>) -> anyhow::Result<Source> {
     let (tree, layout) = (run.tree(n), run.layout);
     let size = layout.block as i64;
     let mut asked = Vec::new();
     for (file, block) in places {
         let (path, at) = (format!("/{file}"), block as i64 * size);
-        match tree.read_kept(&path, at, size) {
-            Ok(Some(data)) => check_size(&data, layout.block)?,
-            Ok(None) => asked.push((path, at)),
-            Err(error) => return Err(error.to_string()),
+        match tree.read_kept(&path, at, size)? {
+            Some(data) => check_size(&data, layout.block)?,
+            None => asked.push((path, at)),
         }
     }
     if asked.is_empty() {
@@ -453,8 +426,7 @@ async fn read_blocks(run: &Run, n: u64, places: Vec<(u64, u64)>) -> Result<Sourc
     // What is to be kept is read one by one.
     if asked.len() > 1 && !run.client.caches() {
         let places: Vec<_> = asked.iter().map(|(p, at)| (p.as_str(), *at)).collect();
-        let read = tree.read_many(&places, size).await;
-        let read = read.map_err(|error| error.to_string())?;
+        let read = tree.read_many(&places, size).await?;
         read.iter()
             .try_for_each(|data| check_size(data, layout.block))?;
         return Ok(Source::Target);
@@ -466,18 +438,13 @@ async fn read_blocks(run: &Run, n: u64, places: Vec<(u64, u64)>) -> Result<Sourc
     Ok(Source::Target)
 }
 
-async fn read_block(tree: &Tree, path: &str, at: i64, size: usize) -> Result<(), String> {
-    match tree.read(path, at, size as i64).await {
-        Ok(data) => check_size(&data, size),
-        Err(error) => Err(error.to_string()),
-    }
+async fn read_block(tree: &Tree, path: &str, at: i64, size: usize) -> anyhow::Result<()> {
+    check_size(&tree.read(path, at, size as i64).await?, size)
 }
 
-fn check_size(data: &[u8], size: usize) -> Result<(), String> {
-    match data.len() == size {
-        true => Ok(()),
-        false => Err(format!("{} bytes instead of {size}", data.len())),
-    }
+fn check_size(data: &[u8], size: usize) -> anyhow::Result<()> {
+    ensure!(data.len() == size, "{} bytes instead of {size}", data.len());
+    Ok(())
 }
 
 /// Parallel files of a fixed length that operations go through from end to end, again and again.
@@ -492,44 +459,35 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
         write_all(&tree, &path, bytes, layout.request_bytes()).await?;
     }
     let free: Vec<(u32, u64)> = (0..in_flight).map(|stream| (stream, 0)).collect();
-    let free = Rc::new(RefCell::new(free));
-    Ok(Rc::new(move |n| {
-        let (tree, free) = (tree.clone(), free.clone());
-        Box::pin(async move {
-            let taken = free.borrow_mut().pop();
-            let Some((stream, block)) = taken else {
-                return Err("more operations in flight than streams".into());
-            };
-            let (path, at) = (format!("/{stream}"), (block as usize * layout.block) as i64);
-            let bytes = layout.request_bytes();
-            let result = match shape {
-                Shape::SeqRead => read_block(&tree, &path, at, bytes).await,
-                _ => text(tree.write(&path, at, &vec![n as u8; bytes]).await),
-            };
-            let next = (block + layout.request) % layout.blocks;
-            free.borrow_mut().push((stream, next));
-            result
-        })
-    }))
+    let step = async move |n, (stream, block): &mut (u32, u64)| {
+        let (path, at) = (
+            format!("/{stream}"),
+            (*block as usize * layout.block) as i64,
+        );
+        *block = (*block + layout.request) % layout.blocks;
+        let bytes = layout.request_bytes();
+        if shape == Shape::SeqRead {
+            return read_block(&tree, &path, at, bytes).await;
+        }
+        tree.write(&path, at, &vec![n as u8; bytes]).await?;
+        Ok(())
+    };
+    Ok(on_slots(
+        free,
+        "more operations in flight than streams",
+        step,
+    ))
 }
 
 fn aggregate(run: Run) -> Operation {
     let expected = aggregate_sum(run.layout.users * run.layout.files) as i64;
     let user = run.pattern.replace('%', "0");
-    Rc::new(move |_| {
-        let (client, home, user) = (run.client.clone(), run.trees[0].home(), user.clone());
-        Box::pin(async move {
-            let rows = client
-                .read(home, AGGREGATE, &[&home, &user, &(AGGREGATE_MIN as i64)])
-                .await
-                .map_err(|error| error.to_string())?;
-            let sum: Result<i64, _> = dbos_client::first_field(&rows);
-            match sum {
-                Ok(sum) if sum == expected => Ok(()),
-                Ok(sum) => Err(format!("the sum is {sum} instead of {expected}")),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+    operation(async move |_| {
+        let home = run.trees[0].home();
+        let params: dbos_client::Params<'_> = &[&home, &user, &(AGGREGATE_MIN as i64)];
+        let sum: i64 = dbos_client::first_field(&run.client.read(home, AGGREGATE, params).await?)?;
+        ensure!(sum == expected, "the sum is {sum} instead of {expected}");
+        Ok(())
     })
 }
 

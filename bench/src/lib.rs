@@ -28,8 +28,6 @@ pub use report::{BeforeAfter, Cache, Latency, Report, Timed};
 pub use run::{IN_FLIGHT_TRIED, Kind, Options, Progress, Run, clean_up, measure, run};
 pub use target::{PEERS, Target};
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
 /// Equal terms for all: the load generator, the disk's probe and every server that this process starts, PostgreSQL too, get the
 /// short time slices that nodes take for the threads on the way of a commit. So what is measured is the target, not how long the
 /// scheduler lets others finish their slices. To be called before a target is made.
@@ -39,25 +37,4 @@ pub fn shorten_slices() {
             "no short time slices: latencies hold milliseconds of the scheduler: {error}"
         );
     }
-}
-
-/// Open files, as many as this process may have: a node has some for each partition, a peer for each client. What it starts gets the same.
-pub fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let most = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    if let Err(error) = setrlimit(Resource::Nofile, most) {
-        tracing::warn!("open files are bounded by {:?}: {error}", limit.current);
-    }
-}
-
-/// One of `all` by its name on the command line.
-fn named<T: Copy>(all: &[(&str, T)], what: &str, text: &str) -> anyhow::Result<T> {
-    let names = || all.iter().map(|(name, _)| *name).collect::<Vec<_>>();
-    let found = all.iter().find(|(name, _)| *name == text);
-    found
-        .map(|(_, value)| *value)
-        .ok_or_else(|| anyhow::anyhow!("unknown {what} {text:?}: there are {}", names().join(", ")))
 }

@@ -139,7 +139,8 @@ pub struct Measured {
     pub by_source: BySource,
     /// Successful operations that ended within the measured time.
     pub completed: u64,
-    pub elapsed: Duration,
+    /// When the last successful operation ended, from the start of the run.
+    last: Duration,
     /// Successful operations of the whole run, warm-up included.
     pub acknowledged: u64,
     pub errors: u64,
@@ -149,8 +150,22 @@ pub struct Measured {
 }
 
 impl Measured {
-    pub fn throughput_per_s(&self) -> f64 {
-        self.completed as f64 / self.elapsed.as_secs_f64()
+    /// How long the measured time lasted.
+    pub fn elapsed(&self, load: &Load) -> Duration {
+        let exhausted = load
+            .operations_max
+            .is_some_and(|max| self.acknowledged + self.errors >= max);
+        let until_last = self.last.saturating_sub(load.warm_up);
+        // A run that ended because nothing was left is as long as that took.
+        if exhausted && until_last > Duration::ZERO {
+            load.duration.min(until_last)
+        } else {
+            load.duration
+        }
+    }
+
+    pub fn throughput_per_s(&self, load: &Load) -> f64 {
+        self.completed as f64 / self.elapsed(load).as_secs_f64()
     }
 
     /// Operations per second in each whole minute of the measured time.
@@ -164,21 +179,7 @@ impl Measured {
             .map(|steps| steps.iter().sum::<u64>() as f64 / minute.as_secs_f64())
             .collect()
     }
-}
 
-/// What one task or thread saw.
-struct Record {
-    latency: Histogram<u64>,
-    by_source: BySource,
-    completed: u64,
-    acknowledged: u64,
-    errors: u64,
-    first_errors: Vec<String>,
-    timeline: Vec<u64>,
-    last: Duration,
-}
-
-impl Record {
     fn new() -> Self {
         Self {
             latency: Histogram::new_with_max(LATENCY_US_MAX, 3).expect("bounds are constants"),
@@ -249,31 +250,10 @@ impl Record {
             self.timeline[step] += done;
         }
     }
-
-    fn measured(self, load: &Load) -> Measured {
-        let exhausted = load
-            .operations_max
-            .is_some_and(|max| self.acknowledged + self.errors >= max);
-        let until_last = self.last.saturating_sub(load.warm_up);
-        Measured {
-            // A run that ended because nothing was left is as long as that took.
-            elapsed: match exhausted && until_last > Duration::ZERO {
-                true => load.duration.min(until_last),
-                false => load.duration,
-            },
-            latency: self.latency,
-            by_source: self.by_source,
-            completed: self.completed,
-            acknowledged: self.acknowledged,
-            errors: self.errors,
-            first_errors: self.first_errors,
-            timeline: self.timeline,
-        }
-    }
 }
 
 struct Shared {
-    record: RefCell<Record>,
+    record: RefCell<Measured>,
     next: Cell<u64>,
     /// Operations of the open loop that are due.
     due: Arc<Semaphore>,
@@ -287,7 +267,7 @@ where
     Fut: Future<Output = Result<Option<Source>, String>> + 'static,
 {
     let shared = Rc::new(Shared {
-        record: RefCell::new(Record::new()),
+        record: RefCell::new(Measured::new()),
         next: Cell::new(0),
         due: Arc::new(Semaphore::new(0)),
     });
@@ -310,7 +290,7 @@ where
             progress(start.elapsed(), shared.record.borrow().acknowledged);
         }
     }
-    shared.record.replace(Record::new()).measured(&load)
+    shared.record.replace(Measured::new())
 }
 
 /// Threads that go on until they are done or this is dropped, which waits for the operation each of them is at.
@@ -349,12 +329,12 @@ pub(crate) async fn run_threads(load: Load, operations: Vec<ThreadOperation>) ->
         threads.running.push(std::thread::spawn(work));
     }
     drop(ended);
-    let mut all = Record::new();
+    let mut all = Measured::new();
     while let Some(record) = records.recv().await {
         all.merge(record);
     }
     drop(threads);
-    all.measured(&load)
+    all
 }
 
 fn on_thread(
@@ -363,9 +343,9 @@ fn on_thread(
     next: &AtomicU64,
     stop: &AtomicBool,
     mut operation: ThreadOperation,
-) -> Record {
+) -> Measured {
     let end = start + load.warm_up + load.duration;
-    let mut record = Record::new();
+    let mut record = Measured::new();
     loop {
         if load.rate.is_none() && Instant::now() >= end {
             return record;
@@ -449,7 +429,8 @@ mod tests {
         let measured = block_on(run_threads(limited, vec![thread(), thread(), thread()]));
         assert_eq!(measured.acknowledged, 10);
         assert_eq!(measured.timeline.iter().sum::<u64>(), 10);
-        assert!(measured.elapsed < limited.duration, "as long as it took");
+        let elapsed = measured.elapsed(&limited);
+        assert!(elapsed < limited.duration, "as long as it took");
         let measured = block_on(run(limited, |_| async { Ok(None) }, |_, _| ()));
         assert_eq!(measured.acknowledged, 10);
     }
@@ -482,9 +463,9 @@ mod tests {
             duration: Duration::from_secs(150),
             ..load(1, None)
         };
-        let mut record = Record::new();
+        let mut record = Measured::new();
         record.timeline = [vec![9; 20], vec![6; 600], vec![3; 600], vec![1; 310]].concat();
-        assert_eq!(record.measured(&long).per_minute(&long), [60.0, 30.0]);
+        assert_eq!(record.per_minute(&long), [60.0, 30.0]);
     }
 
     #[test]
@@ -498,7 +479,7 @@ mod tests {
 
     #[test]
     fn a_wait_of_minutes_counts_in_full() {
-        let mut record = Record::new();
+        let mut record = Measured::new();
         let ended = Duration::from_secs(300);
         record.add(&load(1, Some(1.0)), Ok(None), Duration::ZERO, ended);
         assert!(record.latency.max() >= 300_000_000);

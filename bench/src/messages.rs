@@ -12,9 +12,7 @@
 //! on their way, not when they have been acknowledged. gRPC and TCP have no such acknowledgement; their requests of one round
 //! are all sent before the first answer is awaited.
 
-use std::cell::RefCell;
 use std::rc::Rc;
-use std::str::FromStr;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -26,7 +24,7 @@ use ipc::{BATCH_MAX, Exchanged, Messages};
 use crate::peers::nats::NatsPost;
 use crate::peers::redis::RedisPost;
 use crate::peers::{Background, rpc, tcp};
-use crate::run::{CALLS_IN_FLIGHT_MAX, Operation, Prepared, expect_equal};
+use crate::run::{CALLS_IN_FLIGHT_MAX, Operation, Prepared, expect_equal, on_slots, operation};
 
 /// The benchmark's own receivers: other mailboxes of the target are left alone.
 const FIRST_RECEIVER: i64 = 1_000_000_000;
@@ -41,6 +39,7 @@ const RECEIVE_MAX: i32 = 1000;
 const RECEIVE_WAIT: Duration = Duration::from_secs(5);
 /// A round that takes longer has failed: somebody does not answer.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
+const NO_PAIR: &str = "more rounds in flight than pairs";
 
 /// What one operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,14 +59,6 @@ impl Shape {
         ("all-to-all", Self::AllToAll),
         ("send-receive", Self::SendReceive),
     ];
-}
-
-impl FromStr for Shape {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<Self> {
-        crate::named(&Self::ALL, "shape", text)
-    }
 }
 
 /// Rounds of messages.
@@ -287,19 +278,12 @@ async fn take(messages: &Messages, mailbox: i64) -> dbos_client::Result<usize> {
 /// Sender n and receiver n share a mailbox that others use too, so a receive may bring another's message: what counts is
 /// that every message is received once.
 fn send_receive(messages: Messages, size: usize) -> Operation {
-    Rc::new(move |n| {
-        let (messages, receiver) = (
-            messages.clone(),
-            FIRST_RECEIVER + (n % RECEIVERS as u64) as i64,
-        );
-        Box::pin(async move {
-            let sent = messages
-                .send(receiver, n as i64, &vec![n as u8; size])
-                .await;
-            sent.map_err(|e| e.to_string())?;
-            let received = take(&messages, receiver).await;
-            received.map(drop).map_err(|e| e.to_string())
-        })
+    operation(async move |n| {
+        let receiver = FIRST_RECEIVER + (n % RECEIVERS as u64) as i64;
+        let data = vec![n as u8; size];
+        messages.send(receiver, n as i64, &data).await?;
+        take(&messages, receiver).await?;
+        Ok(())
     })
 }
 
@@ -315,29 +299,19 @@ async fn rounds(office: Office, spec: Spec) -> anyhow::Result<(Operation, Option
         Shape::AllToAll => None,
         _ => Some(start_responders(office, spec, groups.clone())?),
     };
-    let free = Rc::new(RefCell::new(groups));
-    let operation: Operation = Rc::new(move |_| {
-        let (post, free) = (post.clone(), free.clone());
-        Box::pin(async move {
-            let taken = free.borrow_mut().pop();
-            let Some(group) = taken else {
-                return Err("more rounds in flight than pairs".into());
-            };
-            let result = in_time(round(&*post, &spec, &group)).await;
-            free.borrow_mut().push(group);
-            result
-        })
+    let operation = on_slots(groups, NO_PAIR, async move |_, group: &mut Vec<i64>| {
+        in_time(round(&*post, &spec, group)).await
     });
     Ok((operation, responders))
 }
 
-async fn in_time(round: impl Future<Output = anyhow::Result<()>>) -> Result<(), String> {
+async fn in_time(round: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     match tokio::time::timeout(ROUND_TIMEOUT, round).await {
-        Ok(result) => result.map_err(|error| format!("{error:#}")),
-        Err(_) => Err(format!(
+        Ok(result) => result,
+        Err(_) => bail!(
             "no answer in {} s; on a database each mailbox that waits holds a connection, and connections_max bounds those",
             ROUND_TIMEOUT.as_secs()
-        )),
+        ),
     }
 }
 
@@ -467,19 +441,9 @@ pub(crate) async fn prepare_requests(kind: Requests, spec: Spec) -> anyhow::Resu
         }
         groups.push(group);
     }
-    let free = Rc::new(RefCell::new(groups));
-    let operation: Operation = Rc::new(move |_| {
-        let free = free.clone();
-        Box::pin(async move {
-            let taken = free.borrow_mut().pop();
-            let Some(mut group) = taken else {
-                return Err("more rounds in flight than pairs".into());
-            };
-            let all = try_join_all(group.iter_mut().map(Link::round));
-            let result = in_time(async { all.await.map(drop) }).await;
-            free.borrow_mut().push(group);
-            result
-        })
+    let operation = on_slots(groups, NO_PAIR, async |_, group: &mut Vec<Link>| {
+        let all = try_join_all(group.iter_mut().map(Link::round));
+        in_time(async { all.await.map(drop) }).await
     });
     Ok(Prepared::new(operation, |_| async { Ok(()) }).keep(Some(responder)))
 }

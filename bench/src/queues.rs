@@ -1,7 +1,5 @@
 //! Queues: sending, receiving and acknowledging. Each operation in flight has a queue of its own.
 
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -11,7 +9,7 @@ use ipc::mq::{BATCH_BYTES_MAX, BATCH_MAX, Broker, Queue, QueueSettings, SendOpti
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-use crate::run::{Operation, Prepared, Progress, expect_equal};
+use crate::run::{Operation, Prepared, Progress, expect_equal, on_slots, operation};
 
 /// Messages of one operation, except in the shape `idle`.
 pub const BATCH: usize = 100;
@@ -19,6 +17,7 @@ pub const BATCH: usize = 100;
 pub const SIZE_MAX: usize = BATCH_BYTES_MAX / BATCH;
 const PREFIX: &str = "dbos-bench-";
 const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const ALL_IN_USE: &str = "all queues are in use";
 
 /// What one operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,14 +38,6 @@ impl Shape {
     ];
 }
 
-impl std::str::FromStr for Shape {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<Self> {
-        crate::named(&Self::ALL, "shape", text)
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Spec {
     pub shape: Shape,
@@ -56,24 +47,6 @@ pub struct Spec {
     pub stored: u32,
     /// Waiting consumers in the shape `idle`.
     pub consumers: u32,
-}
-
-/// Runs `cycle` on a slot that no other operation uses meanwhile.
-pub(crate) fn on_slots<S: 'static>(
-    slots: Vec<S>,
-    cycle: impl AsyncFn(&mut S) -> anyhow::Result<()> + 'static,
-) -> Operation {
-    let shared = Rc::new((RefCell::new(slots), cycle));
-    Rc::new(move |_| {
-        let shared = shared.clone();
-        Box::pin(async move {
-            let (slots, cycle) = &*shared;
-            let mut slot = slots.borrow_mut().pop().ok_or("all queues are in use")?;
-            let result = cycle(&mut slot).await;
-            slots.borrow_mut().push(slot);
-            result.map_err(|error| format!("{error:#}"))
-        })
-    })
 }
 
 pub(crate) async fn prepare(
@@ -102,8 +75,8 @@ pub(crate) async fn prepare(
     let (operation, batch) = match spec.shape {
         Shape::Idle => (idle(queues[0].clone(), spec.consumers, payload).await, 1),
         _ => {
-            let operation = async move |queue: &mut Queue| cycle(queue, &payload).await;
-            (on_slots(queues, operation), BATCH as u64)
+            let run = async move |_, queue: &mut Queue| cycle(queue, &payload).await;
+            (on_slots(queues, ALL_IN_USE, run), BATCH as u64)
         }
     };
     Ok(Prepared::new(operation, move |done| async move {
@@ -192,18 +165,13 @@ async fn idle(queue: Queue, consumers: u32, payload: Vec<u8>) -> Operation {
         let (queue, done) = (queue.clone(), done.clone());
         tasks.spawn(async move { while done.send(consume_one(&queue).await).is_ok() {} });
     }
-    let shared = Rc::new((queue, payload, Mutex::new(results), tasks));
-    Rc::new(move |_| {
-        let shared = shared.clone();
-        Box::pin(async move {
-            let (queue, payload, results, _) = &*shared;
-            let round = async {
-                queue.send(&[payload], &SendOptions::default()).await?;
-                let result = tokio::time::timeout(PATIENCE, results.lock().await.recv()).await;
-                result?.context("the consumers have ended")?
-            };
-            round.await.map_err(|error| format!("{error:#}"))
-        })
+    let results = Mutex::new(results);
+    operation(async move |_| {
+        // The consumers end when the operation is dropped.
+        let _consumers = &tasks;
+        queue.send(&[&payload], &SendOptions::default()).await?;
+        let result = tokio::time::timeout(PATIENCE, results.lock().await.recv()).await;
+        result?.context("the consumers have ended")?
     })
 }
 

@@ -9,7 +9,7 @@ use crate::fdatasync::Times;
 use crate::processors::Processors;
 
 /// Fields in the order in which they are printed; null where a field does not apply.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
     pub bench: &'static str,
     pub target: String,
@@ -103,7 +103,7 @@ impl Timed {
 }
 
 /// Percentiles, in the unit of their histogram.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
     pub p50: u64,
     pub p95: u64,

@@ -1,5 +1,6 @@
 //! One benchmark run: set up, load, check, report.
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -84,6 +85,33 @@ type Task<T> = Pin<Box<dyn Future<Output = T>>>;
 
 /// One operation; `n` counts from 0 within a run.
 pub(crate) type Operation<T = ()> = Rc<dyn Fn(u64) -> Task<Result<T, String>>>;
+
+/// The operation that calls `run` with its number. All calls in flight share `run`.
+pub(crate) fn operation<T: 'static>(
+    run: impl AsyncFn(u64) -> anyhow::Result<T> + 'static,
+) -> Operation<T> {
+    let run = Rc::new(run);
+    Rc::new(move |n| {
+        let run = run.clone();
+        Box::pin(async move { (*run)(n).await.map_err(|error| format!("{error:#}")) })
+    })
+}
+
+/// An operation that has one of `slots` to itself while it runs. `exhausted` is its error if no
+/// slot is free.
+pub(crate) fn on_slots<S: 'static>(
+    slots: Vec<S>,
+    exhausted: &'static str,
+    run: impl AsyncFn(u64, &mut S) -> anyhow::Result<()> + 'static,
+) -> Operation {
+    let free = RefCell::new(slots);
+    operation(async move |n| {
+        let mut slot = free.borrow_mut().pop().context(exhausted)?;
+        let result = run(n, &mut slot).await;
+        free.borrow_mut().push(slot);
+        result
+    })
+}
 
 /// A benchmark that is set up on its target.
 pub(crate) struct Prepared {

@@ -5,17 +5,15 @@
 //! reads a key's tasks and counts them by worker.
 
 use std::ops::Range;
-use std::rc::Rc;
-use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use dbos_client::Client;
 use rand::Rng;
 use scheduler::Scheduler;
 use tokio_postgres::types::{FromSqlOwned, ToSql};
 
-use crate::run::{Operation, Prepared, expect_equal};
+use crate::run::{Operation, Prepared, expect_equal, operation};
 
 /// The benchmark's own keys: tasks and workers of the target's users have others, and are left alone.
 const FIRST_KEY: i32 = 1_000_000_000;
@@ -28,6 +26,7 @@ const FILL_ROWS: i32 = 2000;
 const FILL: &str = include_str!("../sql/fill.sql");
 const TWO_KEYS: &str = include_str!("../sql/two_keys.sql");
 const SCAN: &str = include_str!("../sql/scan.sql");
+const NO_SLOT: &str = "no worker has a free slot";
 
 /// What one operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,14 +52,6 @@ impl Policy {
         ("two-keys", Self::TwoKeys),
         ("scan", Self::Scan),
     ];
-}
-
-impl FromStr for Policy {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<Self> {
-        crate::named(&Self::ALL, "policy", text)
-    }
 }
 
 /// A policy and the tables it works on.
@@ -192,28 +183,17 @@ async fn two_keys(client: Client, spec: Spec) -> anyhow::Result<Operation> {
     if spec.keys < 2 {
         bail!("two-keys needs two partition keys");
     }
-    Ok(Rc::new(move |n| {
-        let (client, (key, id)) = (client.clone(), spec.task(n));
-        let over_two = rand::rng().random_bool(spec.multi_partition);
-        let other = match over_two {
-            true => spec.task(n + 1).0,
-            false => key,
+    Ok(operation(async move |n| {
+        let (key, id) = spec.task(n);
+        let rows = if rand::rng().random_bool(spec.multi_partition) {
+            let (other, _) = spec.task(n + 1);
+            client.call(key, CALL, &[&key, &other, &id]).await?
+        } else {
+            let sql = "SELECT sched_fifo($1, $2)";
+            client.call(key, sql, &[&key, &id]).await?
         };
-        Box::pin(async move {
-            let placed = match over_two {
-                true => client.call(key, CALL, &[&key, &other, &id]).await,
-                false => {
-                    client
-                        .call(key, "SELECT sched_fifo($1, $2)", &[&key, &id])
-                        .await
-                }
-            };
-            match placed.and_then(|rows| dbos_client::first_field::<i32>(&rows)) {
-                Ok(worker) if worker >= 0 => Ok(()),
-                Ok(_) => Err("no worker has a free slot".into()),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+        ensure!(dbos_client::first_field::<i32>(&rows)? >= 0, NO_SLOT);
+        Ok(())
     }))
 }
 
@@ -233,15 +213,11 @@ async fn scan(client: Client, spec: Spec) -> anyhow::Result<Operation> {
         }
     };
     all(calls.map(place)).await.context("filling the tables")?;
-    Ok(Rc::new(move |n| {
-        let (client, (key, _)) = (client.clone(), spec.task(n));
-        Box::pin(async move {
-            match client.read(key, SCAN, &[&key]).await {
-                Ok(rows) if rows.len() == 1 => Ok(()),
-                Ok(rows) => Err(format!("{} rows instead of one", rows.len())),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+    Ok(operation(async move |n| {
+        let (key, _) = spec.task(n);
+        let rows = client.read(key, SCAN, &[&key]).await?;
+        ensure!(rows.len() == 1, "{} rows instead of one", rows.len());
+        Ok(())
     }))
 }
 
@@ -250,52 +226,32 @@ fn schedule(
     spec: Spec,
     policy: impl Fn(u64) -> scheduler::Policy + 'static,
 ) -> Operation {
-    Rc::new(move |n| {
-        let (scheduler, policy, (key, id)) = (scheduler.clone(), policy(n), spec.task(n));
-        Box::pin(async move {
-            match scheduler.schedule(policy, key, id).await {
-                Ok(Some(_)) => Ok(()),
-                Ok(None) => Err("no worker has a free slot".into()),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+    operation(async move |n| {
+        let (key, id) = spec.task(n);
+        let worker = scheduler.schedule(policy(n), key, id).await?;
+        worker.map(drop).context(NO_SLOT)
     })
 }
 
 /// Submit, then push to a worker: two calls, one operation.
 fn push(scheduler: Scheduler, spec: Spec) -> Operation {
-    Rc::new(move |n| {
-        let (scheduler, (key, id)) = (scheduler.clone(), spec.task(n));
-        Box::pin(async move {
-            scheduler
-                .submit(key, id, "")
-                .await
-                .map_err(|e| e.to_string())?;
-            match scheduler.push(key, id).await {
-                Ok(Some(_)) => Ok(()),
-                Ok(None) => Err("no worker has a free slot".into()),
-                Err(error) => Err(error.to_string()),
-            }
-        })
+    operation(async move |n| {
+        let (key, id) = spec.task(n);
+        scheduler.submit(key, id, "").await?;
+        scheduler.push(key, id).await?.map(drop).context(NO_SLOT)
     })
 }
 
 /// Submit, then a worker takes what is pending: two calls, one operation.
 fn pull(scheduler: Scheduler, spec: Spec) -> Operation {
-    Rc::new(move |n| {
-        let (scheduler, (key, id)) = (scheduler.clone(), spec.task(n));
+    operation(async move |n| {
+        let (key, id) = spec.task(n);
         let worker = (n / spec.keys as u64 % spec.workers_per_key as u64) as i32;
-        Box::pin(async move {
-            scheduler
-                .submit(key, id, "")
-                .await
-                .map_err(|e| e.to_string())?;
-            scheduler
-                .pull(key, worker, PULL_LIMIT, Duration::ZERO)
-                .await
-                .map(drop)
-                .map_err(|e| e.to_string())
-        })
+        scheduler.submit(key, id, "").await?;
+        scheduler
+            .pull(key, worker, PULL_LIMIT, Duration::ZERO)
+            .await?;
+        Ok(())
     })
 }
 

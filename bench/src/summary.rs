@@ -1,7 +1,7 @@
 //! Fills a report from a run's options and measurements.
 
 use crate::load::{Load, Measured};
-use crate::report::{BeforeAfter, Latency, Report};
+use crate::report::{Latency, Report};
 use crate::{Kind, Options, Target, files, messages, queues, sched, workflow};
 
 /// Bytes of a message or block, messages before their answers, and receivers, where that matters.
@@ -74,8 +74,6 @@ pub(crate) fn report(
     Report {
         bench,
         target: target.name.clone(),
-        target_version: String::new(),
-        transport: None,
         policy,
         shape,
         multi_partition,
@@ -83,26 +81,20 @@ pub(crate) fn report(
         outstanding,
         receivers,
         stored,
-        provenance: None,
-        record_calls: false,
         connections,
         in_flight: load.in_flight,
         rate: load.rate,
         duration_s: load.duration.as_secs_f64(),
-        throughput_per_s: measured.throughput_per_s(),
+        throughput_per_s: measured.throughput_per_s(load),
         per_minute_per_s: Some(measured.per_minute(load))
             .filter(|minutes| minutes.len() > 1)
             .unwrap_or_default(),
         latency_us: Latency::from(&measured.latency),
         errors: measured.errors,
-        retries: None,
-        cache: None,
-        processors: None,
         nodes: target.nodes,
         replicas: target.replicas,
         partitions: target.partitions,
         durability: target.durability.clone(),
-        fdatasync_p50_us: BeforeAfter::default(),
-        fdatasync_p99_us: BeforeAfter::default(),
+        ..Report::default()
     }
 }

@@ -133,6 +133,7 @@ impl Peer {
 }
 
 /// A target that is up.
+#[derive(Default)]
 pub struct Target {
     /// What the user named.
     pub name: String,
@@ -168,8 +169,7 @@ impl Target {
             replicas: Some(replicas),
             partitions: Some(partitions),
             durability: Some(durability.to_string()),
-            peer: None,
-            private: None,
+            ..Self::default()
         }
     }
 
@@ -178,13 +178,7 @@ impl Target {
         Self {
             name: dbos_client::without_password(url),
             urls: vec![url.to_string()],
-            folder: None,
-            nodes: None,
-            replicas: None,
-            partitions: None,
-            durability: None,
-            peer: None,
-            private: None,
+            ..Self::default()
         }
     }
 
@@ -205,10 +199,9 @@ impl Target {
             folder: Some(server.directory().to_path_buf()),
             nodes: Some(1),
             replicas: Some(1),
-            partitions: None,
             durability: Some("fsync".into()),
-            peer: None,
             private: Some(server),
+            ..Self::default()
         })
     }
 
@@ -251,14 +244,12 @@ impl Target {
         Ok(Some(Self {
             // Reports of different machines compare by name: the folder does not matter.
             name: name.split(':').next().unwrap_or(name).to_string(),
-            urls: Vec::new(),
             folder: peer.folder(),
             nodes,
             replicas: nodes,
-            partitions: None,
             durability: durability.map(str::to_string),
             peer: Some(peer),
-            private: None,
+            ..Self::default()
         }))
     }
 

@@ -3,14 +3,12 @@
 //! Transfers: one operation is one call, which moves money within a branch (one partition) or, for a
 //! fraction of the operations, between two branches (two partitions). No money may be made or lost.
 
-use std::rc::Rc;
-
 use anyhow::bail;
 use dbos_client::Client;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use crate::run::{Operation, Prepared};
+use crate::run::{Prepared, operation};
 
 const FILES: [(&str, &str); 1] = [(
     "bench/sql/transfers.sql",
@@ -50,10 +48,7 @@ pub(crate) async fn prepare(
     };
     open(&client, bank).await?;
     let calls = client.clone();
-    let operation: Operation = Rc::new(move |n| {
-        let (client, transfer) = (calls.clone(), bank.transfer(n));
-        Box::pin(async move { transfer.run(&client).await.map_err(|e| e.to_string()) })
-    });
+    let operation = operation(async move |n| Ok(bank.transfer(n).run(&calls).await?));
     Ok(Prepared::conserving(operation, move || check(client, bank)))
 }
 
@@ -66,22 +61,16 @@ pub(crate) async fn prepare_reads(client: Client, accounts: u32) -> anyhow::Resu
     };
     open(&client, bank).await?;
     let reads = client.clone();
-    let operation: Operation = Rc::new(move |n| {
-        let (
-            client,
-            Transfer {
-                branch, account, ..
-            },
-        ) = (reads.clone(), bank.transfer(n));
-        Box::pin(async move {
-            let sql = "SELECT balance FROM bench_account WHERE branch = $1 AND account = $2";
-            let rows = client.read(branch, sql, &[&branch, &account]).await;
-            let rows = rows.map_err(|e| e.to_string())?;
-            match rows.first().map(|row| row.try_get::<_, i64>(0)) {
-                Some(Ok(BALANCE)) if rows.len() == 1 => Ok(()),
-                found => Err(format!("account {account} of branch {branch} is {found:?}")),
-            }
-        })
+    let operation = operation(async move |n| {
+        let Transfer {
+            branch, account, ..
+        } = bank.transfer(n);
+        let sql = "SELECT balance FROM bench_account WHERE branch = $1 AND account = $2";
+        let rows = reads.read(branch, sql, &[&branch, &account]).await?;
+        match rows.first().map(|row| row.try_get::<_, i64>(0)) {
+            Some(Ok(BALANCE)) if rows.len() == 1 => Ok(()),
+            found => bail!("account {account} of branch {branch} is {found:?}"),
+        }
     });
     Ok(Prepared::conserving(operation, move || check(client, bank)))
 }

@@ -138,7 +138,7 @@ fn main() -> ExitCode {
 /// Returns how many faults there are.
 fn run(args: &Args) -> anyhow::Result<usize> {
     bench::shorten_slices();
-    bench::raise_open_files();
+    dbos_operation::inherited::raise_open_files();
     let repository = repository()?;
     if args.render {
         published::render(&repository)?;

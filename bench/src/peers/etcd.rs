@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tonic::transport::Channel;
 
 use super::{Server, command, free_addresses, program, server_folder, version_of};
-use crate::run::{Operation, Prepared, expect_equal};
+use crate::run::{Prepared, expect_equal, operation};
 
 /// Generated from proto/etcd.proto.
 #[allow(clippy::all, missing_docs)]
@@ -83,16 +83,15 @@ pub(crate) async fn prepare(etcd: &Etcd, connections: u32) -> anyhow::Result<Pre
             value: value.clone(),
         })
         .await?;
-    let operation: Operation = std::rc::Rc::new(move |n| {
+    let operation = operation(async move |n| {
         let mut client = clients[(n % clients.len() as u64) as usize].clone();
         let request = PutRequest {
             key: key(n),
             value: value.clone(),
         };
-        Box::pin(async move {
-            let put = client.put(request).await;
-            put.map(drop).map_err(|status| status.message().to_string())
-        })
+        let put = client.put(request).await;
+        put.map(drop)
+            .map_err(|status| anyhow::anyhow!("{}", status.message()))
     });
     Ok(Prepared::new(operation, move |acknowledged| async move {
         let count = RangeRequest {

@@ -246,7 +246,8 @@ impl Root {
                 Shape::SeqWrite | Shape::SeqRead => {
                     let block =
                         step.fetch_add(self.layout.request, Ordering::Relaxed) % self.layout.blocks;
-                    self.stream_step(shape, thread, block, &mut data)
+                    let (reads, path) = (shape == Shape::SeqRead, self.stream(thread));
+                    self.file_blocks(reads, &path, &[(0, block)], &mut data)
                 }
                 Shape::Aggregate => aggregate(&self.folder).and_then(|sum| {
                     let files = self.layout.users * self.layout.files;
@@ -269,25 +270,5 @@ impl Root {
             let path = self.path(user, blocks[0].0);
             self.file_blocks(shape.reads(), &path, blocks, data)
         })
-    }
-
-    fn stream_step(
-        &self,
-        shape: Shape,
-        thread: u32,
-        block: u64,
-        data: &mut [u8],
-    ) -> std::io::Result<()> {
-        let at = block * self.layout.block as u64;
-        let path = self.stream(thread);
-        if shape == Shape::SeqRead {
-            return File::open(path)?.read_exact_at(data, at);
-        }
-        let file = OpenOptions::new().write(true).open(path)?;
-        file.write_all_at(data, at)?;
-        if self.fsync {
-            file.sync_data()?;
-        }
-        Ok(())
     }
 }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-use crate::queues::{BATCH, Shape, Spec, on_slots};
-use crate::run::{Prepared, expect_equal};
+use crate::queues::{ALL_IN_USE, BATCH, Shape, Spec};
+use crate::run::{Prepared, expect_equal, on_slots};
 
 /// A stream with its connection.
 struct Stream {
@@ -32,7 +32,7 @@ pub(crate) async fn prepare(url: &str, spec: Spec, in_flight: u32) -> anyhow::Re
     let names: Vec<String> = streams.iter().map(|stream| stream.name.clone()).collect();
     let client = async_nats::connect(url).await?;
     let payload: Bytes = (0..spec.size).map(|_| rand::random::<u8>()).collect();
-    let operation = on_slots(streams, async move |stream: &mut Stream| {
+    let operation = on_slots(streams, ALL_IN_USE, async move |_, stream: &mut Stream| {
         stream.cycle(&payload).await
     });
     Ok(Prepared::new(operation, move |done| async move {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 
 use super::{Server, command, free_addresses, missing, program, server_folder};
-use crate::run::{Operation, Prepared};
+use crate::run::{Prepared, operation};
 
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const KEY_BYTES: usize = 1024;
@@ -60,19 +60,12 @@ impl Slurm {
         Ok(slurm)
     }
 
-    fn submit(&self) -> Command {
-        let mut submit = command(&self.sbatch);
-        submit.env("SLURM_CONF", &self.config);
-        submit.args(["--quiet", "--output=/dev/null", "--wrap", "true"]);
-        submit.stdout(Stdio::null());
-        submit
-    }
-
     /// Until the controller takes a job.
     fn wait(&self) -> anyhow::Result<()> {
         let start = Instant::now();
         loop {
-            let output = self.submit().output()?;
+            let mut job = submit(&self.sbatch, &self.config);
+            let output = job.stdout(Stdio::null()).output()?;
             if output.status.success() {
                 return Ok(());
             }
@@ -191,18 +184,20 @@ fn configuration(folder: &Path, socket: &Path, controller: &Path) -> anyhow::Res
 
 pub(crate) fn prepare(slurm: &Slurm) -> Prepared {
     let (sbatch, config) = (slurm.sbatch.clone(), slurm.config.clone());
-    let operation: Operation = std::rc::Rc::new(move |_| {
-        let mut submit = command(&sbatch);
-        submit.env("SLURM_CONF", &config);
-        submit.args(["--quiet", "--output=/dev/null", "--wrap", "true"]);
-        let mut submit = tokio::process::Command::from(submit);
-        Box::pin(async move {
-            let output = submit.output().await.map_err(|e| e.to_string())?;
-            match output.status.success() {
-                true => Ok(()),
-                false => Err(String::from_utf8_lossy(&output.stderr).trim().to_string()),
-            }
-        })
+    let operation = operation(async move |_| {
+        let mut job = tokio::process::Command::from(submit(&sbatch, &config));
+        let output = job.output().await?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        anyhow::ensure!(output.status.success(), "{}", said.trim());
+        Ok(())
     });
     Prepared::new(operation, |_| async { Ok(()) })
+}
+
+/// The command that submits a job that does nothing.
+fn submit(sbatch: &Path, config: &Path) -> Command {
+    let mut submit = command(sbatch);
+    submit.env("SLURM_CONF", config);
+    submit.args(["--quiet", "--output=/dev/null", "--wrap", "true"]);
+    submit
 }

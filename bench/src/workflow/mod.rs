@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use self::dequeue::Dispatcher;
 use self::execution::Workflow;
 use self::session::Session;
-use crate::run::{Operation, Prepared, Progress, expect_equal};
+use crate::run::{Prepared, Progress, expect_equal, operation};
 
 /// Steps of a workflow in the shapes `direct` and `queue`.
 const STEPS: u64 = 3;
@@ -51,14 +51,6 @@ impl Shape {
         ("queue", Self::Queue),
         ("step", Self::Step),
     ];
-}
-
-impl std::str::FromStr for Shape {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> anyhow::Result<Self> {
-        crate::named(&Self::ALL, "shape", text)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,10 +113,7 @@ pub(crate) async fn prepare(
     });
 
     let shared = application.clone();
-    let operation: Operation = Rc::new(move |_| {
-        let application = shared.clone();
-        Box::pin(async move { application.operate().await.map_err(|e| format!("{e:#}")) })
-    });
+    let operation = operation(async move |_| shared.operate().await);
     Ok(Prepared::new(operation, move |acknowledged| async move {
         application.verify(&admin, acknowledged).await?;
         tables::clean_up(&admin, spec.stored).await

@@ -144,8 +144,8 @@ fn transfers(args: &BenchArgs) -> Result<Kind> {
     })
 }
 
-fn queue(args: &BenchArgs, shape: &str) -> Result<Kind> {
-    let (shape, size) = (parsed(shape)?, args.size.unwrap_or(256) as usize);
+fn queue(args: &BenchArgs, shape: queues::Shape) -> Result<Kind> {
+    let size = args.size.unwrap_or(256) as usize;
     if size > queues::SIZE_MAX {
         return Err(Failure::usage(format!(
             "--size must be from 1 to {} bytes for queues",
@@ -164,14 +164,14 @@ fn queue(args: &BenchArgs, shape: &str) -> Result<Kind> {
     }))
 }
 
-fn fs(args: &BenchArgs, shape: &str) -> Result<Kind> {
+fn fs(args: &BenchArgs, shape: files::Shape) -> Result<Kind> {
+    let name = args.shape.as_deref().unwrap_or(files::Shape::ALL[0].0);
     let size = args.size.map(|n| n as usize);
-    let most = files::BLOCK_MAX / if shape.contains('x') { files::MIX } else { 1 };
+    let most = files::BLOCK_MAX / if name.contains('x') { files::MIX } else { 1 };
     if size.is_some_and(|size| size > most) {
-        let why = format!("--size must be from 1 to {most} bytes for the shape {shape}");
+        let why = format!("--size must be from 1 to {most} bytes for the shape {name}");
         return Err(Failure::usage(why));
     }
-    let shape = parsed(shape)?;
     Ok(Kind::Fs {
         shape,
         layout: files::Layout::of(shape, size),
@@ -181,16 +181,7 @@ fn fs(args: &BenchArgs, shape: &str) -> Result<Kind> {
 
 /// None for analytics, which is not a load.
 fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
-    let one_of = |flag: &str, given: &Option<String>, known: &[&str]| {
-        let chosen = given.as_deref().unwrap_or(known[0]);
-        match known.contains(&chosen) {
-            true => Ok(chosen.to_string()),
-            false => Err(Failure::usage(format!(
-                "--{flag} {chosen:?}: use {}",
-                known.join(", ")
-            ))),
-        }
-    };
+    let shape = args.shape.as_deref();
     if args
         .rate
         .is_some_and(|rate| !(rate > 0.0 && rate.is_finite()))
@@ -200,26 +191,20 @@ fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
     let kind = match args.kind {
         BenchKind::Analytics => return Ok(None),
         BenchKind::Txn => transfers(args)?,
-        BenchKind::Queue => queue(
-            args,
-            &one_of("shape", &args.shape, &names(&queues::Shape::ALL))?,
-        )?,
+        BenchKind::Queue => queue(args, one_of("shape", shape, &queues::Shape::ALL)?)?,
         BenchKind::Compute => Kind::Compute {
             steps: args.steps.unwrap_or(STEPS),
         },
         BenchKind::Read => Kind::Read {
             accounts: args.accounts.unwrap_or(ACCOUNTS),
         },
-        BenchKind::Workflow => {
-            let shape = one_of("shape", &args.shape, &names(&workflow::Shape::ALL))?;
-            Kind::Workflow(workflow::Spec {
-                shape: parsed(&shape)?,
-                stored: args.stored.unwrap_or(0),
-            })
-        }
+        BenchKind::Workflow => Kind::Workflow(workflow::Spec {
+            shape: one_of("shape", shape, &workflow::Shape::ALL)?,
+            stored: args.stored.unwrap_or(0),
+        }),
         BenchKind::Sched => {
-            let policy = one_of("policy", &args.policy, &names(&sched::Policy::ALL[..5]))?;
-            let spec = sched::Spec::new(parsed(&policy)?);
+            let policy = one_of("policy", args.policy.as_deref(), &sched::Policy::ALL[..5])?;
+            let spec = sched::Spec::new(policy);
             Kind::Sched(sched::Spec {
                 rows_stay: args.keep_rows,
                 keys: args.workers.map_or(spec.keys, |_| 1),
@@ -227,14 +212,8 @@ fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
                 ..spec
             })
         }
-        BenchKind::Ipc => {
-            let shape = one_of("shape", &args.shape, &names(&messages::Shape::ALL))?;
-            ipc(args, parsed(&shape)?)?
-        }
-        BenchKind::Fs => {
-            let shape = one_of("shape", &args.shape, &names(&files::Shape::ALL))?;
-            fs(args, &shape)?
-        }
+        BenchKind::Ipc => ipc(args, one_of("shape", shape, &messages::Shape::ALL)?)?,
+        BenchKind::Fs => fs(args, one_of("shape", shape, &files::Shape::ALL)?)?,
     };
     refuse_other_peer(args)?;
     refuse_without_effect(args, Some(&kind))?;
@@ -338,12 +317,14 @@ fn without_effect(flag: &str) -> Failure {
     Failure::usage(why).hint("`dbos bench --help` says which benchmarks take it")
 }
 
-fn names<T>(known: &[(&'static str, T)]) -> Vec<&'static str> {
-    known.iter().map(|(name, _)| *name).collect()
-}
-
-fn parsed<T: std::str::FromStr<Err = anyhow::Error>>(text: &str) -> Result<T> {
-    text.parse().map_err(|e| Failure::usage(format!("{e:#}")))
+/// The value of `known` that the flag names, or the first if the flag is not given.
+fn one_of<T: Copy>(flag: &str, given: Option<&str>, known: &[(&str, T)]) -> Result<T> {
+    let chosen = given.unwrap_or(known[0].0);
+    let found = known.iter().find(|(name, _)| *name == chosen);
+    found.map(|(_, value)| *value).ok_or_else(|| {
+        let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
+        Failure::usage(format!("--{flag} {chosen:?}: use {}", names.join(", ")))
+    })
 }
 
 fn ipc(args: &BenchArgs, shape: messages::Shape) -> Result<Kind> {
