@@ -29,6 +29,17 @@ pub struct Outcome {
     pub errors: Vec<String>,
 }
 
+impl Outcome {
+    pub fn of_run(run: Run, rows: Vec<Row>, errors: Vec<String>) -> Self {
+        Self {
+            rows,
+            version: run.report.target_version,
+            latency: Some(run.latency),
+            errors,
+        }
+    }
+}
+
 /// `FnMut` is not needed: a point may be run again and again.
 pub type Action = Box<dyn Fn(&mut Systems) -> anyhow::Result<Outcome>>;
 
@@ -55,14 +66,8 @@ impl Load {
                 longer.duration *= 4;
                 (run, errors) = longer.run(systems, &OnceLock::new())?;
             }
-            let mut row = row_of(&run);
-            row.x = x;
-            Ok(Outcome {
-                rows: vec![row],
-                version: run.report.target_version,
-                latency: Some(run.latency),
-                errors,
-            })
+            let rows = vec![row_of(&run, x)];
+            Ok(Outcome::of_run(run, rows, errors))
         })
     }
 
@@ -137,13 +142,13 @@ impl Load {
 }
 
 /// A run as one line, at x = 0.
-fn row_of(run: &Run) -> Row {
+fn row_of(run: &Run, x: f64) -> Row {
     let report = &run.report;
     // Only what is durable depends on the disk.
     let durable = report.durability.as_deref() == Some("fsync");
     let both = |times: bench::BeforeAfter| times.before.zip(times.after).filter(|_| durable);
     Row {
-        x: 0.0,
+        x,
         count: run.latency.len(),
         errors: report.errors,
         value: report.throughput_per_s,

@@ -32,11 +32,7 @@ fn optional<T: ToString, const N: usize>(values: Option<[T; N]>) -> [String; N] 
 
 /// In the order of [`HEADER`].
 fn fields(record: &Record, row: &Row, unit: &str) -> Vec<String> {
-    let status = match &record.status {
-        Status::Ok => "ok".to_string(),
-        Status::NotInstalled(why) => format!("not installed: {why}"),
-        Status::Failed(why) => format!("failed: {why}"),
-    };
+    let status = record.status.text();
     let mut fields = vec![
         record.series.clone(),
         row.x.to_string(),

@@ -8,7 +8,7 @@ use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use crate::action::{Action, Outcome};
-use crate::record::Row;
+use crate::figures::runs;
 
 const CHUNK: usize = 1 << 20;
 /// As many as a parallel file has.
@@ -84,15 +84,6 @@ pub fn loopback(x: f64, duration: Duration) -> Action {
 }
 
 fn outcome(x: f64, chunks: u64, elapsed: Duration, version: &str) -> Outcome {
-    Outcome {
-        rows: vec![Row {
-            x,
-            count: chunks,
-            value: chunks as f64 / elapsed.as_secs_f64(),
-            ..Row::default()
-        }],
-        version: version.into(),
-        latency: None,
-        errors: Vec::new(),
-    }
+    let rate = chunks as f64 / elapsed.as_secs_f64();
+    runs::outcome(chunks, [(x, rate)], version)
 }

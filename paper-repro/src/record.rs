@@ -24,6 +24,16 @@ pub enum Status {
     Failed(String),
 }
 
+impl Status {
+    pub fn text(&self) -> String {
+        match self {
+            Self::Ok => "ok".into(),
+            Self::NotInstalled(why) => format!("not installed: {why}"),
+            Self::Failed(why) => format!("failed: {why}"),
+        }
+    }
+}
+
 /// Operations through a client's cache: so many, and nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Timed {
@@ -143,7 +153,7 @@ impl Spread {
             min: *values.first()?,
             max: *values.last()?,
             runs: values.len(),
-            median: middle(values.into_iter()),
+            median: f64::midpoint(values[(values.len() - 1) / 2], values[values.len() / 2]),
         })
     }
 
@@ -281,24 +291,13 @@ impl Results {
     pub fn missing(&self, series: &str) -> Option<String> {
         let of = |r: &&Record| r.series == series;
         let mut all = self.records.iter().filter(of);
-        match all.clone().any(|r| r.status == Status::Ok) {
-            true => None,
-            false => Some(match all.next().map(|r| &r.status) {
-                Some(Status::NotInstalled(why)) => format!("not installed: {why}"),
-                Some(Status::Failed(why)) => format!("failed: {why}"),
-                _ => "not measured".to_string(),
-            }),
+        if all.clone().any(|r| r.status == Status::Ok) {
+            return None;
         }
-    }
-}
-
-/// The median of values that are sorted: of an even number, the mean of the two in the middle.
-fn middle(sorted: impl Iterator<Item = f64>) -> f64 {
-    let values: Vec<f64> = sorted.collect();
-    let half = values.len() / 2;
-    match values.len() % 2 {
-        1 => values[half],
-        _ => (values[half - 1] + values[half]) / 2.0,
+        Some(
+            all.next()
+                .map_or("not measured".into(), |r| r.status.text()),
+        )
     }
 }
 

@@ -116,7 +116,7 @@ impl Cluster {
         system: &System,
         variant: &str,
         more: &[&str],
-    ) -> anyhow::Result<Self> {
+    ) -> anyhow::Result<(Self, Target)> {
         let System::Cluster {
             nodes,
             partitions,
@@ -148,12 +148,21 @@ impl Cluster {
         let launcher = Launcher::new(&systems.programs.dbos, &systems.folder);
         let ports = (0..PORTS_TRIED).map(|attempt| systems.port + attempt * PORT_STEP);
         let port = launcher.up(&[&flags, more].concat(), ports)?;
-        Ok(Self {
-            launcher,
-            home: systems.folder.clone(),
-            name,
-            urls: (1..=*nodes).map(|node| node_url(port, node)).collect(),
-        })
+        let urls: Vec<String> = (1..=*nodes).map(|node| node_url(port, node)).collect();
+        let (home, shape) = (
+            systems.folder.clone(),
+            [u32::from(*nodes), partitions, *replicas],
+        );
+        let target = Target::cluster(&name, urls.clone(), home.clone(), shape, durability.name());
+        Ok((
+            Self {
+                launcher,
+                home,
+                name,
+                urls,
+            },
+            target,
+        ))
     }
 
     /// Runs `dbos` on this cluster's home; a failure is an error with what it said.
@@ -297,6 +306,17 @@ struct Up {
     cluster: Option<Cluster>,
     used: u64,
     prepared: bool,
+}
+
+impl Up {
+    fn new(target: Target, cluster: Option<Cluster>) -> Self {
+        Self {
+            target,
+            cluster,
+            used: 0,
+            prepared: false,
+        }
+    }
 }
 
 /// Systems that are up. What was started goes on drop.
@@ -447,53 +467,23 @@ impl Systems {
             System::Bindfs { fsync: true } => peer(&in_folder("bindfs-fsync"))?,
             System::Bindfs { fsync: false } => peer(&in_folder("bindfs"))?,
         };
-        Ok(Up {
-            target,
-            cluster: None,
-            used: 0,
-            prepared: false,
-        })
+        Ok(Up::new(target, None))
     }
 
     fn start_cluster(&self, system: &System, variant: &str, flags: &[&str]) -> anyhow::Result<Up> {
-        let System::Cluster {
-            nodes,
-            partitions,
-            replicas,
-            durability,
-        } = system
-        else {
-            bail!("{system:?} is no cluster");
-        };
-        let cluster = Cluster::start(self, system, variant, flags)?;
-        let shape = [
-            u32::from(*nodes),
-            partitions.unwrap_or(self.partitions),
-            *replicas,
-        ];
-        let (urls, folder) = (cluster.urls.clone(), self.folder.clone());
-        Ok(Up {
-            target: Target::cluster(&cluster.name, urls, folder, shape, durability.name()),
-            cluster: Some(cluster),
-            used: 0,
-            prepared: false,
-        })
+        let (cluster, target) = Cluster::start(self, system, variant, flags)?;
+        Ok(Up::new(target, Some(cluster)))
     }
 
     fn start_mount(&self) -> anyhow::Result<Up> {
-        let cluster = Cluster::start(self, &System::one(Durability::Fsync), "mount-", &[])?;
+        let (cluster, _) = Cluster::start(self, &System::one(Durability::Fsync), "mount-", &[])?;
         let point = self.folder.join(MOUNT);
         cluster.mount(&point).inspect_err(|_| cluster.destroy())?;
         let target = Target::peer(&format!("ext4-fsync:{}", point.display()))?;
         let mut target = target.context("there is no peer ext4-fsync")?;
         // The disk is probed beside the mount, not through it.
         target.folder = Some(self.folder.clone());
-        Ok(Up {
-            target,
-            cluster: Some(cluster),
-            used: 0,
-            prepared: false,
-        })
+        Ok(Up::new(target, Some(cluster)))
     }
 
     fn stop_oldest(&mut self) {

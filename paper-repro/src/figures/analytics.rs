@@ -6,11 +6,10 @@ use anyhow::Context;
 
 use super::data::{Data, bars};
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, number, runs};
+use super::{BEYOND, Comparison, Figure, Part, Plan, View, number, runs};
 use crate::action::{Action, block_on};
 use crate::plan::Point;
 use crate::plot::Panel;
-use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
@@ -25,17 +24,12 @@ const MEAN: f64 = QUERIES.len() as f64;
 
 pub const FIGURE: Figure = Figure {
     name: "analytics",
-    aliases: &[],
-    part: Part::Beyond,
     title: "Analytics",
-    claim: "",
-    papers: "",
     differ: "One client runs one query at a time, and both servers may use every core.",
     unit: "million rows/s",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 pub const GROWTH: Figure = Figure {
@@ -77,22 +71,23 @@ fn plan(scale: Scale) -> Plan {
         let action = queries(system, rows(scale), runs::duration(scale, 1000));
         runs::planned(Point::new(series, 0.0, action), Duration::from_secs(4), 0)
     };
-    Plan {
-        ours: format!(
-            "The queries of `dbos bench analytics` over {} rows, on one node and on PostgreSQL. A \
-             run takes the median of at least three executions of each, and checks every answer.",
-            number(rows(scale).into())
-        ),
-        points: [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)]
+    let ours = format!(
+        "The queries of `dbos bench analytics` over {} rows, on one node and on PostgreSQL. A \
+         run takes the median of at least three executions of each, and checks every answer.",
+        number(rows(scale).into())
+    );
+    Plan::new(
+        ours,
+        [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)]
             .map(point)
             .into(),
-        setup_s: 20,
-    }
+        20,
+    )
 }
 
 fn panel(data: &Data<'_>) -> Panel {
     let names = [&QUERIES[..], &["geometric\nmean"]].concat();
-    bars(&names, "million rows/s", data.all(Metric::Value, |_| 1.0))
+    bars(&names, "million rows/s", data.values())
 }
 
 fn view(data: &Data<'_>) -> View {
@@ -134,16 +129,17 @@ fn plan_growth(scale: Scale) -> Plan {
         )
     };
     let (small, large) = (rows(scale), rows(scale) * 10);
-    Plan {
-        ours: format!(
-            "The same queries on one node, over {} rows and then over {}. Equal rates per row mean \
-             linear growth.",
-            number(small.into()),
-            number(large.into())
-        ),
-        points: [(SMALL, small, 14), (LARGE, large, 130)].map(point).into(),
-        setup_s: 3,
-    }
+    let ours = format!(
+        "The same queries on one node, over {} rows and then over {}. Equal rates per row mean \
+         linear growth.",
+        number(small.into()),
+        number(large.into())
+    );
+    Plan::new(
+        ours,
+        [(SMALL, small, 14), (LARGE, large, 130)].map(point).into(),
+        3,
+    )
 }
 
 fn view_growth(data: &Data<'_>) -> View {

@@ -4,8 +4,7 @@ use bench::Kind;
 
 use super::data::{Data, bars};
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, runs};
-use crate::record::Metric;
+use super::{BEYOND, Comparison, Figure, Part, Plan, View, runs};
 use crate::scale::Scale;
 use crate::systems::System;
 
@@ -15,17 +14,13 @@ const STEPS: u32 = 5000;
 
 pub const FIGURE: Figure = Figure {
     name: "cores",
-    aliases: &[],
     part: Part::Speed,
     title: "One core and two",
-    claim: "",
-    papers: "",
     differ: "On a machine with two cores, the load generator takes its time from the event loops.",
     unit: "calls/s",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 fn plan(scale: Scale) -> Plan {
@@ -34,23 +29,19 @@ fn plan(scale: Scale) -> Plan {
         let load = runs::load(System::Cores(cores), kind, 64, duration);
         runs::point(DBOS, f64::from(cores - 1), load, 0).labelled(cores.to_string())
     };
-    Plan {
-        ours: format!(
-            "`dbos bench compute`: a PL/pgSQL loop of {STEPS} steps, with 64 calls in flight over \
-             all partitions of one node."
-        ),
-        points: [1, 2].map(point).into(),
-        setup_s: 3,
-    }
+    let ours = format!(
+        "`dbos bench compute`: a PL/pgSQL loop of {STEPS} steps, with 64 calls in flight over \
+         all partitions of one node."
+    );
+    Plan::new(ours, [1, 2].map(point).into(), 3)
 }
 
 fn view(data: &Data<'_>) -> View {
     let paired = data.paired((DBOS, 1.0), (DBOS, 0.0));
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: times(paired.map(|paired| paired.ratio))
             .map(|ratio| format!("Two event loops run at {ratio} the rate of one.")),
-        panels: vec![bars(&["cores = 1", "cores = 2"], "calls/s", series)],
+        panels: vec![bars(&["cores = 1", "cores = 2"], "calls/s", data.values())],
         comparisons: vec![Comparison {
             topic: Topic::Cores,
             load: "A compute-heavy procedure on two cores".into(),

@@ -4,8 +4,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bench::Kind;
-use bench::sched::{Policy, Spec};
 use serde_json::Value;
 
 use super::{FURTHER, Figure, Part, Plan, chart, runs};
@@ -283,12 +281,7 @@ fn plan_old_versions(scale: Scale) -> Plan {
 fn plan_age(scale: Scale) -> Plan {
     let age = Duration::from_secs(scale.one_of(1, 270));
     let run = |systems: &mut Systems, system: &System, duration| {
-        let load = runs::load(
-            system.clone(),
-            Kind::Sched(Spec::new(Policy::Fifo)),
-            64,
-            duration,
-        );
+        let load = runs::load(system.clone(), runs::fifo(), 64, duration);
         runs::on_new_keys(&load).action(0.0)(systems)
     };
     let points = [(NEW, "new", age / 27), (OLD, "old", age)].map(|(series, name, age)| {

@@ -92,6 +92,11 @@ impl Data<'_> {
         let all = names.map(|name| self.scaled(name, metric, &factor));
         all.filter(|series| !series.points.is_empty()).collect()
     }
+
+    /// Every series, with its values as measured.
+    pub fn values(&self) -> Vec<Series> {
+        self.all(Metric::Value, |_| 1.0)
+    }
 }
 
 /// The one with the lowest median. `None` if any is missing.

@@ -1,11 +1,9 @@
 //! What durability and replication cost the scheduler, beside PostgreSQL and etcd.
 
-use bench::Kind;
-use bench::sched::{Policy, Spec};
-
 use super::data::{Data, bars};
+use super::runs::CONNECTIONS;
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, rounded, runs};
+use super::{BEYOND, Comparison, Figure, Plan, View, rounded, runs};
 use crate::action::Load;
 use crate::plot::Panel;
 use crate::record::Metric;
@@ -26,29 +24,19 @@ const THREE: f64 = 1.0;
 
 pub const FIGURE: Figure = Figure {
     name: "durability",
-    aliases: &[],
-    part: Part::Beyond,
     title: "Durability and replication",
-    claim: "",
-    papers: "",
     differ: "The three nodes share one disk and the same cores.",
     unit: "tasks/s",
     profiled: Some((FSYNC, ONE)),
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 fn plan(scale: Scale) -> Plan {
     let sides = [
-        (
-            MEMORY,
-            ONE,
-            System::one(Memory),
-            runs::CONNECTIONS,
-            IN_FLIGHT,
-        ),
-        (FSYNC, ONE, System::one(Fsync), runs::CONNECTIONS, IN_FLIGHT),
+        (MEMORY, ONE, System::one(Memory), CONNECTIONS, IN_FLIGHT),
+        (FSYNC, ONE, System::one(Fsync), CONNECTIONS, IN_FLIGHT),
         (POSTGRES[0], ONE, System::Postgres, POSTGRES_CONNECTIONS, 16),
         (
             POSTGRES[1],
@@ -57,36 +45,23 @@ fn plan(scale: Scale) -> Plan {
             POSTGRES_CONNECTIONS,
             IN_FLIGHT,
         ),
-        (
-            FSYNC,
-            THREE,
-            System::three(Fsync),
-            runs::CONNECTIONS,
-            IN_FLIGHT,
-        ),
+        (FSYNC, THREE, System::three(Fsync), CONNECTIONS, IN_FLIGHT),
         (ETCD, THREE, System::Peer("etcd"), 1, IN_FLIGHT),
     ];
     let point = |(series, x, system, connections, in_flight)| {
-        let (kind, duration) = (
-            Kind::Sched(Spec::new(Policy::Fifo)),
-            runs::duration(scale, 1200),
-        );
         let load = Load {
             connections,
-            ..runs::load(system, kind, in_flight, duration)
+            ..runs::load(system, runs::fifo(), in_flight, runs::duration(scale, 1200))
         };
         let label = if x == ONE { "one node" } else { "three nodes" };
         runs::scheduling(series, x, load, 400).labelled(label)
     };
-    Plan {
-        ours: format!(
-            "FIFO scheduling with {IN_FLIGHT} calls in flight, one commit per call. PostgreSQL \
-             runs the same procedure with fsync on {POSTGRES_CONNECTIONS} connections, with one or \
-             four calls on each, and the faster way counts. etcd has three members."
-        ),
-        points: sides.map(point).into(),
-        setup_s: 10,
-    }
+    let ours = format!(
+        "FIFO scheduling with {IN_FLIGHT} calls in flight, one commit per call. PostgreSQL \
+         runs the same procedure with fsync on {POSTGRES_CONNECTIONS} connections, with one or \
+         four calls on each, and the faster way counts. etcd has three members."
+    );
+    Plan::new(ours, sides.map(point).into(), 10)
 }
 
 fn view(data: &Data<'_>) -> View {

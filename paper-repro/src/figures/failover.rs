@@ -3,12 +3,10 @@
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use bench::Kind;
 use bench::load::TIMELINE_STEP;
-use bench::sched::{Policy, Spec};
 
 use super::data::{Data, bars};
-use super::{Figure, Part, Plan, View, ranged, rounded, runs};
+use super::{BEYOND, Figure, Plan, View, ranged, rounded, runs};
 use crate::action::Outcome;
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series, XAxis};
@@ -31,26 +29,17 @@ const EVENTS: [(&str, u16, f64); 4] = [
 pub const FIGURE: Figure = Figure {
     name: "failover",
     aliases: &["recovery"],
-    part: Part::Beyond,
     title: "Failover",
-    claim: "",
-    papers: "",
     differ: "A killed process closes its sockets at once. A machine that loses power does not.",
     unit: "tasks/s",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 fn run(systems: &mut Systems) -> anyhow::Result<Outcome> {
     let cluster = systems.cluster(&System::three(Fsync))?;
-    let load = runs::load(
-        System::three(Fsync),
-        Kind::Sched(Spec::new(Policy::Fifo)),
-        64,
-        LENGTH,
-    );
+    let load = runs::load(System::three(Fsync), runs::fifo(), 64, LENGTH);
     let disturb = |start: Instant, _: &AtomicBool| {
         EVENTS.into_iter().try_for_each(|(verb, node, share)| {
             std::thread::sleep(LENGTH.mul_f64(share).saturating_sub(start.elapsed()));
@@ -66,12 +55,8 @@ fn run(systems: &mut Systems) -> anyhow::Result<Outcome> {
         value: *count as f64 / step,
         ..Row::default()
     });
-    Ok(Outcome {
-        rows: rows.collect(),
-        version: run.report.target_version,
-        latency: Some(run.latency),
-        errors,
-    })
+    let rows = rows.collect();
+    Ok(Outcome::of_run(run, rows, errors))
 }
 
 /// The longest time in which no call was acknowledged, in seconds.
@@ -82,14 +67,14 @@ fn longest_gap(rows: &[Row]) -> f64 {
 
 fn plan(_: Scale) -> Plan {
     let point = Point::new(SERIES, 0.0, Box::new(run));
-    Plan {
-        ours: "Three replicated nodes with fsync schedule tasks with 64 calls in flight. Node 1 \
-               and then node 2 are killed with SIGKILL and restarted. A run fails unless every \
-               acknowledged task is in the tables. The plot shows the run with the median pause."
-            .into(),
-        points: vec![runs::planned(point, LENGTH.mul_f64(1.2), 1500)],
-        setup_s: 3,
-    }
+    let ours = "Three replicated nodes with fsync schedule tasks with 64 calls in flight. Node 1 \
+        and then node 2 are killed with SIGKILL and restarted. A run fails unless every \
+        acknowledged task is in the tables. The plot shows the run with the median pause.";
+    Plan::new(
+        ours,
+        vec![runs::planned(point, LENGTH.mul_f64(1.2), 1500)],
+        3,
+    )
 }
 
 fn view(data: &Data<'_>) -> View {

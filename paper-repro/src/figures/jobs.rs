@@ -9,11 +9,10 @@ use anyhow::{Context, ensure};
 
 use super::data::{Data, bars};
 use super::view::times;
-use super::{Figure, Part, Plan, View, rounded, runs};
+use super::{BEYOND, Figure, Plan, View, rounded, runs};
 use crate::action::Action;
 use crate::plan::Point;
 use crate::plot::Panel;
-use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
@@ -27,17 +26,13 @@ const COMMANDS: [(&str, u32); 3] = [("true", 800), ("sleep 0.01", 640), ("sleep 
 pub const FIGURE: Figure = Figure {
     name: "jobs",
     aliases: &["sched-tasks"],
-    part: Part::Beyond,
     title: "Real jobs",
-    claim: "",
-    papers: "",
     differ: "xargs records nothing and survives nothing. It shows how fast this machine starts \
              processes.",
     unit: "tasks/s",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 fn scheduled(x: f64, command: &'static str, tasks: u32) -> Action {
@@ -96,14 +91,11 @@ fn plan(scale: Scale) -> Plan {
             points.push(runs::planned(point, time, extra_ms).labelled(command));
         }
     }
-    Plan {
-        ours: format!(
-            "`dbos run --array` runs processes on one worker with {SLOTS} slots. The time counts \
-             from the submission to the end of the last task, and every state change is durable."
-        ),
-        points,
-        setup_s: 2,
-    }
+    let ours = format!(
+        "`dbos run --array` runs processes on one worker with {SLOTS} slots. The time counts \
+         from the submission to the end of the last task, and every state change is durable."
+    );
+    Plan::new(ours, points, 2)
 }
 
 fn view(data: &Data<'_>) -> View {
@@ -116,12 +108,15 @@ fn view(data: &Data<'_>) -> View {
             ratio(2.0)?
         ))
     };
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: summary(),
         panels: vec![Panel {
             x_label: "command of each task",
-            ..bars(&COMMANDS.map(|(command, _)| command), "tasks/s", series)
+            ..bars(
+                &COMMANDS.map(|(command, _)| command),
+                "tasks/s",
+                data.values(),
+            )
         }],
         ..View::default()
     }

@@ -17,7 +17,7 @@ use super::{FURTHER, Figure, Plan, Table, View, rounded, runs};
 use crate::action::{Action, Outcome};
 use crate::plan::Point;
 use crate::plot::{Panel, Series, XAxis};
-use crate::record::{Metric, Row, Spread};
+use crate::record::{Row, Spread};
 use crate::scale::Scale;
 use crate::systems::{System, Systems};
 
@@ -143,11 +143,7 @@ fn kinds() -> [Kind; 3] {
             pairs: 1,
             receivers: 1,
         }),
-        Kind::Fs {
-            shape: write,
-            layout: Layout::of(write, Some(4096)),
-            cache_bytes: 0,
-        },
+        runs::files(write, Layout::of(write, Some(4096))),
     ]
 }
 
@@ -171,12 +167,7 @@ fn action(kind: Kind, length: Duration) -> Action {
         if let Some(first) = rows.first_mut() {
             first.errors = run.report.errors;
         }
-        Ok(Outcome {
-            rows,
-            version: run.report.target_version,
-            latency: Some(run.latency),
-            errors,
-        })
+        Ok(Outcome::of_run(run, rows, errors))
     })
 }
 
@@ -233,10 +224,7 @@ fn view(data: &Data<'_>) -> View {
     };
     View {
         summary: (!sentences.is_empty()).then(|| sentences.join(" ")),
-        panels: vec![
-            panel("MiB", data.all(Metric::Value, |_| 1.0)),
-            panel("operations/s", rates),
-        ],
+        panels: vec![panel("MiB", data.values()), panel("operations/s", rates)],
         table: Some(Table {
             head: vec!["Load", "Part of the memory", "MiB"],
             rows,

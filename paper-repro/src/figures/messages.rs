@@ -125,15 +125,11 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
             points.push(runs::over(*transport, point));
         }
     }
-    Plan {
-        ours: "The paper's cases, on one node with memory durability. A message is a row, and \
-               one transaction sends a batch or a fan-out. DBOS and gRPC (tonic) run over TCP and \
-               over a Unix socket, and DBOS also over shared memory. \
-               Throughput counts the payload of both directions."
-            .into(),
-        points,
-        setup_s: 2,
-    }
+    let ours = "The paper's cases, on one node with memory durability. A message is a row, and \
+        one transaction sends a batch or a fan-out. DBOS and gRPC (tonic) run over TCP and \
+        over a Unix socket, and DBOS also over shared memory. \
+        Throughput counts the payload of both directions.";
+    Plan::new(ours, points, 2)
 }
 
 /// `paper` has the x and the ratio to gRPC's throughput of each value that the paper states.

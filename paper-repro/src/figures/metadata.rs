@@ -124,15 +124,12 @@ fn plan_names(scale: Scale) -> Plan {
         let point = Point::new(PROCESSES, x, processes(x, shape, duration));
         points.push(runs::planned(point, duration, 0).labelled(label));
     }
-    Plan {
-        ours: format!(
-            "{THREADS} clients create or delete empty files of {THREADS} users. The node has \
-             memory durability, and ext4 does not sync. The mean latency is {THREADS} divided by \
-             the rate."
-        ),
-        points,
-        setup_s: 2,
-    }
+    let ours = format!(
+        "{THREADS} clients create or delete empty files of {THREADS} users. The node has \
+         memory durability, and ext4 does not sync. The mean latency is {THREADS} divided by \
+         the rate."
+    );
+    Plan::new(ours, points, 2)
 }
 
 fn names_table(data: &Data<'_>) -> Table {
@@ -185,12 +182,11 @@ fn view_names(data: &Data<'_>) -> View {
             times(ratio(1.0, CALLS))?,
         ))
     };
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: summary(),
         panels: vec![Panel {
             title: "Throughput of 40 clients",
-            ..bars(&["create", "delete"], "files/s", series)
+            ..bars(&["create", "delete"], "files/s", data.values())
         }],
         checks: vec![
             check(0.0, "rate ÷ that of touch", PROCESSES),
@@ -222,17 +218,14 @@ fn plan_aggregate(scale: Scale) -> Plan {
             0,
         )
     };
-    Plan {
-        ours: format!(
-            "{} files in {} directories, of which half have at least 20 KB; one client. The \
-             statement is bench/sql/aggregate.sql, and the walk is bench/src/peers/tree_walk.rs. \
-             Every answer is checked.",
-            rounded((layout.users * layout.files) as f64),
-            layout.users
-        ),
-        points: systems.map(point).into(),
-        setup_s: 4,
-    }
+    let ours = format!(
+        "{} files in {} directories, of which half have at least 20 KB; one client. The \
+         statement is bench/sql/aggregate.sql, and the walk is bench/src/peers/tree_walk.rs. \
+         Every answer is checked.",
+        rounded((layout.users * layout.files) as f64),
+        layout.users
+    );
+    Plan::new(ours, systems.map(point).into(), 4)
 }
 
 fn view_aggregate(data: &Data<'_>) -> View {

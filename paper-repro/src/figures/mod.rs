@@ -33,7 +33,7 @@ mod papers;
 mod parallel_files;
 mod pgbench;
 mod random_blocks;
-mod runs;
+pub mod runs;
 mod scheduler;
 mod scheduling;
 mod services;
@@ -109,12 +109,27 @@ impl Plan {
     }
 }
 
+/// Default fields for a figure that the papers do not have.
+const BEYOND: Figure = Figure {
+    name: "",
+    aliases: &[],
+    part: Part::Beyond,
+    title: "",
+    claim: "",
+    papers: "",
+    differ: "",
+    unit: "tasks/s",
+    profiled: None,
+    optional: false,
+    plan: |_| Plan::new("", Vec::new(), 0),
+    view: |_| View::default(),
+};
+
 /// Default fields for the figures outside the default report.
 const FURTHER: Figure = Figure {
     part: Part::Further,
     differ: "Clients and servers share the cores.",
-    unit: "tasks/s",
-    ..cores::FIGURE
+    ..BEYOND
 };
 
 /// In the order in which they run and appear.

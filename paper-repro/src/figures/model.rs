@@ -9,12 +9,11 @@ use std::sync::OnceLock;
 use anyhow::{Context, ensure};
 use bench::Kind;
 use bench::messages;
-use bench::sched::{Policy, Spec};
 use dbos_client::Transport;
 
 use super::data::{Data, lines};
 use super::view::cell;
-use super::{Figure, Part, Plan, Table, View, papers, parallel_files, rounded, runs};
+use super::{BEYOND, Figure, Part, Plan, Table, View, papers, parallel_files, rounded, runs};
 use crate::action::{LONGEST, Load, Outcome};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series};
@@ -44,20 +43,16 @@ const DISK: &str = "disk, MiB/s";
 
 pub const FIGURE: Figure = Figure {
     name: "model",
-    aliases: &[],
     part: Part::Model,
     title: "Model: larger clusters",
-    claim: "",
-    papers: "",
     differ: "Nothing here was measured beyond one machine. The model assumes an even load, clients \
              on other machines, and the same cost per operation at every size. It leaves out \
              heartbeats and connections between all pairs of nodes, hot keys, and compaction in \
              long runs, so its rates are upper bounds.",
     unit: "CPU µs at x=0; event loop µs at 1; network bytes at 2; disk bytes at 3",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 /// What one operation uses, on all nodes together.
@@ -162,7 +157,7 @@ fn measure(systems: &mut Systems, load: &Load) -> anyhow::Result<Outcome> {
 }
 
 fn plan(scale: Scale) -> Plan {
-    let fifo = Kind::Sched(Spec::new(Policy::Fifo));
+    let fifo = runs::fifo();
     let transfer = Kind::Txn {
         multi_partition: 1.0,
         accounts: 1000,
@@ -197,19 +192,16 @@ fn plan(scale: Scale) -> Plan {
     let writers: f64 = 4.0;
     let disk = Point::new(DISK, writers, probe::disk(writers, duration));
     points.push(runs::planned(disk, duration, 0));
-    Plan {
-        ours: format!(
-            "Each operation runs at full load over TCP, while the nodes' CPU time, the loopback's \
-             bytes and the nodes' disk writes are counted. A modelled machine has the paper's \
-             {MACHINE_CORES} cores and 25 Gbit/s, with this machine's speed per core and one disk \
-             like this one. Each resource allows its capacity divided by the cost of an operation, \
-             and the lowest bound counts. A cluster has at most 1,024 partitions, so at most that \
-             many event loops lead one. The price is an assumed ${DOLLARS_PER_CORE_HOUR} per \
-             core-hour."
-        ),
-        points,
-        setup_s: 6,
-    }
+    let ours = format!(
+        "Each operation runs at full load over TCP, while the nodes' CPU time, the loopback's \
+         bytes and the nodes' disk writes are counted. A modelled machine has the paper's \
+         {MACHINE_CORES} cores and 25 Gbit/s, with this machine's speed per core and one disk \
+         like this one. Each resource allows its capacity divided by the cost of an operation, \
+         and the lowest bound counts. A cluster has at most 1,024 partitions, so at most that \
+         many event loops lead one. The price is an assumed ${DOLLARS_PER_CORE_HOUR} per \
+         core-hour."
+    );
+    Plan::new(ours, points, 6)
 }
 
 fn row(operation: &str, cost: Cost, disk_bytes_s: f64) -> Vec<String> {

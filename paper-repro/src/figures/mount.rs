@@ -4,9 +4,8 @@ use bench::files::{Layout, Shape};
 
 use super::data::{Data, bars};
 use super::view::times;
-use super::{Figure, Part, Plan, View, runs};
+use super::{BEYOND, Figure, Plan, View, runs};
 use crate::plot::Panel;
-use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::System;
 
@@ -24,18 +23,14 @@ const SHAPES: [(&str, Shape); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "mount",
-    aliases: &[],
-    part: Part::Beyond,
     title: "The mount",
-    claim: "",
-    papers: "",
     differ: "bindfs cannot sync a directory, so it has no durable create. Reads may come from the \
              page cache. The figure `mount-peers` compares with MooseFS and SeaweedFS.",
     unit: "operations/s",
-    profiled: None,
     optional: true,
     plan,
     view,
+    ..BEYOND
 };
 
 fn plan(scale: Scale) -> Plan {
@@ -56,14 +51,11 @@ fn plan(scale: Scale) -> Plan {
             }
         }
     }
-    Plan {
-        ours: format!(
-            "{THREADS} threads use system calls on `dbos fs mount` of one node with fsync. Each \
-             operation opens and closes its file, and each change is synced."
-        ),
-        points,
-        setup_s: 3,
-    }
+    let ours = format!(
+        "{THREADS} threads use system calls on `dbos fs mount` of one node with fsync. Each \
+         operation opens and closes its file, and each change is synced."
+    );
+    Plan::new(ours, points, 3)
 }
 
 fn view(data: &Data<'_>) -> View {
@@ -78,7 +70,6 @@ fn view(data: &Data<'_>) -> View {
             ratio(3.0, BINDFS)?,
         ))
     };
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: summary(),
         headline: ratio(0.0, EXT4).map(|ratio| {
@@ -86,7 +77,11 @@ fn view(data: &Data<'_>) -> View {
         }),
         panels: vec![Panel {
             log_y: true,
-            ..bars(&SHAPES.map(|(label, _)| label), "operations/s", series)
+            ..bars(
+                &SHAPES.map(|(label, _)| label),
+                "operations/s",
+                data.values(),
+            )
         }],
         ..View::default()
     }

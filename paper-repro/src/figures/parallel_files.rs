@@ -7,7 +7,7 @@ use dbos_client::Transport;
 use super::data::{Data, bars, lines};
 use super::view::Bound::AtLeast;
 use super::view::{NEARLY, Topic, times};
-use super::{Check, Comparison, Figure, Part, Plan, View, rounded, runs};
+use super::{BEYOND, Check, Comparison, Figure, Part, Plan, View, rounded, runs};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series};
 use crate::probe;
@@ -68,14 +68,12 @@ pub const OF_DISK: Figure = Figure {
     aliases: &["fs-parallel"],
     part: Part::Speed,
     title: "Parallel writes against the disk",
-    claim: "",
-    papers: "",
     differ: "The node writes each block twice: to its log and to its table.",
     unit: "MiB/s",
     profiled: Some((WRITE, FEW as f64)),
-    optional: false,
     plan: plan_disk,
     view: view_disk,
+    ..BEYOND
 };
 
 fn file_mib(scale: Scale) -> u64 {
@@ -123,17 +121,18 @@ fn plan_clients(scale: Scale) -> Plan {
     let points = clients.flat_map(|count| both(scale, &System::one(Memory), count, count));
     let (x, duration) = (f64::from(FEW), runs::duration(scale, 500));
     let loopback = Point::new(LOOPBACK, x, probe::loopback(x, duration));
-    Plan {
-        ours: format!(
-            "One node with memory durability. Each client reads or writes its own file of {} MiB \
-             in blocks of 8 KB, a MiB per transaction, over TCP.",
-            file_mib(scale)
-        ),
-        points: points
+    let ours = format!(
+        "One node with memory durability. Each client reads or writes its own file of {} MiB \
+         in blocks of 8 KB, a MiB per transaction, over TCP.",
+        file_mib(scale)
+    );
+    Plan::new(
+        ours,
+        points
             .chain([runs::planned(loopback, duration, 0)])
             .collect(),
-        setup_s: 5,
-    }
+        5,
+    )
 }
 
 fn view_clients(data: &Data<'_>) -> View {
@@ -194,14 +193,11 @@ fn plan_nodes(scale: Scale) -> Plan {
         };
         both(scale, &system, FEW, count)
     });
-    Plan {
-        ours: format!(
-            "The load of Figure 11 with {FEW} clients. Each cluster has {partitions} partitions, \
-             one copy of each, and memory durability."
-        ),
-        points: points.collect(),
-        setup_s: 20,
-    }
+    let ours = format!(
+        "The load of Figure 11 with {FEW} clients. Each cluster has {partitions} partitions, \
+         one copy of each, and memory durability."
+    );
+    Plan::new(ours, points.collect(), 20)
 }
 
 fn view_nodes(data: &Data<'_>) -> View {
@@ -235,23 +231,24 @@ fn plan_disk(scale: Scale) -> Plan {
     let (x, duration) = (f64::from(FEW), runs::duration(scale, 1500));
     let load = runs::load(System::one(Fsync), large_writes(), FEW, duration);
     let disk = Point::new(DISK, x, probe::disk(x, duration));
-    Plan {
-        ours: format!(
-            "{FEW} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
-             one node with fsync. As many threads write files of that size to the same disk, with \
-             an fdatasync after each pass."
-        ),
-        points: vec![
+    let ours = format!(
+        "{FEW} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
+         one node with fsync. As many threads write files of that size to the same disk, with \
+         an fdatasync after each pass."
+    );
+    Plan::new(
+        ours,
+        vec![
             runs::point(WRITE, x, load, 700),
             runs::planned(disk, duration, 0),
         ],
-        setup_s: 3,
-    }
+        3,
+    )
 }
 
 fn view_disk(data: &Data<'_>) -> View {
     let paired = data.paired((WRITE, f64::from(FEW)), (DISK, f64::from(FEW)));
-    let mut series = data.all(Metric::Value, |_| 1.0);
+    let mut series = data.values();
     let points = series.iter_mut().flat_map(|series| &mut series.points);
     points.for_each(|(x, _)| *x = 0.0);
     View {

@@ -7,16 +7,15 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bench::Kind;
 use bench::peers::NotInstalled;
-use bench::sched::{Policy, Spec};
+use bench::sched::Spec;
 use dbos_client::{Client, first_field, local_postgres};
 
 use super::data::{Data, lines};
 use super::view::{Topic, times};
-use super::{Comparison, Figure, Part, Plan, View, runs};
+use super::{BEYOND, Comparison, Figure, Part, Plan, View, runs};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
 use crate::programs;
-use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::{System, Systems};
@@ -32,17 +31,13 @@ const COUNT: &str = "SELECT count(*) FROM task WHERE p_key = $1 AND task_id >= $
 
 pub const FIGURE: Figure = Figure {
     name: "pgbench",
-    aliases: &[],
     part: Part::Speed,
     title: "Scheduling through pgbench",
-    claim: "",
-    papers: "",
     differ: "pgbench neither pipelines calls nor knows which event loop owns a key.",
     unit: "tasks/s",
-    profiled: None,
-    optional: false,
     plan,
     view,
+    ..BEYOND
 };
 
 /// The number that follows `label` in pgbench's output.
@@ -56,13 +51,8 @@ fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
 
 /// Installs the scheduler and registers workers on new keys, by a very short benchmark.
 fn prepare(systems: &mut Systems, system: &System) -> anyhow::Result<(Spec, String)> {
-    let kind = Kind::Sched(Spec::new(Policy::Fifo));
-    let load = runs::on_new_keys(&runs::load(
-        system.clone(),
-        kind,
-        1,
-        Duration::from_millis(10),
-    ));
+    let load = runs::load(system.clone(), runs::fifo(), 1, Duration::from_millis(10));
+    let load = runs::on_new_keys(&load);
     let (run, errors) = load.run(systems, &OnceLock::new())?;
     ensure!(errors.is_empty(), "{}", errors.join("; "));
     match load.kind {
@@ -136,26 +126,22 @@ fn plan(scale: Scale) -> Plan {
             points.push(runs::planned(point, Duration::from_secs(seconds), 500));
         }
     }
-    Plan {
-        ours: format!(
-            "pgbench calls sched_fifo as a prepared statement, for {seconds} s on each of \
-             8, 32 and 128 connections over Unix sockets. The tables must have every task that it reports."
-        ),
-        points,
-        setup_s: 4,
-    }
+    let ours = format!(
+        "pgbench calls sched_fifo as a prepared statement, for {seconds} s on each of \
+         8, 32 and 128 connections over Unix sockets. The tables must have every task that it reports."
+    );
+    Plan::new(ours, points, 4)
 }
 
 fn view(data: &Data<'_>) -> View {
     let best = data.best(DBOS).zip(data.best(POSTGRES));
     let paired = best.and_then(|(ours, theirs)| data.paired(ours, theirs));
     let ratio = times(paired.map(|paired| paired.ratio));
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: best.zip(ratio).map(|(((_, ours), (_, theirs)), ratio)| {
             format!("DBOS with {ours} clients runs at {ratio} PostgreSQL with {theirs}.")
         }),
-        panels: vec![lines(("clients", &CLIENTS), "tasks/s", series)],
+        panels: vec![lines(("clients", &CLIENTS), "tasks/s", data.values())],
         comparisons: vec![Comparison {
             topic: Topic::Scheduling,
             load: "FIFO through pgbench, fsync".into(),

@@ -57,16 +57,13 @@ fn plan(scale: Scale) -> Plan {
             points.push(runs::point(series, x, load, 400).labelled(label));
         }
     }
-    Plan {
-        ours: format!(
-            "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node with \
-             memory durability runs an operation as one transaction, without the client's cache. \
-             ext4 gets an open per file and a pread or pwrite per block, in its page cache.",
-            layout.files, layout.blocks
-        ),
-        points,
-        setup_s: 35,
-    }
+    let ours = format!(
+        "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node with \
+         memory durability runs an operation as one transaction, without the client's cache. \
+         ext4 gets an open per file and a pread or pwrite per block, in its page cache.",
+        layout.files, layout.blocks
+    );
+    Plan::new(ours, points, 35)
 }
 
 /// The read at `first` and the write after it.

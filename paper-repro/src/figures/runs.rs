@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bench::files::{Layout, Shape};
-use bench::sched::Spec;
+use bench::sched::{Policy, Spec};
 use bench::{Kind, Latency, Processors};
 use dbos_client::Transport;
 use serde::Deserialize;
@@ -164,4 +164,9 @@ pub fn bench(command: &mut Command, x: f64) -> anyhow::Result<Outcome> {
     outcome.rows[0].latency = Some(report.latency_us);
     outcome.rows[0].processors = report.processors;
     Ok(outcome)
+}
+
+/// FIFO scheduling with the benchmark's default keys and workers.
+pub fn fifo() -> Kind {
+    Kind::Sched(Spec::new(Policy::Fifo))
 }

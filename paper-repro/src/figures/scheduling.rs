@@ -56,15 +56,12 @@ fn plan(scale: Scale) -> Plan {
             points.push(runs::scheduling(series, f64::from(*count), load, 300));
         }
     }
-    Plan {
-        ours: format!(
-            "One node with memory durability and 8,000 workers on 40 keys. Each dot has more \
-             schedulers, from 1 to {}, and each scheduler keeps one call in flight.",
-            schedulers[schedulers.len() - 1]
-        ),
-        points,
-        setup_s: 2,
-    }
+    let ours = format!(
+        "One node with memory durability and 8,000 workers on 40 keys. Each dot has more \
+         schedulers, from 1 to {}, and each scheduler keeps one call in flight.",
+        schedulers[schedulers.len() - 1]
+    );
+    Plan::new(ours, points, 2)
 }
 
 /// Throughput and latency at each number of schedulers.

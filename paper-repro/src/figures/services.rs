@@ -4,9 +4,9 @@ use bench::{Kind, queues, workflow};
 
 use super::data::{Data, bars};
 use super::view::times;
-use super::{Figure, Part, Plan, View, runs};
+use super::{BEYOND, Figure, Plan, View, runs};
 use crate::action::Load;
-use crate::plot::{Panel, XAxis};
+use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
@@ -33,16 +33,12 @@ const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
 pub const TRANSFERS: Figure = Figure {
     name: "cross-partition",
     aliases: &["transfers", "transfers-few"],
-    part: Part::Beyond,
     title: "Transactions across partitions",
-    claim: "",
-    papers: "",
     differ: "PostgreSQL has no partitions, so the share does not matter to it.",
     unit: "transfers/s",
-    profiled: None,
-    optional: false,
     plan: plan_transfers,
     view: view_transfers,
+    ..BEYOND
 };
 
 pub const QUEUES: Figure = Figure {
@@ -97,16 +93,13 @@ fn plan_transfers(scale: Scale) -> Plan {
             points.push(runs::point(series, x, load, 300).labelled(label));
         }
     }
-    Plan {
-        ours: format!(
-            "Transfers among 10,000 accounts, with 64 calls in flight. A share of them spans two \
-             of the node's {} partitions, and uses two-phase commit. The sum of all balances is \
-             checked after each run.",
-            scale.partitions()
-        ),
-        points,
-        setup_s: 4,
-    }
+    let ours = format!(
+        "Transfers among 10,000 accounts, with 64 calls in flight. A share of them spans two \
+         of the node's {} partitions, and uses two-phase commit. The sum of all balances is \
+         checked after each run.",
+        scale.partitions()
+    );
+    Plan::new(ours, points, 4)
 }
 
 fn view_transfers(data: &Data<'_>) -> View {
@@ -119,13 +112,15 @@ fn view_transfers(data: &Data<'_>) -> View {
             times(data.ratio((DBOS, 4.0), (POSTGRES, 4.0)))?,
         ))
     };
-    let series = data.all(Metric::Value, |_| 1.0);
     View {
         summary: summary(),
         panels: vec![Panel {
             x_label: "transfers that span two partitions",
-            x: XAxis::Categories(SHARES.map(|(label, _)| label.into()).into()),
-            ..bars(&[], "transfers/s", series)
+            ..bars(
+                &SHARES.map(|(label, _)| label),
+                "transfers/s",
+                data.values(),
+            )
         }],
         ..View::default()
     }
@@ -149,13 +144,9 @@ fn plan_queues(scale: Scale) -> Plan {
             points.push(runs::point(series, x, load, 200).labelled(label));
         }
     }
-    Plan {
-        ours: "Each client has a queue of its own. It sends, receives and acknowledges batches of \
-               100 messages of 256 bytes."
-            .into(),
-        points,
-        setup_s: 4,
-    }
+    let ours = "Each client has a queue of its own. It sends, receives and acknowledges batches of \
+        100 messages of 256 bytes.";
+    Plan::new(ours, points, 4)
 }
 
 fn view_queues(data: &Data<'_>) -> View {
@@ -186,13 +177,9 @@ fn plan_workflows(scale: Scale) -> Plan {
             points.push(runs::point(series, x, load, 700).labelled(label));
         }
     }
-    Plan {
-        ours: "64 clients send the statements of DBOS Transact for Python. A workflow has three \
-               steps. A queued one is also enqueued and dequeued, and its result is read."
-            .into(),
-        points,
-        setup_s: 4,
-    }
+    let ours = "64 clients send the statements of DBOS Transact for Python. A workflow has three \
+        steps. A queued one is also enqueued and dequeued, and its result is read.";
+    Plan::new(ours, points, 4)
 }
 
 fn view_workflows(data: &Data<'_>) -> View {
@@ -205,7 +192,7 @@ fn view_workflows(data: &Data<'_>) -> View {
             ratio(2.0)?
         ))
     };
-    let series = data.all(Metric::Value, |_| 1.0);
+    let series = data.values();
     View {
         summary: summary(),
         panels: vec![bars(
