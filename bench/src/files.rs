@@ -460,10 +460,8 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
     }
     let free: Vec<(u32, u64)> = (0..in_flight).map(|stream| (stream, 0)).collect();
     let step = async move |n, (stream, block): &mut (u32, u64)| {
-        let (path, at) = (
-            format!("/{stream}"),
-            (*block as usize * layout.block) as i64,
-        );
+        let path = format!("/{stream}");
+        let at = (*block as usize * layout.block) as i64;
         *block = (*block + layout.request) % layout.blocks;
         let bytes = layout.request_bytes();
         if shape == Shape::SeqRead {
@@ -472,11 +470,8 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
         tree.write(&path, at, &vec![n as u8; bytes]).await?;
         Ok(())
     };
-    Ok(on_slots(
-        free,
-        "more operations in flight than streams",
-        step,
-    ))
+    let exhausted = "more operations in flight than streams";
+    Ok(on_slots(free, exhausted, step))
 }
 
 fn aggregate(run: Run) -> Operation {

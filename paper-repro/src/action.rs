@@ -141,7 +141,7 @@ impl Load {
     }
 }
 
-/// A run as one line, at x = 0.
+/// A run as one line.
 fn row_of(run: &Run, x: f64) -> Row {
     let report = &run.report;
     // Only what is durable depends on the disk.

@@ -294,10 +294,8 @@ impl Results {
         if all.clone().any(|r| r.status == Status::Ok) {
             return None;
         }
-        Some(
-            all.next()
-                .map_or("not measured".into(), |r| r.status.text()),
-        )
+        let first = all.next();
+        Some(first.map_or("not measured".into(), |r| r.status.text()))
     }
 }
 

@@ -149,20 +149,16 @@ impl Cluster {
         let ports = (0..PORTS_TRIED).map(|attempt| systems.port + attempt * PORT_STEP);
         let port = launcher.up(&[&flags, more].concat(), ports)?;
         let urls: Vec<String> = (1..=*nodes).map(|node| node_url(port, node)).collect();
-        let (home, shape) = (
-            systems.folder.clone(),
-            [u32::from(*nodes), partitions, *replicas],
-        );
+        let home = systems.folder.clone();
+        let shape = [u32::from(*nodes), partitions, *replicas];
         let target = Target::cluster(&name, urls.clone(), home.clone(), shape, durability.name());
-        Ok((
-            Self {
-                launcher,
-                home,
-                name,
-                urls,
-            },
-            target,
-        ))
+        let cluster = Self {
+            launcher,
+            home,
+            name,
+            urls,
+        };
+        Ok((cluster, target))
     }
 
     /// Runs `dbos` on this cluster's home; a failure is an error with what it said.

@@ -76,13 +76,8 @@ fn plan(scale: Scale) -> Plan {
          run takes the median of at least three executions of each, and checks every answer.",
         number(rows(scale).into())
     );
-    Plan::new(
-        ours,
-        [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)]
-            .map(point)
-            .into(),
-        20,
-    )
+    let points = [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)].map(point);
+    Plan::new(ours, points.into(), 20)
 }
 
 fn panel(data: &Data<'_>) -> Panel {
@@ -135,11 +130,8 @@ fn plan_growth(scale: Scale) -> Plan {
         number(small.into()),
         number(large.into())
     );
-    Plan::new(
-        ours,
-        [(SMALL, small, 14), (LARGE, large, 130)].map(point).into(),
-        3,
-    )
+    let points = [(SMALL, small, 14), (LARGE, large, 130)].map(point);
+    Plan::new(ours, points.into(), 3)
 }
 
 fn view_growth(data: &Data<'_>) -> View {

@@ -70,11 +70,8 @@ fn plan(_: Scale) -> Plan {
     let ours = "Three replicated nodes with fsync schedule tasks with 64 calls in flight. Node 1 \
         and then node 2 are killed with SIGKILL and restarted. A run fails unless every \
         acknowledged task is in the tables. The plot shows the run with the median pause.";
-    Plan::new(
-        ours,
-        vec![runs::planned(point, LENGTH.mul_f64(1.2), 1500)],
-        3,
-    )
+    let points = vec![runs::planned(point, LENGTH.mul_f64(1.2), 1500)];
+    Plan::new(ours, points, 3)
 }
 
 fn view(data: &Data<'_>) -> View {

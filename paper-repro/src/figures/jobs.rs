@@ -108,15 +108,12 @@ fn view(data: &Data<'_>) -> View {
             ratio(2.0)?
         ))
     };
+    let series = data.values();
     View {
         summary: summary(),
         panels: vec![Panel {
             x_label: "command of each task",
-            ..bars(
-                &COMMANDS.map(|(command, _)| command),
-                "tasks/s",
-                data.values(),
-            )
+            ..bars(&COMMANDS.map(|(command, _)| command), "tasks/s", series)
         }],
         ..View::default()
     }

@@ -70,6 +70,7 @@ fn view(data: &Data<'_>) -> View {
             ratio(3.0, BINDFS)?,
         ))
     };
+    let series = data.values();
     View {
         summary: summary(),
         headline: ratio(0.0, EXT4).map(|ratio| {
@@ -77,11 +78,7 @@ fn view(data: &Data<'_>) -> View {
         }),
         panels: vec![Panel {
             log_y: true,
-            ..bars(
-                &SHAPES.map(|(label, _)| label),
-                "operations/s",
-                data.values(),
-            )
+            ..bars(&SHAPES.map(|(label, _)| label), "operations/s", series)
         }],
         ..View::default()
     }

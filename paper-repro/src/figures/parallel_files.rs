@@ -126,13 +126,8 @@ fn plan_clients(scale: Scale) -> Plan {
          in blocks of 8 KB, a MiB per transaction, over TCP.",
         file_mib(scale)
     );
-    Plan::new(
-        ours,
-        points
-            .chain([runs::planned(loopback, duration, 0)])
-            .collect(),
-        5,
-    )
+    let points = points.chain([runs::planned(loopback, duration, 0)]);
+    Plan::new(ours, points.collect(), 5)
 }
 
 fn view_clients(data: &Data<'_>) -> View {
@@ -236,14 +231,11 @@ fn plan_disk(scale: Scale) -> Plan {
          one node with fsync. As many threads write files of that size to the same disk, with \
          an fdatasync after each pass."
     );
-    Plan::new(
-        ours,
-        vec![
-            runs::point(WRITE, x, load, 700),
-            runs::planned(disk, duration, 0),
-        ],
-        3,
-    )
+    let points = vec![
+        runs::point(WRITE, x, load, 700),
+        runs::planned(disk, duration, 0),
+    ];
+    Plan::new(ours, points, 3)
 }
 
 fn view_disk(data: &Data<'_>) -> View {

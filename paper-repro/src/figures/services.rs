@@ -112,15 +112,12 @@ fn view_transfers(data: &Data<'_>) -> View {
             times(data.ratio((DBOS, 4.0), (POSTGRES, 4.0)))?,
         ))
     };
+    let series = data.values();
     View {
         summary: summary(),
         panels: vec![Panel {
             x_label: "transfers that span two partitions",
-            ..bars(
-                &SHARES.map(|(label, _)| label),
-                "transfers/s",
-                data.values(),
-            )
+            ..bars(&SHARES.map(|(label, _)| label), "transfers/s", series)
         }],
         ..View::default()
     }

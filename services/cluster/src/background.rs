@@ -145,18 +145,15 @@ async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Res
 async fn job_worker_id(scheduler: &Scheduler, node: u16) -> Result<Option<i32>> {
     let sql = "SELECT max(worker_id) FROM sched.worker WHERE pool = $1 AND name = $2";
     let name = format!("node-{node}");
-    let rows = scheduler.client().read(POOL, sql, &[&POOL, &name]).await;
-    Ok(first_field(&rows?)?)
+    let rows = scheduler.client().read(POOL, sql, &[&POOL, &name]).await?;
+    Ok(first_field(&rows)?)
 }
 
 /// A worker that is shutting down is registered with no slots.
 async fn accepts_tasks(scheduler: &Scheduler, id: i32) -> Result<bool> {
     let sql = "SELECT slots FROM worker WHERE p_key = $1 AND worker_id = $2 AND slots > 0";
-    Ok(!scheduler
-        .client()
-        .read(KEY, sql, &[&KEY, &id])
-        .await?
-        .is_empty())
+    let rows = scheduler.client().read(KEY, sql, &[&KEY, &id]).await?;
+    Ok(!rows.is_empty())
 }
 
 /// Removes the row that a killed worker left, so that it is not mistaken for the new worker's.

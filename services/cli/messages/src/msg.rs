@@ -126,11 +126,8 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
             messages.acknowledge(receiver, up_to).await?;
             let unread = messages.unread(receiver).await?;
             let text = format!("{unread} messages are left for {receiver}");
-            report(
-                json,
-                json!({"receiver_id": receiver, "unread": unread}),
-                text,
-            );
+            let result = json!({"receiver_id": receiver, "unread": unread});
+            report(json, result, text);
             Ok(())
         }
         MsgCommand::Unread { json } => {

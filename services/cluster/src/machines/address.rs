@@ -1,6 +1,6 @@
 //! The address of a machine: a host name or an IP address, and perhaps a port.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs, UdpSocket};
 use std::str::FromStr;
 
 use dbos_operation::{Failure, Result, cannot, notify};

@@ -14,14 +14,11 @@ const DUPLICATES: [&str; 2] = [sqlstate::DUPLICATE_OBJECT, sqlstate::DUPLICATE_D
 /// does not need it, because any unknown name reaches `dbos` there.
 pub async fn set_up(administrator: &Client) -> Result<()> {
     create(administrator, include_str!("worker_role.sql")).await?;
-    match administrator
-        .read_all(HAS_MAINTENANCE_DATABASE, &[])
-        .await?
-        .is_empty()
-    {
-        true => create(administrator, "CREATE DATABASE postgres").await,
-        false => Ok(()),
+    let found = administrator.read_all(HAS_MAINTENANCE_DATABASE, &[]).await;
+    if found?.is_empty() {
+        create(administrator, "CREATE DATABASE postgres").await?;
     }
+    Ok(())
 }
 
 async fn create(administrator: &Client, sql: &str) -> Result<()> {

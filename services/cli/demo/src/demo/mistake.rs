@@ -9,10 +9,8 @@ use super::questions::show;
 /// Returns the number of restored rows, or none if they differ from those that were deleted.
 pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i64>> {
     let before = checksum(sql).await?;
-    let stamp: i64 = sql
-        .query_one("SELECT stamp FROM dbos.clock", &[])
-        .await?
-        .get(0);
+    let clock = sql.query_one("SELECT stamp FROM dbos.clock", &[]).await?;
+    let stamp: i64 = clock.get(0);
     println!("Someone forgets a WHERE clause. The old rows stay readable for five minutes.");
     show(sql, "DELETE FROM shop.sale;").await?;
     show(sql, "SELECT count(*) AS sales_now FROM shop.sale;").await?;

@@ -129,12 +129,8 @@ impl Pipeline {
 
     /// The first row of a query whose parameter is the job's id.
     pub async fn one_row(&self, sql: &str) -> Result<tokio_postgres::Row> {
-        let first = self
-            .client
-            .read_all(sql, &[&self.job_id])
-            .await?
-            .into_iter()
-            .next();
+        let rows = self.client.read_all(sql, &[&self.job_id]).await?;
+        let first = rows.into_iter().next();
         first.ok_or_else(|| Failure::new(format!("this query returned no row:\n{sql}")))
     }
 }

@@ -96,11 +96,10 @@ async fn share(
     rights: &[Right],
     as_json: bool,
 ) -> Result<()> {
-    let shared = match kind {
-        Kind::Queue => broker.share_queue(name, role, rights).await,
-        Kind::Topic => broker.share_topic(name, role, rights).await,
+    match kind {
+        Kind::Queue => broker.share_queue(name, role, rights).await?,
+        Kind::Topic => broker.share_topic(name, role, rights).await?,
     };
-    shared?;
     let (kind, rights): (_, Vec<_>) = (kind.name(), rights.iter().map(|own| own.name()).collect());
     let text = match rights.is_empty() {
         true => format!("role {role} has no share of {kind} {name}"),

@@ -18,17 +18,16 @@ use std::time::Duration;
 use cli_console::TargetArgs;
 use cli_console::output::late_spinner;
 use dbos_client::{Options, Params, field};
-use dbos_operation::service::client_with;
+use dbos_operation::service::{self, client_with};
 use dbos_operation::{Failure, Result};
 use ipc::mq::Broker;
 use serde_json::Value;
 
 async fn broker(target: &TargetArgs) -> Result<Broker> {
     let options = Options {
-        application_name: "dbos".into(),
         // A failover must not end a pipeline or a consumer.
         deadline: Duration::from_secs(60),
-        ..Options::default()
+        ..service::options()
     };
     client_with(target, options).await.map(Broker::new)
 }
@@ -37,7 +36,7 @@ async fn broker(target: &TargetArgs) -> Result<Broker> {
 async fn rows(broker: &Broker, query: &str, params: Params<'_>) -> Result<Vec<Value>> {
     let _progress = late_spinner("counting messages");
     let sql = format!("SELECT row_to_json(r)::text FROM ({query}) r");
-    let found = broker.client().read_all(&sql, params).await;
+    let found = broker.client().read_all(&sql, params).await?;
     let parse = |row| serde_json::from_str(field(row, 0)?).map_err(Failure::new);
-    found?.iter().map(parse).collect()
+    found.iter().map(parse).collect()
 }

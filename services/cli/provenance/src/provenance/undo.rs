@@ -128,10 +128,8 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
 async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
     let mut since = args.since;
     if let (None, Some((pool, id))) = (since, args.job) {
-        since = client
-            .query_opt(SUBMITTED, &[&pool, &id])
-            .await?
-            .map(|row| row.get(0));
+        let row = client.query_opt(SUBMITTED, &[&pool, &id]).await?;
+        since = row.map(|row| row.get(0));
     }
     let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
     Ok(Request {
