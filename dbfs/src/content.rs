@@ -103,14 +103,7 @@ impl Tree {
         T: for<'a> FromSql<'a>,
     {
         let sql = format!("SELECT {procedure}($1, $2, $3, $4, $5, $6)");
-        let Place { parent, name, .. } = place;
-        let rows = self
-            .at_home(
-                &sql,
-                &[&self.home, &self.user, parent, name, &offset, &data],
-            )
-            .await?;
-        first_field(&rows)
+        first_field(&self.at_place(&sql, place, &[&offset, &data]).await?)
     }
 
     /// Reads up to `length` bytes from `offset`; fewer at the end of the file. All of one version of the file.
@@ -247,20 +240,15 @@ impl Tree {
             Kind::Parallel => "SELECT dbfs_truncate_parallel($1, $2, $3, $4, $5)",
             _ => "SELECT dbfs_truncate($1, $2, $3, $4, $5)",
         };
-        let Place { parent, name, .. } = place;
-        self.at_home(sql, &[&self.home, &self.user, parent, name, &size])
-            .await
-            .map(drop)
+        self.at_place(sql, place, &[&size]).await.map(drop)
     }
 
     /// Cuts a file's content into blocks of another size, in bytes. 54000 if it has more than [`WRITE_MAX`] bytes: copy it
     /// into a new file, and rename that.
     pub async fn set_block_size(&self, path: &str, block_size: i32) -> Result<()> {
-        let Place { parent, name, .. } = Place::parse(path)?;
+        let place = Place::parse(path)?;
         let sql = "SELECT dbfs_set_block_size($1, $2, $3, $4, $5)";
-        self.at_home(sql, &[&self.home, &self.user, &parent, &name, &block_size])
-            .await
-            .map(drop)
+        self.at_place(sql, &place, &[&block_size]).await.map(drop)
     }
 }
 

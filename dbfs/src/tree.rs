@@ -336,7 +336,12 @@ impl Tree {
     }
 
     /// As [`Tree::at_home`], of a procedure whose first parameters are the home, the user, and what is at `place`.
-    async fn at_place(&self, sql: &str, place: &Place<'_>, more: Params<'_>) -> Result<Vec<Row>> {
+    pub(crate) async fn at_place(
+        &self,
+        sql: &str,
+        place: &Place<'_>,
+        more: Params<'_>,
+    ) -> Result<Vec<Row>> {
         let first: Params<'_> = &[&self.home, &self.user, &place.parent, &place.name];
         self.at_home(sql, &[first, more].concat()).await
     }

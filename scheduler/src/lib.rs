@@ -86,28 +86,15 @@ impl Scheduler {
     /// Chooses a worker and places a new task on it. `None`: no worker of this key has a free slot; nothing was changed.
     /// 23505: a task of this id exists.
     pub async fn schedule(&self, policy: Policy, key: i32, task_id: i64) -> Result<Option<i32>> {
-        let rows = match policy {
-            Policy::Fifo => {
-                self.client
-                    .call(key, "SELECT sched_fifo($1, $2)", &[&key, &task_id])
-                    .await
-            }
-            Policy::LeastLoaded => {
-                self.client
-                    .call(key, "SELECT sched_least_loaded($1, $2)", &[&key, &task_id])
-                    .await
-            }
-            Policy::Locality { shard } => {
-                self.client
-                    .call(
-                        key,
-                        "SELECT sched_locality($1, $2, $3)",
-                        &[&key, &task_id, &shard],
-                    )
-                    .await
-            }
+        let (sql, params): (&str, Params<'_>) = match &policy {
+            Policy::Fifo => ("SELECT sched_fifo($1, $2)", &[&key, &task_id]),
+            Policy::LeastLoaded => ("SELECT sched_least_loaded($1, $2)", &[&key, &task_id]),
+            Policy::Locality { shard } => (
+                "SELECT sched_locality($1, $2, $3)",
+                &[&key, &task_id, shard],
+            ),
         };
-        let worker: i32 = first_field(&rows?)?;
+        let worker: i32 = self.value(key, sql, params).await?;
         Ok((worker >= 0).then_some(worker))
     }
 
@@ -126,21 +113,14 @@ impl Scheduler {
         };
         let sql = "SELECT sched_place($1, $2, $3, $4, $5)";
         let params: Params<'_> = &[&key, &task_id, &command, &name, &shard];
-        let worker: i32 = first_field(&self.client.call(key, sql, params).await?)?;
+        let worker: i32 = self.value(key, sql, params).await?;
         Ok((worker >= 0).then_some(worker))
     }
 
     /// Queues a task that no policy places. False: a task of this id exists already.
     pub async fn submit(&self, key: i32, task_id: i64, command: &str) -> Result<bool> {
-        let rows = self
-            .client
-            .call(
-                key,
-                "SELECT sched_submit($1, $2, $3)",
-                &[&key, &task_id, &command],
-            )
-            .await?;
-        first_field(&rows)
+        let sql = "SELECT sched_submit($1, $2, $3)";
+        self.value(key, sql, &[&key, &task_id, &command]).await
     }
 
     /// Places a submitted task on a worker with a url and a free slot. The caller then calls that url, so that the worker pulls it at
@@ -192,13 +172,9 @@ impl Scheduler {
         task_id: i64,
         exit_code: i32,
     ) -> Result<bool> {
+        let sql = "SELECT sched_finish($1, $2, $3, $4)";
         let params: Params<'_> = &[&key, &worker_id, &task_id, &exit_code];
-        first_field(
-            &self
-                .client
-                .call(key, "SELECT sched_finish($1, $2, $3, $4)", params)
-                .await?,
-        )
+        self.value(key, sql, params).await
     }
 
     /// Waits up to `wait` for a task's end: its exit code, `None` if it has not ended. [`NOT_THERE`]: there is no such task.
@@ -221,14 +197,13 @@ impl Scheduler {
     /// false if the task had ended. [`NOT_THERE`]: there is no such task.
     pub async fn cancel(&self, key: i32, task_id: i64) -> Result<bool> {
         let sql = "SELECT sched_cancel($1, $2)";
-        first_field(&self.client.call(key, sql, &[&key, &task_id]).await?)
+        self.value(key, sql, &[&key, &task_id]).await
     }
 
     /// Returns those of a worker's `tasks` that were cancelled or deleted, and frees their slots.
     pub async fn check_in(&self, key: i32, worker_id: i32, tasks: &[i64]) -> Result<Vec<i64>> {
         let sql = "SELECT sched_check_in($1, $2, $3)";
-        let params: Params<'_> = &[&key, &worker_id, &tasks];
-        first_field(&self.client.call(key, sql, params).await?)
+        self.value(key, sql, &[&key, &worker_id, &tasks]).await
     }
 
     /// When a worker last showed that it lives; `None`: it is not registered.
@@ -262,14 +237,13 @@ impl Scheduler {
             url,
         } = worker;
         let params: Params<'_> = &[key, worker_id, slots, shard, url];
-        first_field(&self.client.call(*key, sql, params).await?)
+        self.value(*key, sql, params).await
     }
 
     /// Removes a worker that was seen at `last_seen` and not since; its tasks wait again. False: there is none such.
     pub async fn expire(&self, key: i32, worker_id: i32, last_seen: SystemTime) -> Result<bool> {
         let sql = "SELECT sched_expire($1, $2, $3)";
-        let params: Params<'_> = &[&key, &worker_id, &last_seen];
-        first_field(&self.client.call(key, sql, params).await?)
+        self.value(key, sql, &[&key, &worker_id, &last_seen]).await
     }
 
     /// A worker says that it lives, and reaps those of its key that do not, as [`Scheduler::reap`]; nobody if `dead_after_s` is
@@ -282,18 +256,14 @@ impl Scheduler {
         dead_after_s: Option<f64>,
     ) -> Result<Option<i32>> {
         let sql = "SELECT sched_heartbeat($1, $2, $3)";
-        let params: Params<'_> = &[&key, &worker_id, &dead_after_s];
-        first_field(&self.client.call(key, sql, params).await?)
+        self.value(key, sql, &[&key, &worker_id, &dead_after_s])
+            .await
     }
 
     /// A worker takes no more tasks, and may end those that it runs. Returns how many tasks wait for another.
     pub async fn drain(&self, key: i32, worker_id: i32) -> Result<i32> {
-        first_field(
-            &self
-                .client
-                .call(key, "SELECT sched_drain($1, $2)", &[&key, &worker_id])
-                .await?,
-        )
+        let sql = "SELECT sched_drain($1, $2)";
+        self.value(key, sql, &[&key, &worker_id]).await
     }
 
     /// A worker that was to take no more takes tasks again. It runs `tasks`; what else it has got waits again. Returns how many
@@ -307,27 +277,27 @@ impl Scheduler {
     ) -> Result<Option<i32>> {
         let sql = "SELECT sched_resume($1, $2, $3, $4)";
         let params: Params<'_> = &[&key, &worker_id, &slots, &tasks];
-        first_field(&self.client.call(key, sql, params).await?)
+        self.value(key, sql, params).await
     }
 
     /// A worker leaves. Returns how many of its tasks wait again.
     pub async fn leave(&self, key: i32, worker_id: i32) -> Result<i32> {
-        first_field(
-            &self
-                .client
-                .call(key, "SELECT sched_leave($1, $2)", &[&key, &worker_id])
-                .await?,
-        )
+        let sql = "SELECT sched_leave($1, $2)";
+        self.value(key, sql, &[&key, &worker_id]).await
     }
 
     /// Removes workers of a key not seen for `timeout_s` seconds. Returns how many tasks wait again.
     pub async fn reap(&self, key: i32, timeout_s: f64) -> Result<i32> {
-        first_field(
-            &self
-                .client
-                .call(key, "SELECT sched_reap($1, $2)", &[&key, &timeout_s])
-                .await?,
-        )
+        let sql = "SELECT sched_reap($1, $2)";
+        self.value(key, sql, &[&key, &timeout_s]).await
+    }
+
+    /// Calls a procedure that returns one value.
+    async fn value<T>(&self, key: i32, sql: &str, params: Params<'_>) -> Result<T>
+    where
+        T: for<'a> FromSql<'a>,
+    {
+        first_field(&self.client.call(key, sql, params).await?)
     }
 }
 
