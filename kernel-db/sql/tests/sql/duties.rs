@@ -55,7 +55,9 @@ fn the_table_with_the_option_lists_the_opt_outs() {
     assert_eq!(visible(&mut db), Ok(1));
     db.run("CREATE TABLE c.second (LIKE c.r) WITH (dbos.opt_outs = 'known')")
         .unwrap();
-    assert_eq!(refused(&mut db), "55000");
+    let error = visible(&mut db).unwrap_err();
+    assert_eq!(error.sqlstate(), "55000");
+    assert!(error.message().contains("second"), "{error}");
     db.run("ALTER TABLE c.second RESET (dbos.opt_outs)")
         .unwrap();
     assert_eq!(visible(&mut db), Ok(1));
@@ -74,8 +76,8 @@ fn released_opt_outs_are_enforced_before_and_after_the_option_can_be_stored() {
         db.fails("CREATE TABLE t () WITH (dbos.cluster_local)"),
         "55000"
     );
-    db.run("ALTER TABLE governance.opt_out RESET (dbos.opt_outs)")
-        .unwrap();
+    let reset = "ALTER TABLE governance.opt_out RESET (dbos.opt_outs)";
+    assert_eq!(db.fails(reset), "55000");
     assert!(!stored(&db).contains("opt_outs") && !stored(&db).contains("cluster_local"));
     assert_eq!(visible(&mut db), Ok(1));
     db.protocol = 14;
@@ -139,6 +141,24 @@ fn a_backup_skips_the_rows_of_cluster_local_tables_and_a_restore_drops_them() {
             None,
         ];
         assert_eq!(drops, expected);
+    }
+}
+
+#[test]
+fn no_foreign_key_references_a_cluster_local_table() {
+    let mut db = Database::with(
+        "CREATE TABLE parent (k int PRIMARY KEY);
+         CREATE TABLE child (k int PRIMARY KEY CONSTRAINT link REFERENCES parent)",
+    );
+    let set = "ALTER TABLE parent SET (dbos.cluster_local = true)";
+    assert_eq!(db.fails(set), "55000");
+    db.run("ALTER TABLE child DROP CONSTRAINT link").unwrap();
+    db.run(set).unwrap();
+    for sql in [
+        "ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES parent",
+        "CREATE TABLE other (k int PRIMARY KEY REFERENCES parent)",
+    ] {
+        assert_eq!(db.fails(sql), "55000", "{sql}");
     }
 }
 

@@ -43,6 +43,9 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
         None => {}
         Some("false") => table.cluster_local = false,
         Some("true") if change.catalog.scope().database == DEFAULT_DATABASE => {
+            if !table.referenced_by.is_empty() {
+                return Err(referenced_and_local(table));
+            }
             table.cluster_local = true;
         }
         Some(_) => {
@@ -53,18 +56,39 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
     Ok(())
 }
 
+/// A backup would hold the children without their parents.
+pub(super) fn referenced_and_local(table: &Table) -> Error {
+    let name = &table.name;
+    let message = format!("a foreign key cannot reference \"{name}\" while it is {CLUSTER_LOCAL}");
+    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .hint("a backup leaves out the rows of such a table; drop the key or the option")
+}
+
 pub(super) fn reset_duties(
     change: &Change<'_>,
     table: &mut Table,
     options: &[String],
 ) -> Result<()> {
     for name in options.iter().map(|option| option_name(option)) {
-        match name {
-            OPT_OUTS => table.opt_outs = None,
-            CLUSTER_LOCAL => table.cluster_local = false,
+        let is_implied = match name {
+            OPT_OUTS => {
+                table.opt_outs = None;
+                table.purpose_check().is_some()
+            }
+            CLUSTER_LOCAL => {
+                table.cluster_local = false;
+                change.catalog.is_cluster_local(table)
+            }
             _ => continue,
-        }
+        };
         change.catalog.require_superuser(&format!("reset {name}"))?;
+        if is_implied {
+            let message = format!("the name of table \"{}\" implies {name}", table.name);
+            return Err(Error::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                message,
+            ));
+        }
     }
     Ok(())
 }

@@ -139,6 +139,9 @@ pub(super) fn add_foreign_key(
         let message = "constraints may not link a temporary table and a permanent table";
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
+    if parent.cluster_local {
+        return Err(super::duties::referenced_and_local(&parent));
+    }
     let columns = named_columns(&child, &spec.columns)?;
     let cleared = named_columns(&child, &spec.delete_sets)?;
     check_actions(&child, &columns, spec)?;

@@ -30,15 +30,17 @@ impl Binder<'_> {
 
     /// The table that lists the opt-outs. 55000 unless there is exactly one.
     fn opt_outs(&self) -> Result<&Table> {
-        let (problem, hint) = match self.catalog.opt_out_tables()[..] {
+        let tables = self.catalog.opt_out_tables();
+        let names = tables.iter().map(|t| qualified(&t.schema, &t.name));
+        let (problem, hint) = match tables[..] {
             [only] => return Ok(only),
             [] => (
-                "no superuser has installed a table of opt-outs",
+                "no superuser has installed a table of opt-outs".to_string(),
                 "add the first purpose as a superuser, or RESET dbos.purpose",
             ),
             _ => (
-                "several tables list opt-outs",
-                "RESET the option dbos.opt_outs of all but one",
+                format!("{} all list opt-outs", names.collect::<Vec<_>>().join(", ")),
+                "RESET the option dbos.opt_outs of those that you have added",
             ),
         };
         Err(Error::new(
