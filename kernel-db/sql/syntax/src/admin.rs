@@ -1,6 +1,6 @@
 //! The statements with which the command line administers a cluster.
 //!
-//! Each has one fixed form, whose arguments are parameters. A gateway runs it as a transaction of its
+//! Each has one fixed form, whose arguments are parameters. The node runs it as a transaction of its
 //! own, for a superuser.
 
 use crate::words::Words;

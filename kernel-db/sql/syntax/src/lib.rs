@@ -41,7 +41,7 @@ pub enum Statement {
     Session(session::Command),
     /// The connection runs it, with the help of queries.
     Utility(utility::Utility),
-    /// The gateway runs it.
+    /// One of the node's administrative jobs runs it.
     Admin(admin::Admin),
     /// A query, a write or DDL, whose text the engine parses and runs. It may still be malformed.
     Sql,
