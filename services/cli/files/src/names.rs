@@ -163,7 +163,8 @@ pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> 
         .await;
     drop(progress);
     let entries = restored?;
-    let text = format!("{} restored: {entries} entries", shown(path));
+    let noun = if entries == 1 { "entry" } else { "entries" };
+    let text = format!("{} restored: {entries} {noun}", shown(path));
     report(as_json, json!({"path": path, "entries": entries}), text);
     Ok(())
 }
