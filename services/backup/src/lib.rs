@@ -1,6 +1,6 @@
 //! Backups: consistent copies of a running cluster in a directory. See docs/operating/backup.md.
 //!
-//! [`create`], [`verify`] and [`restore`] talk to any node over SQL (`session`). This crate owns
+//! [`create()`], [`verify()`] and [`restore()`] talk to any node over SQL (`session`). This crate owns
 //! the files: `directory` names them, `chunks` holds the data by checksum, and a `manifest` lists
 //! the chunks of one backup.
 //!

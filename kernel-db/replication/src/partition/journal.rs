@@ -42,7 +42,7 @@ pub(crate) struct Journal {
     is_due: bool,
 }
 
-/// A state store as a [`Store`] that reads the applied rows.
+/// A state store as a `Store` that reads the applied rows.
 pub struct AppliedRows<'a, S>(pub &'a S);
 
 impl<S: StateStore> RowStore for AppliedRows<'_, S> {
