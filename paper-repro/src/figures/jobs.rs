@@ -39,7 +39,7 @@ fn scheduled(x: f64, command: &'static str, tasks: u32) -> Action {
     Box::new(move |systems| {
         let cluster = systems.cluster(&System::one(Fsync))?;
         cluster.run(&["task", "install"], &[])?;
-        // The killed workers of earlier runs still look alive in their pools.
+        // Each run gets its own pool, because a killed worker looks alive until its lease ends.
         static POOL: AtomicU32 = AtomicU32::new(1);
         let pool = POOL.fetch_add(1, Ordering::SeqCst).to_string();
         let _worker = cluster.job_worker(&pool, SLOTS)?;

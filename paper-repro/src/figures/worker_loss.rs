@@ -50,7 +50,7 @@ fn kill(cluster: &Cluster, pool: i32, worker: Process) -> anyhow::Result<()> {
 }
 
 fn run(systems: &mut Systems, tasks: u32, faults: bool) -> anyhow::Result<Outcome> {
-    // The killed workers of earlier runs still look alive in their pools.
+    // Each run gets its own pool, because a killed worker looks alive until its lease ends.
     static POOL: AtomicI32 = AtomicI32::new(1);
     let pool = POOL.fetch_add(1, Ordering::SeqCst);
     let cluster = systems.prepared(&System::own("deaths", 3), |_, cluster| {

@@ -1,6 +1,6 @@
-//! The locks of a transaction, as whoever drives it knows them: in which lock epoch they were
-//! given, what its parts say of that, and whether all are still there at the end of one that has
-//! written nothing.
+//! The locks of a transaction, as its gateway knows them. The gateway records the lock epoch in
+//! which each leader granted them. At the end of a transaction that has written nothing, it checks
+//! that all are still held.
 //!
 //! Nothing here waits, sends or knows the time: the gateway drives it, and the simulator, which loses its questions and answers.
 

@@ -48,8 +48,8 @@ use kernel_base::error::{Error, Result};
 /// A transaction's name and age. Smaller is older.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Message)]
 pub struct TxnId {
-    /// When it began: hybrid logical, microseconds. An implicit transaction that starts anew keeps
-    /// it and so grows old.
+    /// When it began: hybrid logical, microseconds. An implicit transaction keeps this time
+    /// when the gateway retries it, and so grows older.
     #[prost(uint64, tag = "1")]
     pub start: u64,
     /// The gateway's node.

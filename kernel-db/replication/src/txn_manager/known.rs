@@ -1,8 +1,8 @@
 //! The rows that a transaction knows, and what it has to ask for.
 //!
 //! A statement runs on the event loop without waiting: where it meets a row that is not known it
-//! ends, the row is fetched, and it runs anew (its environment is the same, so it comes to the same
-//! place). A statement that needs many rounds or many steps moves to a thread of its own and waits
+//! ends, the gateway fetches the row, and it runs again (with the same environment, so to the same
+//! point). A statement that needs many rounds or many steps moves to a thread of its own and waits
 //! there for each row instead. What is read at a snapshot is forgotten after the statement; what is
 //! read under a lock stays true until the transaction ends, and is kept.
 

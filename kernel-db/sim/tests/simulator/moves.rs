@@ -122,8 +122,8 @@ impl World {
         let Some((_, node)) = self.moves.asked.take_if(|(asked, _)| *asked == question) else {
             return Ok(());
         };
-        let anew = Stepper::with(Injection::new(self.plan.bug));
-        let mut steps = std::mem::replace(&mut self.moves.steps, anew);
+        let fresh = Stepper::with(Injection::new(self.plan.bug));
+        let mut steps = std::mem::replace(&mut self.moves.steps, fresh);
         let Some(moving) = self.moves.topology.moving.clone() else {
             return Ok(());
         };

@@ -95,8 +95,8 @@ pub fn guarded(seed: u64, plan: &Plan, lines: Option<Lines>) -> Result<Summary, 
     })
 }
 
-/// Panics of runs are told by whoever asked for the run: broken replicas panic, which is hoped for
-/// while bugs are injected.
+/// The test that starts a run reports its panics. Replicas are expected to panic while bugs are
+/// injected.
 fn quiet_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

@@ -196,8 +196,8 @@ pub struct Request {
     pub task: Task,
     /// (session, number) of a numbered request (I11).
     pub session: Option<(u128, u64)>,
-    /// The highest timestamp that whoever asks has seen: what is done for him here is above it. The
-    /// I/O layer lets none in that is too far ahead.
+    /// The highest timestamp that the sender has seen. The leader serves the request above it. The
+    /// I/O layer refuses a timestamp that is too far ahead.
     pub seen: u64,
     /// Set to true by a cancel request; checked before execution.
     pub cancel: Option<Arc<AtomicBool>>,
