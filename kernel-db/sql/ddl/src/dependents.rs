@@ -5,11 +5,13 @@
 use super::Change;
 use super::namespace::drop_views_on;
 use super::tables::texts::References;
-use super::tables::{Target, complete, drop_column, drop_index_of, remove_foreign_key};
+use super::tables::{
+    Target, complete, drop_column, drop_index_of, remove_foreign_key, revise_triggers,
+};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Object, Table};
 
-/// An object, or a part of the table with the given oid, that needs another object.
+/// An object, or a part of the relation with the given oid, that needs another object.
 pub(super) enum Dependent {
     Object(u32),
     /// By column number.
@@ -50,7 +52,12 @@ pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
     for object in change.catalog.dependents(oid) {
         match object {
             Object::Table(table) => parts_using(change, table, oid, &mut found),
-            Object::Sequence(_) | Object::View(_) => {}
+            Object::View(view) => {
+                let calling = view.triggers.iter().filter(|own| own.function == oid);
+                found
+                    .extend(calling.map(|own| Dependent::Trigger(view.meta.oid, own.name.clone())));
+            }
+            Object::Sequence(_) => {}
             other => found.push(Dependent::Object(other.oid())),
         }
     }
@@ -133,7 +140,7 @@ fn remove_dependent(change: &mut Change<'_>, dependent: &Dependent, shown: &str)
             })?;
         }
         Dependent::Trigger(oid, name) => {
-            change.revise(*oid, |table| table.triggers.retain(|own| own.name != *name))?;
+            return revise_triggers(change, *oid, |all| all.retain(|own| own.name != *name));
         }
         Dependent::Policy(oid, name) => change.revise(*oid, |table| {
             table.row_security.policies.retain(|own| own.name != *name);

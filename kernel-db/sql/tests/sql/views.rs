@@ -99,3 +99,64 @@ fn no_other_stored_expression_takes_a_subquery() {
         assert_eq!(db.fails(&sql), "0A000", "{sql}");
     }
 }
+
+const WRITTEN_BY_TRIGGERS: &str = "
+    CREATE TABLE batch (k int, first int, items text[], PRIMARY KEY (k, first));
+    CREATE VIEW item AS SELECT first, body, k FROM batch, unnest(items) body;
+    CREATE FUNCTION add() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        INSERT INTO batch VALUES (NEW.k, NEW.first, ARRAY[NEW.body]); RETURN NEW; END $$;
+    CREATE FUNCTION remove() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        DELETE FROM batch WHERE k = OLD.k AND first = OLD.first; RETURN OLD; END $$";
+const ADD: &str =
+    "CREATE TRIGGER a INSTEAD OF INSERT OR UPDATE ON item FOR EACH ROW EXECUTE FUNCTION add()";
+
+#[test]
+fn a_write_through_a_trigger_is_routed_by_the_field_that_the_trigger_uses() {
+    let mut db = Database::with(WRITTEN_BY_TRIGGERS);
+    db.run(ADD).unwrap();
+    db.run("CREATE TRIGGER r INSTEAD OF DELETE ON item FOR EACH ROW EXECUTE FUNCTION remove()")
+        .unwrap();
+    let route = |db: &Database, sql| db.prepare(sql).unwrap().route(&[Value::Int4(7)]).unwrap();
+    let insert = "INSERT INTO item VALUES (1, 'a', $1)";
+    for (sql, expected) in [
+        (insert, Route::Slot(7)),
+        (
+            "INSERT INTO item SELECT 2, body, k FROM item WHERE k = $1",
+            Route::Slot(7),
+        ),
+        ("UPDATE item SET first = 3 WHERE k = $1", Route::Slot(7)),
+        (
+            "UPDATE item SET k = 8 WHERE k = $1",
+            Route::Slots(vec![7, 8]),
+        ),
+        (
+            "DELETE FROM item WHERE k = $1 AND body = 'a'",
+            Route::Slot(7),
+        ),
+        ("DELETE FROM item WHERE first = $1", Route::AllWrite),
+        ("UPDATE item SET k = first WHERE k = $1", Route::AllWrite),
+    ] {
+        assert_eq!(route(&db, sql), expected, "{sql}");
+    }
+    // The first trigger may change the key that the second one gets.
+    db.run(&ADD.replace("TRIGGER a", "TRIGGER b")).unwrap();
+    assert_eq!(route(&db, insert), Route::AllWrite);
+}
+
+#[test]
+fn the_triggers_of_a_view_are_stored_from_protocol_14_on() {
+    let mut db = Database::with(WRITTEN_BY_TRIGGERS);
+    db.protocol = 13;
+    assert_eq!(db.fails(ADD), "55000");
+    let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
+    assert_eq!(
+        stored.matches("\"triggers\"").count(),
+        1,
+        "only the table has the field"
+    );
+    db.protocol = 14;
+    db.run(ADD).unwrap();
+    db.catalog = Arc::new(Catalog::from_bytes(&db.catalog.to_bytes().unwrap()).unwrap());
+    db.run("INSERT INTO item VALUES (1, 'a', 7)").unwrap();
+    assert_eq!(db.show("TABLE batch"), ["7|1|{a}"]);
+}

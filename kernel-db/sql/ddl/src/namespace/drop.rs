@@ -88,7 +88,8 @@ pub(crate) fn drop_views_on(
         what = format!("column {column} of {what}");
     }
     let mut dependents = Vec::new();
-    for view in change.catalog.dependents(oid).filter_map(Object::as_view) {
+    let views = change.catalog.dependents(oid).filter_map(Object::as_view);
+    for view in views.filter(|view| !view.has_trigger_function(oid)) {
         let used = column.map(|name| column_use(&change.catalog, view, oid, name));
         if used.transpose()? != Some(ColumnUse::None) {
             dependents.push((Object::View(view.clone()), what.clone()));
@@ -158,7 +159,8 @@ fn add_views(catalog: &Catalog, roots: &[Object], found: &mut Vec<Dependent>) {
     let mut next = 0;
     while let Some(used) = queue.get(next).cloned() {
         for view in catalog.dependents(used.oid()) {
-            if view.as_view().is_some() && seen.insert(view.oid()) {
+            let is_reader = |own: &Arc<View>| !own.has_trigger_function(used.oid());
+            if view.as_view().is_some_and(is_reader) && seen.insert(view.oid()) {
                 queue.push(view.clone());
                 found.push((view.clone(), describe(catalog, &used)));
             }

@@ -3,6 +3,7 @@
 use super::alter::{put_under_free_name, stored};
 use super::target::wrong_kind;
 use crate::Change;
+use crate::tables::revise_triggers;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::view::{Definition, check, define};
 use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, Meta, PG_TEMP, Relation, View};
@@ -51,6 +52,7 @@ pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Resul
         name,
         columns: definition.columns,
         query: definition.text,
+        triggers: Vec::new(),
     };
     let old = match change.catalog.relation_in(schema.meta.oid, &view.name) {
         Some(Relation::View(old)) if create.or_replace => Some(old.clone()),
@@ -75,6 +77,9 @@ pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Resul
             keep_columns(&old.columns, &mut view.columns)?;
             check_no_cycle(&change.catalog, &view)?;
             change.catalog.put(view.clone());
+            revise_triggers(change, view.meta.oid, |triggers| {
+                *triggers = old.triggers.clone()
+            })?;
         }
         None => put_under_free_name(change, view.clone().into())?,
     }

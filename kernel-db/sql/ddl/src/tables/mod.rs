@@ -25,6 +25,7 @@ mod storage;
 pub(super) mod texts;
 mod trigger;
 mod truncate;
+mod view_trigger;
 
 pub(crate) use constraints::drop_index_of;
 pub(crate) use create_as::select_into;
@@ -32,6 +33,7 @@ pub(crate) use drop::{drop_column, drop_sequence, remove_tables};
 pub(crate) use foreign_keys::{drop_replaced_key_indexes, remove_foreign_key};
 pub(crate) use personal::{check_personal_tables, note_former_columns};
 pub(crate) use sequence::owned_sequences;
+pub(crate) use trigger::revise_triggers;
 
 use std::sync::Arc;
 

@@ -6,25 +6,35 @@ use std::sync::Arc;
 use sqlparser::ast::{self, Expr};
 
 use super::texts::stored_text;
-use super::{Target, column_of, complete, find_relation, owned_table, permitted_table};
+use super::{
+    Target, column_of, complete, find_relation, owned_table, permitted_table, view_trigger,
+};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::stored;
-use kernel_sql_engine::catalog::{Catalog, Privileges, Relation, Table, Trigger, TriggerEvent};
+use kernel_sql_engine::catalog::{
+    Catalog, Object, Privileges, Relation, Table, Trigger, TriggerEvent,
+};
 use kernel_sql_syntax::ddl::tables::{CreateTrigger, DropTrigger, Name};
 use kernel_sql_syntax::{ident, parser, walk};
 
 pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) -> Result<()> {
-    if let Some(Relation::View(_)) = find_relation(&change.catalog, &create.table) {
-        return Err(Error::unsupported("a trigger on a view"));
+    let table = match find_relation(&change.catalog, &create.table) {
+        Some(Relation::View(view)) => view_trigger::target(change, view, create)?,
+        _ => permitted_table(&change.catalog, &create.table, Privileges::TRIGGER)?,
+    };
+    if create.is_instead && !table.is_view {
+        let message = format!("\"{}\" is a table", table.name);
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message)
+            .detail("Tables cannot have INSTEAD OF triggers."));
     }
-    let table = permitted_table(&change.catalog, &create.table, Privileges::TRIGGER)?;
     let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
     let mut trigger = Trigger {
         function: trigger_function(&change.catalog, &create.function)?,
         columns: create.columns.iter().map(number).collect::<Result<_>>()?,
         name: create.name.clone(),
         is_before: create.is_before,
+        is_instead: create.is_instead,
         is_per_row: create.is_per_row,
         events: create.events.clone(),
         condition: None,
@@ -43,11 +53,25 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
         let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
         return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
     }
-    change.revise(table.meta.oid, |table| match place {
-        Ok(at) => table.triggers[at] = trigger,
-        Err(at) => table.triggers.insert(at, trigger),
-    })?;
-    complete(change, Target::existing(table.meta.oid))
+    revise_triggers(change, table.meta.oid, |triggers| match place {
+        Ok(at) => triggers[at] = trigger,
+        Err(at) => triggers.insert(at, trigger),
+    })
+}
+
+/// Edits the triggers of a table or a view, and records what it then depends on.
+pub(crate) fn revise_triggers(
+    change: &mut Change<'_>,
+    oid: u32,
+    edit: impl FnOnce(&mut Vec<Trigger>),
+) -> Result<()> {
+    if let Some(Object::View(view)) = change.catalog.object(oid) {
+        let revised = view_trigger::revised(view, edit);
+        change.catalog.put(revised);
+        return Ok(());
+    }
+    change.revise(oid, |table| edit(&mut table.triggers))?;
+    complete(change, Target::existing(oid))
 }
 
 fn trigger_function(catalog: &Catalog, name: &Name) -> Result<u32> {
@@ -124,12 +148,17 @@ pub(super) fn drop_trigger(change: &mut Change<'_>, drop: &DropTrigger) -> Resul
         change.tell(format!("relation \"{table}\" does not exist, skipping"));
         return Ok(());
     }
-    let found = owned_table(&change.catalog, table)?;
+    let found = match find_relation(&change.catalog, table) {
+        Some(Relation::View(view)) => {
+            change.catalog.require_owner(view.secured())?;
+            view.as_table(&change.catalog)
+        }
+        _ => owned_table(&change.catalog, table)?,
+    };
     if found.triggers.iter().any(|own| own.name == *name) {
-        change.revise(found.meta.oid, |table| {
-            table.triggers.retain(|own| own.name != *name)
-        })?;
-        return complete(change, Target::existing(found.meta.oid));
+        return revise_triggers(change, found.meta.oid, |triggers| {
+            triggers.retain(|own| own.name != *name);
+        });
     }
     if !drop.if_exists {
         let message = format!(

@@ -102,8 +102,12 @@ impl Binder<'_> {
             let error = denied("permission denied: only the nodes write the audit table");
             return Err(error.hint("audit_retention_days in a node's configuration bounds its age"));
         }
+        let mut secured = table.secured();
+        if table.is_view {
+            secured.noun = "view";
+        }
         for (one, ..) in all.each() {
-            self.catalog.require_of(writer, table.secured(), one)?;
+            self.catalog.require_of(writer, secured, one)?;
         }
         self.hides_rows |= !self.may_read_affected(table);
         Ok(())

@@ -242,6 +242,15 @@ impl Binder<'_> {
         steps: &mut [Step],
         reads: bool,
     ) -> Result<()> {
+        let own = match command {
+            PolicyCommand::Update => Privileges::UPDATE,
+            _ => Privileges::DELETE,
+        };
+        if let Some(Source::Query(query)) = steps.first().map(|step| &step.source)
+            && let Some((_, writer)) = query.view
+        {
+            return self.require_write(writer, &rules.table, with_select(own, reads));
+        }
         let Some(Source::Table {
             table,
             reader,
@@ -250,10 +259,6 @@ impl Binder<'_> {
         }) = steps.first_mut().map(|step| &mut step.source)
         else {
             return Err(Error::internal("a write without its table"));
-        };
-        let own = match command {
-            PolicyCommand::Update => Privileges::UPDATE,
-            _ => Privileges::DELETE,
         };
         self.require_write(*reader, table, with_select(own, reads))?;
         if reads {

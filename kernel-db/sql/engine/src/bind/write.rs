@@ -11,7 +11,7 @@ use super::policies::{key_conditions, reads_target, steps_read_target};
 use super::rules::Writes;
 use super::scope::Scope;
 use crate::DataType;
-use crate::catalog::{ColumnDef, Identity, PolicyCommand, Table};
+use crate::catalog::{ColumnDef, Identity, PolicyCommand, Table, TriggerEvent};
 use crate::plan::choose::{self, Planned};
 use crate::plan::{
     Access, Assignment, Conflict, ConflictAction, Delete, Expr, Insert, InsertSource, JoinKind,
@@ -45,7 +45,7 @@ impl Binder<'_> {
                 "this form of INSERT is not valid PostgreSQL syntax",
             ));
         }
-        let table = self.target(name)?;
+        let table = self.target_for(name, TriggerEvent::Insert)?;
         let writer = self.writer(table.secured())?;
         let (overriding, names) = overriding(&insert.columns);
         let targets = Targets {
@@ -63,6 +63,9 @@ impl Binder<'_> {
             .map_or_else(|| table.name.clone(), |a| ident(&a.alias));
         let conflict = match &insert.on {
             None => None,
+            Some(_) if table.is_view => {
+                return Err(Error::unsupported("ON CONFLICT on a view").hint("write to its table"));
+            }
             Some(ast::OnInsert::OnConflict(on)) => Some(self.on_conflict(&table, &alias, on)?),
             Some(_) => {
                 return Err(
@@ -251,14 +254,18 @@ impl Binder<'_> {
         self.scope()?
             .add(Self::target_scope(table, alias.clone(), 0));
         let width = table.columns.len();
-        let source = Source::Table {
-            table: Arc::clone(table),
-            alias,
-            wanted: table.types().into_iter().map(Some).collect(),
-            access: Access::full(),
-            computed: self.readable_indexes(table),
-            reader: writer,
-            guard: self.guard(writer, table, &[command])?,
+        let source = if table.is_view {
+            self.view_rows(table, writer)?
+        } else {
+            Source::Table {
+                table: Arc::clone(table),
+                alias,
+                wanted: table.types().into_iter().map(Some).collect(),
+                access: Access::full(),
+                computed: self.readable_indexes(table),
+                reader: writer,
+                guard: self.guard(writer, table, &[command])?,
+            }
         };
         let first = Step::new(source, JoinKind::Inner, 0, width);
         let rest = self.from(others)?;
@@ -293,7 +300,7 @@ impl Binder<'_> {
                 "UPDATE takes no JOIN on its target, ORDER BY or LIMIT",
             ));
         }
-        let (table, alias) = self.written_table(&update.table.relation)?;
+        let (table, alias) = self.written_table(&update.table.relation, TriggerEvent::Update)?;
         let others: &[ast::TableWithJoins] = match &update.from {
             None => &[],
             Some(
@@ -346,7 +353,7 @@ impl Binder<'_> {
                 "DELETE takes one target table, and no JOIN, ORDER BY or LIMIT",
             ));
         }
-        let (table, alias) = self.written_table(&target.relation)?;
+        let (table, alias) = self.written_table(&target.relation, TriggerEvent::Delete)?;
         let mut rules = self.rules(&table, Writes::Delete)?;
         self.write_scope(|binder| {
             let others = delete.using.as_deref().unwrap_or_default();
@@ -372,7 +379,11 @@ impl Binder<'_> {
         })
     }
 
-    fn written_table(&mut self, relation: &ast::TableFactor) -> Result<(Arc<Table>, String)> {
+    fn written_table(
+        &mut self,
+        relation: &ast::TableFactor,
+        event: TriggerEvent,
+    ) -> Result<(Arc<Table>, String)> {
         let ast::TableFactor::Table {
             name,
             alias,
@@ -382,7 +393,7 @@ impl Binder<'_> {
         else {
             return Err(Error::syntax("UPDATE and DELETE take a table"));
         };
-        let table = self.target(name)?;
+        let table = self.target_for(name, event)?;
         let alias = alias
             .as_ref()
             .map_or_else(|| table.name.clone(), |a| ident(&a.name));

@@ -31,6 +31,7 @@ mod serial;
 mod stored;
 pub mod system;
 mod table;
+mod view;
 
 use std::sync::Arc;
 

@@ -82,6 +82,9 @@ pub struct View {
     pub columns: Vec<ColumnDef>,
     /// SQL text in which `*` is expanded and every object is qualified by its schema.
     pub query: String,
+    /// In the order of their names. `meta.depends` includes their functions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<super::Trigger>,
 }
 
 /// One row of the catalogue.

@@ -131,8 +131,12 @@ impl Catalog {
         bind: impl FnOnce() -> BoundTrigger,
     ) -> Arc<BoundTrigger> {
         let oid = call.table.meta.oid;
-        let stored = self.objects.get(&oid).and_then(super::Object::as_table);
-        if !stored.is_some_and(|stored| Arc::ptr_eq(stored, &call.table)) {
+        let is_stored = match self.objects.get(&oid) {
+            Some(super::Object::Table(stored)) => Arc::ptr_eq(stored, &call.table),
+            Some(super::Object::View(stored)) => stored.is_described_by(&call.table),
+            _ => false,
+        };
+        if !is_stored {
             return Arc::new(bind());
         }
         let derived = self.cache.shared.upgrade().unwrap_or_default();

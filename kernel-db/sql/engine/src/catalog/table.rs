@@ -174,6 +174,9 @@ pub struct Table {
     pub emptied: Vec<Emptied>,
     /// Rows come from the node (schema `dbos`) or the catalogue, not from the store.
     pub is_system: bool,
+    /// It stands for a view, and stores nothing. See [`super::View::as_table`].
+    #[serde(skip)]
+    pub is_view: bool,
 }
 
 impl Table {

@@ -140,6 +140,9 @@ impl Writer<'_> {
         if !triggers::before_row(rules, None, Some(&mut row), ctx)? {
             return Ok(());
         }
+        if rules.table.is_view {
+            return self.report(&row, None, ctx);
+        }
         let early = self.early(&row, ctx)?;
         self.put(row, early, ctx)
     }
@@ -250,11 +253,17 @@ impl Writer<'_> {
                 None => return Ok(()),
             },
         };
+        self.report(&row, early, ctx)
+    }
+
+    /// Counts a row that was written, and computes its RETURNING list.
+    #[inline]
+    fn report(&mut self, row: &[Value], early: Option<Early>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         self.count += 1;
         if let Some(returning) = &self.insert.returning {
             self.returned.push(match early.and_then(|e| e.returned) {
                 Some(returned) => returned,
-                None => eval_all(returning, &self.frame.with_row(&row), ctx)?,
+                None => eval_all(returning, &self.frame.with_row(row), ctx)?,
             });
         }
         Ok(())

@@ -215,6 +215,9 @@ pub(super) fn lock_row(
 pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
     let table = &rules.table;
     ctx.step()?;
+    if table.is_view {
+        return Ok(());
+    }
     triggers::check_untouched(rules, row, "deleted", ctx)?;
     foreign_keys::note(rules, Some(row), None, ctx);
     capture::write(table, Some(row), None, ctx)?;
@@ -264,6 +267,9 @@ pub(super) fn replace_row(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
     let table = &rules.table;
+    if table.is_view {
+        return ctx.step();
+    }
     triggers::check_untouched(rules, old, "updated", ctx)?;
     policies::check(rules, Checked::Updated, new, ctx)?;
     check_row(rules, new, frame, ctx)?;
@@ -325,6 +331,13 @@ impl Search<'_> {
             && truth(filter, frame, ctx)? != Some(true)
         {
             return Ok(());
+        }
+        if self.rules.table.is_view {
+            // A view's rows have no identity, so its triggers get every row of a join.
+            let run = steps::run(self.steps, frame, ctx, &mut |ctx, row| {
+                visit(ctx, row.clone()).map(ControlFlow::Continue)
+            });
+            return run.map(drop);
         }
         let joined = self.steps.len() > 1;
         let mut seen: HashSet<Vec<u8>> = HashSet::new();
@@ -397,8 +410,9 @@ fn locked(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<Vec<Value>>> {
     let rows = batch?;
-    if ctx.store.kind().takes_locks() || lock.mode == LockMode::Update && ctx.store.may_be_locked()
-    {
+    let needs_locks = ctx.store.kind().takes_locks()
+        || lock.mode == LockMode::Update && ctx.store.may_be_locked();
+    if needs_locks && !rules.table.is_view {
         let one = |row: &Vec<Value>| lock_of(&rules.table, row);
         let locks: Vec<_> = rows.iter().map(one).collect();
         ctx.store.lock_rows(&locks, lock)?;

@@ -76,6 +76,7 @@ impl<'a> Found<'a> {
                 update.returning.iter().flatten().for_each(|e| self.expr(e));
                 self.rules(&update.rules);
                 self.assigned(&update.rules, &update.assignments);
+                self.changed_view(&update.rules, &update.assignments);
                 self.levels.pop();
             }
             Plan::Delete(delete) => {
@@ -87,6 +88,7 @@ impl<'a> Found<'a> {
                 self.steps(&delete.steps);
                 delete.filter.iter().for_each(|e| self.expr(e));
                 delete.returning.iter().flatten().for_each(|e| self.expr(e));
+                self.changed_view(&delete.rules, &[]);
                 self.levels.pop();
             }
             Plan::Explain(_) | Plan::Nothing => {}
@@ -186,7 +188,11 @@ impl<'a> Found<'a> {
         if rules.reaches_far {
             self.sites.push(Site::Unknown);
         }
-        for trigger in &rules.triggers {
+        for trigger in rules
+            .triggers
+            .iter()
+            .filter(|own| !own.call.trigger.is_instead)
+        {
             // A BEFORE trigger may move the row, and the next trigger follows it.
             if self.trigger(trigger) && rules.has_before_row_trigger() {
                 self.sites.push(Site::Computed);
@@ -205,6 +211,38 @@ impl<'a> Found<'a> {
             }
         }
         follows_row
+    }
+
+    /// Walks the INSTEAD OF triggers. Returns the parameter that the first one routes by: a field
+    /// of NEW or, behind those, of OLD. A later trigger gets a row that an earlier one has returned.
+    fn view_key(&mut self, rules: &RowRules) -> Option<usize> {
+        let instead = rules
+            .triggers
+            .iter()
+            .filter(|own| own.call.trigger.is_instead);
+        let mut key = None;
+        for (index, trigger) in instead.enumerate() {
+            match self.procedure(&trigger.function) {
+                Some(Some(param)) if index == 0 && trigger.call.has_field(param) => {
+                    key = Some(param);
+                }
+                Some(_) => self.sites.push(Site::Unknown),
+                None => {}
+            }
+        }
+        key
+    }
+
+    /// The partition that the triggers of an UPDATE or a DELETE on a view reach.
+    fn changed_view(&mut self, rules: &RowRules, assignments: &[Assignment]) {
+        let Some(param) = self.view_key(rules) else {
+            return;
+        };
+        let sets = |own: &&Assignment| own.columns().any(|column| column == param);
+        match assignments.iter().find(sets) {
+            Some(assignment) => self.key_site(&assignment.value),
+            None => self.key_site(&Expr::Column(param % rules.types.len())),
+        }
     }
 
     /// The partitions that an update reaches besides its row's: those of the moved row, of its
@@ -255,7 +293,7 @@ impl<'a> Found<'a> {
             .partition_column()
             .filter(|_| !rules.table.hidden_row_id);
         let parents = rules.parents.iter().filter(|link| !link.is_colocated());
-        let mut keys = Vec::new();
+        let mut keys = Vec::from_iter(self.view_key(rules));
         for column in parents
             .map(|link| link.routing_column())
             .chain(own.map(Some))

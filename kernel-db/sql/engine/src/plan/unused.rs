@@ -15,6 +15,8 @@ type Places = BTreeSet<usize>;
 impl Plan {
     /// Runs after binding, when all readers of each column are known.
     pub fn skip_unused_columns(&mut self) {
+        // The triggers of a view get all of its columns.
+        let written = self.rules().map_or(0, |rules| rules.types.len());
         let (steps, readers): (_, Vec<&mut Expr>) = match self {
             Plan::Query(query) | Plan::Do(query, _) => return query.skip_unused_inputs(),
             Plan::With(with) => {
@@ -42,7 +44,7 @@ impl Plan {
                 )
             }
         };
-        let mut read = Places::new();
+        let mut read: Places = (0..written).collect();
         let mut note = |e: &mut Expr| {
             skip_in(e);
             e.columns(&mut |place| read.extend([place]));

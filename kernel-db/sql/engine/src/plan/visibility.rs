@@ -158,7 +158,7 @@ impl Plan {
         Some(tables)
     }
 
-    fn rules(&self) -> Option<&RowRules> {
+    pub(super) fn rules(&self) -> Option<&RowRules> {
         match self {
             Self::Insert(insert) => Some(&insert.rules),
             Self::Update(update) => Some(&update.rules),

@@ -19,8 +19,11 @@ fn column_list(table: &Table, numbers: &[u16]) -> String {
 }
 
 pub(super) fn table_name(catalog: &Catalog, table: &Table) -> String {
-    let stored = catalog.table_by_oid(table.meta.oid);
-    let class = stored.map(|table| Class::of(catalog, Relation::Table(table)));
+    let relation = match catalog.object(table.meta.oid).and_then(|own| own.as_view()) {
+        Some(view) => Some(Relation::View(view)),
+        None => catalog.table_by_oid(table.meta.oid).map(Relation::Table),
+    };
+    let class = relation.map(|relation| Class::of(catalog, relation));
     class.map_or_else(|| quoted_identifier(&table.name), |c| c.shown_name(catalog))
 }
 

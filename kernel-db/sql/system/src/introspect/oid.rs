@@ -173,6 +173,9 @@ impl PartOids {
         }
         for view in catalog.views() {
             all.add(view.meta.oid, Part::Rule);
+            for trigger in &view.triggers {
+                all.add(view.meta.oid, Part::trigger(&trigger.name));
+            }
         }
         for def in catalog.enums() {
             for label in super::model::labels(def) {

@@ -2,6 +2,7 @@
 
 mod columns;
 mod freeze;
+mod instead;
 mod write;
 
 use std::collections::HashMap;

@@ -12,7 +12,7 @@ use super::columns::aliases;
 use crate::bind::Binder;
 use crate::bind::policies::with_select;
 use crate::bind::stored::{OutputNames, identifier, table_alias};
-use crate::catalog::{Privileges, Relation, View};
+use crate::catalog::{Privileges, Relation, TriggerEvent, View};
 use crate::plan::QueryBody;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
@@ -63,7 +63,7 @@ fn target_of(statement: &Statement) -> Option<(&ObjectName, Option<&ast::Ident>)
 }
 
 impl Binder<'_> {
-    /// The statement to bind instead, if `statement` writes to a view.
+    /// The statement to bind instead, if `statement` writes to a view without a trigger for it.
     pub(in crate::bind) fn through_view(
         &mut self,
         statement: &Statement,
@@ -75,6 +75,14 @@ impl Binder<'_> {
         let Some(view) = self.catalog.view(schema.as_deref(), &plain) else {
             return Ok(None);
         };
+        let event = match statement {
+            Statement::Insert(_) => TriggerEvent::Insert,
+            Statement::Update(_) => TriggerEvent::Update,
+            _ => TriggerEvent::Delete,
+        };
+        if view.has_instead_trigger(event) {
+            return Ok(None);
+        }
         let alias = alias.map_or(plain, ident);
         super::with_deep_stack(|| self.on_relation(statement, view, &alias))
     }
@@ -131,6 +139,7 @@ impl Binder<'_> {
                 format!("cannot write to view \"{}\"", view.name),
             )
             .detail("Only a view that filters and projects one table or view is updatable.")
+            .hint("create an INSTEAD OF trigger on the view")
         };
         let (planned, query) = (self.view_query(view)?, parse_query(&view.query)?);
         let is_plain = matches!(&planned.body, QueryBody::Select { grouping: None, windows, steps, .. }

@@ -1,4 +1,4 @@
-//! Triggers, as a table's definition holds them.
+//! Triggers, as the definition of a table or a view holds them.
 
 use crate::catalog::TriggerEvent;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,10 @@ pub struct Trigger {
     pub name: String,
     /// The object id of its function.
     pub function: u32,
+    /// BEFORE or INSTEAD OF. Both run at once, and may change or skip the row.
     pub is_before: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_instead: bool,
     pub is_per_row: bool,
     pub events: Vec<TriggerEvent>,
     /// The numbers of the columns of UPDATE OF.
@@ -21,7 +24,13 @@ pub struct Trigger {
 
 impl Trigger {
     pub fn timing(&self) -> &'static str {
-        if self.is_before { "BEFORE" } else { "AFTER" }
+        if self.is_instead {
+            "INSTEAD OF"
+        } else if self.is_before {
+            "BEFORE"
+        } else {
+            "AFTER"
+        }
     }
 
     pub fn level(&self) -> &'static str {
@@ -49,6 +58,12 @@ impl TriggerCall {
         key.is_some_and(|key| {
             self.has_new() && param == key || self.has_old() && param == width + key
         })
+    }
+
+    /// True if the function's parameter with this number is a field of a row that the event has.
+    pub fn has_field(&self, param: usize) -> bool {
+        let width = self.table.visible_columns().len();
+        self.has_new() && param < width || self.has_old() && (width..2 * width).contains(&param)
     }
 
     pub fn has_old(&self) -> bool {

@@ -295,7 +295,9 @@ pub struct Truncate {
 pub struct CreateTrigger {
     pub or_replace: bool,
     pub name: String,
+    /// BEFORE or INSTEAD OF.
     pub is_before: bool,
+    pub is_instead: bool,
     pub is_per_row: bool,
     pub events: Vec<TriggerEvent>,
     pub table: Name,

@@ -8,8 +8,8 @@ use crate::ddl::options::TriggerEvent;
 impl Reader<'_, '_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Read<Statement> {
         let name = self.identifier()?;
-        self.refuse("CREATE TRIGGER", &["instead of"])?;
-        let is_before = self.choose(&[("before", true), ("after", false)])?;
+        let is_instead = self.take("instead of");
+        let is_before = is_instead || self.choose(&[("before", true), ("after", false)])?;
         let (mut events, mut is_per_row) = (Vec::new(), false);
         let columns = self.trigger_events(&mut events)?;
         self.expect("on")?;
@@ -35,6 +35,7 @@ impl Reader<'_, '_> {
             or_replace,
             name,
             is_before,
+            is_instead,
             is_per_row,
             events,
             table,

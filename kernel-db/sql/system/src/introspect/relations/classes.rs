@@ -35,7 +35,11 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
         );
         match class.relation {
             Relation::Table(table) => table_class(rows, class, table),
-            Relation::View(view) => set!(rows; relnatts = view.columns.len(), relhasrules = true),
+            Relation::View(view) => set!(rows;
+                relnatts = view.columns.len(),
+                relhasrules = true,
+                relhastriggers = !view.triggers.is_empty(),
+            ),
             Relation::Sequence(_) => {
                 set!(rows; relnatts = SEQUENCE_COLUMNS.len(), relfilenode = class.oid);
             }

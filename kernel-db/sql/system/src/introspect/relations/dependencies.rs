@@ -58,7 +58,10 @@ pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
             Object::View(view) => {
                 let rule = graph.part(oid::PG_REWRITE, &view.meta, Part::Rule);
                 graph.add(rule, from, INTERNAL);
-                graph.uses(rule, &view.meta.depends);
+                let mut read = view.meta.depends.clone();
+                read.retain(|oid| !view.has_trigger_function(*oid));
+                graph.uses(rule, &read);
+                graph.triggers(&view.as_table(catalog));
             }
             Object::Sequence(sequence) => {
                 if let Some((table, number)) = sequence_owner(catalog, sequence) {
@@ -138,6 +141,10 @@ impl Graph<'_, '_> {
             self.index(table, index);
         }
         constraints(table).for_each(|constraint| self.constraint(constraint));
+        self.triggers(table);
+    }
+
+    fn triggers(&mut self, table: &Table) {
         for trigger in &table.triggers {
             let from = self.part(oid::PG_TRIGGER, &table.meta, Part::trigger(&trigger.name));
             self.add(from, column(table, 0), AUTOMATIC);

@@ -14,7 +14,7 @@ use super::Source;
 use super::types::internal_name;
 use kernel_sql_engine::catalog::{
     ArgMode, Catalog, ColumnDef, Deferral, FunctionDef, Identity, PG_CATALOG, Relation, Sequence,
-    Table,
+    Table, TriggerEvent,
 };
 use kernel_sql_engine::functions::Volatility;
 use kernel_sql_types::DataType;
@@ -62,6 +62,7 @@ fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
 }
 
 /// Whether a relation, or this column of it, can be written. The binder decides for a view.
+/// As in PostgreSQL, INSTEAD OF triggers do not count.
 fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> bool {
     if let Relation::Table(table) = class.relation {
         return !table.is_system;
@@ -71,7 +72,13 @@ fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> boo
         Some(column) => format!("UPDATE {name} SET {column} = DEFAULT"),
         None => format!("DELETE FROM {name}"),
     };
-    kernel_sql_engine::bind::describe_text(&Arc::new(catalog.clone()), &statement).is_ok()
+    let mut without = catalog.clone();
+    for view in catalog.views().filter(|view| !view.triggers.is_empty()) {
+        let mut view = kernel_sql_engine::catalog::View::clone(view);
+        view.triggers.clear();
+        without.put(view);
+    }
+    kernel_sql_engine::bind::describe_text(&Arc::new(without), &statement).is_ok()
 }
 
 fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {
@@ -107,13 +114,15 @@ fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
             check_option = "NONE",
             is_updatable = is_writable,
             is_insertable_into = is_writable,
-            is_trigger_updatable = false,
-            is_trigger_deletable = false,
-            is_trigger_insertable_into = false,
         );
         name(rows, catalog, "table", class.schema, class.name);
         if let Relation::View(view) = class.relation {
-            set!(rows; view_definition = deparse::view(catalog, view, false));
+            set!(rows;
+                view_definition = deparse::view(catalog, view, false),
+                is_trigger_updatable = view.has_instead_trigger(TriggerEvent::Update),
+                is_trigger_deletable = view.has_instead_trigger(TriggerEvent::Delete),
+                is_trigger_insertable_into = view.has_instead_trigger(TriggerEvent::Insert),
+            );
         }
     }
 }

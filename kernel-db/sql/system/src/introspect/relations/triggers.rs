@@ -1,5 +1,7 @@
 //! Triggers: `pg_trigger`, `information_schema.triggers` and `pg_get_triggerdef`.
 
+use std::sync::Arc;
+
 use super::super::definitions::table_name;
 use super::super::model::database_name;
 use super::super::oid::{self, Part};
@@ -9,30 +11,38 @@ use kernel_sql_engine::catalog::{Catalog, Object, Table, Trigger, TriggerEvent};
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::quoted_identifier;
 
-fn all(catalog: &Catalog) -> impl Iterator<Item = (u32, &Table, &Trigger)> {
-    catalog.tables().flat_map(move |table| {
-        let oid_of =
-            move |trigger: &Trigger| oid::part(catalog, &table.meta, Part::trigger(&trigger.name));
-        table
-            .triggers
-            .iter()
-            .map(move |trigger| (oid_of(trigger), &**table, trigger))
-    })
+/// Each trigger with its oid, and its table or the one that stands for its view.
+fn all(catalog: &Catalog) -> Vec<(u32, Arc<Table>, Trigger)> {
+    let views = catalog.views().filter(|view| !view.triggers.is_empty());
+    let views = views.map(|view| view.as_table(catalog));
+    let mut found = Vec::new();
+    for table in catalog.tables().cloned().chain(views) {
+        for trigger in &table.triggers {
+            let own = oid::part(catalog, &table.meta, Part::trigger(&trigger.name));
+            found.push((own, Arc::clone(&table), trigger.clone()));
+        }
+    }
+    found
 }
 
 pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (own, table, trigger) in all(catalog) {
+    for (own, table, trigger) in &all(catalog) {
+        let timing = if trigger.is_instead {
+            64
+        } else {
+            i16::from(trigger.is_before) << 1
+        };
         let events = trigger.events.iter().map(|event| 4 << *event as i16);
         let arguments = trigger
             .arguments
             .iter()
             .flat_map(|text| text.bytes().chain([0]));
         row!(rows;
-            oid = own,
+            oid = *own,
             tgrelid = oid::table(table),
             tgname = &trigger.name,
             tgfoid = catalog.object(trigger.function).map_or(0, |f| oid::object(f.meta())),
-            tgtype = i16::from(trigger.is_per_row) | i16::from(trigger.is_before) << 1 | events.sum::<i16>(),
+            tgtype = i16::from(trigger.is_per_row) | timing | events.sum::<i16>(),
             tgenabled = "O",
             tgnargs = trigger.arguments.len(),
             tgattr = trigger.columns.clone(),
@@ -43,7 +53,7 @@ pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn information(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for (_, table, trigger) in all(catalog) {
+    for (_, table, trigger) in &all(catalog) {
         let schema = catalog.schema_name(&table.meta);
         for event in &trigger.events {
             let kind = |own: &Trigger| (own.is_before, own.is_per_row, own.events.contains(event));
@@ -96,7 +106,8 @@ fn action(catalog: &Catalog, trigger: &Trigger) -> Option<String> {
 
 /// The CREATE TRIGGER statement of the trigger with this oid.
 pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<String> {
-    let (_, table, trigger) = all(catalog).find(|(own, ..)| *own == oid)?;
+    let all = all(catalog);
+    let (_, table, trigger) = all.iter().find(|(own, ..)| *own == oid)?;
     let positions = trigger.columns.iter().filter_map(|n| table.position_of(*n));
     let columns: Vec<String> = positions
         .map(|at| quoted_identifier(&table.columns[at].name))
