@@ -25,6 +25,7 @@ macro_rules! sql_file {
     };
 }
 
+mod inbox;
 pub mod mq;
 
 use std::time::{Duration, Instant, SystemTime};
@@ -32,6 +33,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_field, first_row};
 use futures::future::{join_all, try_join_all};
 
+pub use inbox::Inbox;
 pub use mq::access::{ACCESS, has_access_control, install_access};
 
 /// The SQL files of the mailboxes, in the order in which they are installed.

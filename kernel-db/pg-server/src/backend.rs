@@ -14,7 +14,7 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -172,6 +172,7 @@ pub struct ConnInfo {
     pub running: RefCell<VecDeque<Running>>,
     pub activity: super::Activity,
     pub(crate) inbox: super::listen::Inbox,
+    pub(crate) signals: Rc<super::standing::Signals>,
     pub(crate) context: RefCell<Arc<Context>>,
     pub(crate) scope: RefCell<Arc<NameScope>>,
 }
@@ -195,6 +196,7 @@ impl ConnInfo {
             running: RefCell::default(),
             activity: super::Activity::new(),
             inbox: Default::default(),
+            signals: Rc::default(),
             scope: RefCell::new(Arc::new(name_scope(&context))),
             context: RefCell::new(Arc::new(context)),
         }
@@ -398,6 +400,17 @@ pub trait Backend {
     /// The connection's short path, if the backend has one. It is valid until `disconnected`.
     fn direct_calls(&self, _conn: &Rc<ConnInfo>) -> Option<Rc<dyn super::DirectCalls>> {
         None
+    }
+
+    /// Starts a standing call without credits. The backend adds its results to `results`.
+    fn stand(
+        &self,
+        _conn: &Rc<ConnInfo>,
+        _statement: Bound,
+        _start: super::StandingStart,
+        _results: Weak<super::StandingCall>,
+    ) -> Result<Box<dyn super::Registration>> {
+        Err(Error::unsupported("WATCH"))
     }
 
     /// Opens an explicit transaction. Everything the connection submitted before is finished.

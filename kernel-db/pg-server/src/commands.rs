@@ -116,6 +116,7 @@ impl Reader {
         self.unlisten(None)?;
         self.backend.unlock_all(&self.info);
         self.cursors.close(None);
+        self.queue.standing.take();
         self.deallocate(None).await
     }
 

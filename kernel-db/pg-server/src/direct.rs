@@ -20,7 +20,7 @@ use super::backend::{Access, Column, Effect, Failed, Lane, Outcome, Statement};
 use super::format::{self, Formats};
 use super::queue::{Columns, Cursor, Part, Reply};
 use super::reader::{PreparedStatement, Reader, StatementKind};
-use super::reply;
+use super::{reply, standing};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_sql_types::codec::value::{take, take_borrowed, take_count, take_len, take_text};
@@ -115,7 +115,7 @@ impl Reader {
         let (queue, info) = (&self.queue, &self.info);
         let prepared = self.prepared.get(messages.bind.statement)?;
         let StatementKind::Query(statement) = &prepared.kind else {
-            return None;
+            return self.await_all_direct(prepared, messages);
         };
         let has_room = queue.has_room()
             && queue.share.has_room(messages.bytes)
@@ -152,6 +152,38 @@ impl Reader {
             call: Some(call),
             bytes: messages.bytes,
             ..Part::default()
+        });
+        Some(messages.bytes)
+    }
+
+    /// A consumer that replies to each result sends `AWAIT ALL` behind each of its calls.
+    fn await_all_direct(
+        &self,
+        prepared: &PreparedStatement,
+        mut messages: Messages<'_>,
+    ) -> Option<usize> {
+        let queue = &self.queue;
+        let is_await_all = matches!(&prepared.kind, StatementKind::Utility(p) if p.is_await_all());
+        if !is_await_all || !queue.has_room() || !queue.share.has_room(messages.bytes) {
+            return None;
+        }
+        let columns = prepared.shape.columns.clone();
+        let count = columns.as_deref()?.len();
+        let call = Call {
+            formats: Formats::from_codes(messages.bind.result_formats, count, "").ok()?,
+            columns,
+            describe: messages.describe,
+            context: self.info.context(),
+        };
+        let mut params = Vec::new();
+        read_params(&mut messages.bind, prepared, &call.context, &mut params)?;
+        let awaited = standing::await_all(self, &params).ok()?;
+        self.busy(Arc::clone(&prepared.sql));
+        queue.share.take(messages.bytes);
+        queue.push(Part {
+            awaited: Some(awaited),
+            bytes: messages.bytes,
+            ..call.into_part()
         });
         Some(messages.bytes)
     }

@@ -45,6 +45,7 @@ mod running;
 mod server;
 mod settings;
 mod simple;
+mod standing;
 mod startup;
 mod utility;
 
@@ -61,3 +62,4 @@ pub use login::Security;
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};
 pub use settings::SERVER_VERSION;
+pub use standing::{Registration, StandingCall, StandingStart, cannot_stand, has_rows};

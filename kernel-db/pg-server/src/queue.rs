@@ -30,6 +30,7 @@ use super::results::CursorState;
 pub(super) use super::results::{Cursor, kept_bytes};
 use super::running::Running;
 use super::settings::severity_rank;
+use super::standing::{self, Awaited};
 use kernel_base::error::{Error, Result};
 use kernel_base::sequence::{Drawn, SessionValues};
 use kernel_base::unsent::{Taken, Unsent};
@@ -46,7 +47,7 @@ const ANSWER_BYTES: usize = 64 << 20;
 /// What the first answer is taken for: a client that begins by asking for many large results at once does not fill the node's memory.
 const FIRST_ANSWER_BYTES: usize = 4 << 20;
 /// Replies are written when so many bytes are ready.
-const WRITE_BYTES: usize = 256 << 10;
+pub(super) const WRITE_BYTES: usize = 256 << 10;
 
 /// One reply or group of replies.
 pub enum Reply {
@@ -107,6 +108,8 @@ pub struct Part {
     pub named: Vec<NameChange>,
     /// A call on the short path, in place of the fields above.
     pub call: Option<Call>,
+    /// What fills the only one of `cursors`, in place of a transaction.
+    pub awaited: Option<Awaited>,
     /// Request bytes, for the bound.
     pub bytes: usize,
 }
@@ -167,8 +170,8 @@ pub struct Queue {
     answer_bytes: Cell<usize>,
     /// Replies wait for those that follow them. Set by `SET dbos.pipeline_flush`.
     pub flushes_last: Cell<bool>,
-    /// An error has been encoded since the last write.
-    has_error: Cell<bool>,
+    /// An error or a pushed result has been encoded since the last write.
+    pub is_urgent: Cell<bool>,
     /// Gets each error 42501 that is sent.
     pub on_denied: OnceCell<Observer>,
     /// Answered parts, so that the reader can see progress.
@@ -181,6 +184,9 @@ pub struct Queue {
     pub min_severity: Cell<u8>,
     /// What the statements answered so far have drawn from sequences.
     pub sequences: RefCell<SessionValues>,
+    pub standing: standing::Calls,
+    /// A message has arrived behind the newest part.
+    pub is_followed: Cell<bool>,
     /// Nothing is added any more.
     pub ended: Cell<bool>,
 }
@@ -197,13 +203,15 @@ impl Queue {
             writing: Cell::default(),
             answer_bytes: Cell::new(FIRST_ANSWER_BYTES),
             flushes_last: Cell::new(false),
-            has_error: Cell::new(false),
+            is_urgent: Cell::new(false),
             on_denied: OnceCell::new(),
             answered: Cell::new(0),
             is_writing: Cell::new(false),
             forgotten: RefCell::default(),
             min_severity: Cell::new(severity_rank("notice").unwrap_or(0)),
             sequences: RefCell::default(),
+            standing: RefCell::default(),
+            is_followed: Cell::new(false),
             ended: Cell::new(false),
         }
     }
@@ -242,6 +250,7 @@ impl Queue {
     /// Adds a part without a transaction.
     pub fn push(&self, part: Part) {
         self.bytes.set(self.bytes.get() + part.bytes);
+        self.is_followed.set(false);
         self.parts.borrow_mut().push_back(part);
     }
 
@@ -263,7 +272,7 @@ impl Queue {
         while out.len() < WRITE_BYTES && !self.is_idle() {
             let before = out.len();
             if self.poll_oldest(cx, conn, out)?.is_pending() {
-                if self.flushes_last.get() && !self.has_error.get() {
+                if self.flushes_last.get() && !self.is_urgent.get() {
                     return Poll::Pending;
                 }
                 break;
@@ -272,7 +281,7 @@ impl Queue {
             self.answer_bytes.set(like_before.max(out.len() - before));
         }
         if !out.is_empty() {
-            self.has_error.set(false);
+            self.is_urgent.set(false);
             self.writing.set(self.unsent.count(out.len()));
             return Poll::Ready(Ok(false));
         }
@@ -294,7 +303,7 @@ impl Queue {
         let (is_direct, is_general) = self.parts.borrow().front().map(kind).unwrap_or_default();
         let reply = match (is_direct, is_general) {
             (true, _) => ready!(self.running.poll_direct(cx)),
-            (_, true) => DirectReply::General(ready!(self.running.poll_general(cx))),
+            (_, true) => DirectReply::General(ready!(self.poll_general(cx, conn, out))),
             _ => DirectReply::General(Ok(Vec::new())),
         };
         let mut part = self.parts.borrow_mut().pop_front().unwrap_or_default();
@@ -318,6 +327,22 @@ impl Queue {
         };
         let part = part.call.take().map_or(part, Call::into_part);
         Poll::Ready(self.answer(part, outcome, out))
+    }
+
+    /// The outcome of the oldest part's transaction, or of its AWAIT.
+    fn poll_general(
+        &self,
+        cx: &mut Context<'_>,
+        conn: &ConnInfo,
+        out: &mut BytesMut,
+    ) -> Poll<Result<Vec<Outcome>, Failed>> {
+        let mut parts = self.parts.borrow_mut();
+        let is_followed = parts.len() > 1 || self.is_followed.get();
+        if let Some(part) = parts.front_mut().filter(|part| part.awaited.is_some()) {
+            return standing::poll(self, part, is_followed, conn, cx, out).map_err(Failed::from);
+        }
+        drop(parts);
+        self.running.poll_general(cx)
     }
 
     fn answer(
@@ -350,7 +375,7 @@ impl Queue {
             .try_for_each(|reply| self.encode(reply, out))
     }
 
-    fn encode(&self, reply: Reply, out: &mut BytesMut) -> Result<()> {
+    pub(super) fn encode(&self, reply: Reply, out: &mut BytesMut) -> Result<()> {
         match reply {
             Reply::ParseComplete => reply::put(out, &ParseComplete::new()),
             Reply::BindComplete => reply::put(out, &BindComplete::new()),
@@ -396,7 +421,7 @@ impl Queue {
             }
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {
-                self.has_error.set(true);
+                self.is_urgent.set(true);
                 if let Some(report) = self
                     .on_denied
                     .get()

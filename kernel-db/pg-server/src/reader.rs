@@ -162,6 +162,7 @@ impl Reader {
     /// connection, which may be what takes it; then it is 53200.
     pub async fn admit(&self, head: Head) -> Result<()> {
         let queue = &self.queue;
+        queue.is_followed.set(true);
         wait(|| queue.share.has_room(head.total) || queue.is_idle()).await;
         if !queue.share.has_room(head.total) && !head.is_needed() {
             return Err(queue.share.busy(head.total));
@@ -470,6 +471,11 @@ impl Reader {
         prepared: &PreparedStatement,
         params: Vec<Value>,
     ) -> Result<Option<Rc<Cursor>>> {
+        if self.part.awaited.is_some() {
+            return Err(Error::unsupported(
+                "a statement behind AWAIT in one transaction",
+            ));
+        }
         match &prepared.kind {
             StatementKind::Empty => Ok(None),
             StatementKind::Session(command) => {

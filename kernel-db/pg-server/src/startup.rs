@@ -99,7 +99,7 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
     Ok(())
 }
 
-fn parse_session(value: &str) -> Result<u128> {
+pub(crate) fn parse_session(value: &str) -> Result<u128> {
     let hex = value.len() == 32 && value.bytes().all(|b| b.is_ascii_hexdigit());
     let parsed = hex.then(|| u128::from_str_radix(value, 16).ok()).flatten();
     parsed.ok_or_else(|| invalid_setting(SESSION, value).hint("use 32 hex digits"))

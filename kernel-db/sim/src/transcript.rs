@@ -18,8 +18,10 @@ pub fn input(input: &Input) -> String {
         Input::Applied(report) => format!("applied {} durable {}", report.index, report.durable),
         Input::Request(request) => match &request.task {
             Task::Run(_) => format!("request {}", request.id),
+            Task::Stand(standing) => format!("request {} stands at {}", request.id, standing.first),
             Task::Txn(work) => format!("request {} {work:?}", request.id),
         },
+        Input::Resume { id } => format!("resume {id}"),
         Input::Flush => "flush".into(),
         Input::Campaign => "campaign".into(),
         Input::TransferLeader(to) => format!("transfer to {to}"),

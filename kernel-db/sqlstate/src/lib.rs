@@ -14,6 +14,9 @@ pub const WARNING: &str = "01000";
 pub const PRIVILEGE_NOT_REVOKED: &str = "01006";
 pub const PRIVILEGE_NOT_GRANTED: &str = "01007";
 
+// No data
+pub const NO_DATA: &str = "02000";
+
 // Connection exception
 pub const SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION: &str = "08001";
 pub const CONNECTION_DOES_NOT_EXIST: &str = "08003";

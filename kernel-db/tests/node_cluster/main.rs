@@ -41,6 +41,7 @@ mod secure;
 mod short_path;
 mod snapshots;
 mod space;
+mod standing;
 mod strangers;
 mod users;
 mod waits;

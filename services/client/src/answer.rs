@@ -9,6 +9,7 @@ use tokio_postgres::types::{FromSql, Type};
 use crate::error::{Error, Result};
 
 /// Rows as a server gave them.
+#[derive(Clone)]
 pub struct Rows {
     types: Box<[Type]>,
     /// All values of all rows.
@@ -43,6 +44,36 @@ impl Rows {
             body: body.into(),
             cells: cells.into(),
         })
+    }
+
+    /// A result of `AWAIT ALL`: the length and the binary form of each value, row by row.
+    pub(crate) fn of_pushed(types: &[Type], body: &[u8]) -> Result<Self> {
+        let end = u32::try_from(body.len()).map_err(|_| too_large())?;
+        let (mut rest, mut cells) = (body, Vec::new());
+        while let Some((length, after)) = rest.split_first_chunk() {
+            let length = u32::try_from(i32::from_be_bytes(*length)).ok();
+            let from = end - after.len() as u32;
+            let after = after.get(length.unwrap_or(0) as usize..);
+            rest = after.ok_or_else(|| unexpected("a value is cut short"))?;
+            cells.push(length.map(|length| (from, from + length)));
+        }
+        if !rest.is_empty() || !cells.len().is_multiple_of(types.len()) {
+            return Err(unexpected("a row is cut short"));
+        }
+        Ok(Self {
+            types: types.into(),
+            body: Bytes::copy_from_slice(body),
+            cells: cells.into(),
+        })
+    }
+
+    pub(crate) fn has_same_values(&self, other: &Self) -> bool {
+        self.values().eq(other.values())
+    }
+
+    fn values(&self) -> impl Iterator<Item = Option<&[u8]>> {
+        let value = |(from, to): (u32, u32)| &self.body[from as usize..to as usize];
+        self.cells.iter().map(move |cell| cell.map(value))
     }
 
     /// One row of one bytea.

@@ -1,7 +1,11 @@
 //! The client: lanes to every partition, and the calls of the services.
 
+mod feed;
+mod repeated;
+mod standing;
 mod waiting;
 
+pub use standing::{StandOptions, StandingCall};
 pub use waiting::Call;
 
 use std::fmt;
@@ -95,6 +99,7 @@ struct Inner {
     anywhere: Lane,
     /// Lanes on which nobody waits now, by partition.
     waiting: Mutex<Vec<(usize, Lane)>>,
+    feeds: feed::Feeds,
     in_flight: Semaphore,
     cache: Option<Arc<Cache>>,
 }
@@ -150,6 +155,7 @@ impl Client {
             reads,
             anywhere,
             waiting: Mutex::default(),
+            feeds: feed::Feeds::default(),
             in_flight,
             cache,
         });

@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio_postgres::types::ToSql;
-use tokio_postgres::{Row, SimpleQueryMessage, Statement};
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Row, RowStream, SimpleQueryMessage, Statement};
 
 use crate::error::{Class, Error};
 use crate::retry::{Failure, classify};
@@ -33,6 +33,9 @@ const STATEMENTS_MAX: usize = 1024;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
+
+/// Parameters that outlive one call.
+pub type OwnedParams = Vec<Box<dyn ToSql + Send + Sync>>;
 
 /// What tells a server which session a connection belongs to.
 #[derive(Clone, Copy, Debug)]
@@ -190,6 +193,32 @@ impl Connection {
             .map_err(|error| self.failure(&error, false))
     }
 
+    /// Runs a statement that is not retained, with the parameter types of `like`.
+    pub async fn query_once(
+        &self,
+        sql: &str,
+        like: &Prepared,
+        params: Params<'_>,
+    ) -> Result<(), Failure> {
+        let types = like.statement.params();
+        if types.len() != params.len() {
+            let message = format!("expected {} parameters, got {}", types.len(), params.len());
+            return Err(Failure::Answered(Error::request(message)));
+        }
+        let typed: Vec<_> = params.iter().copied().zip(types.iter().cloned()).collect();
+        let result = self.client.query_typed(sql, &typed).await;
+        result.map(drop).map_err(|error| self.failure(&error, true))
+    }
+
+    /// Runs a statement without a number, and returns its rows as they arrive. The first poll sends it.
+    pub async fn stream<const N: usize>(
+        &self,
+        prepared: &Prepared,
+        params: [&(dyn ToSql + Sync); N],
+    ) -> Result<RowStream, tokio_postgres::Error> {
+        self.client.query_raw(&prepared.statement, params).await
+    }
+
     /// Runs a statement that has no number. `sent` turns true when it may be on the wire.
     pub async fn query(
         &self,
@@ -285,6 +314,11 @@ impl Connection {
 }
 
 impl Prepared {
+    pub fn column_types(&self) -> Box<[Type]> {
+        let columns = self.statement.columns().iter();
+        columns.map(|column| column.type_().clone()).collect()
+    }
+
     /// The server does not count it: it touches no table, and may be repeated without a number.
     pub fn is_uncounted(&self) -> bool {
         self.counting.load(Ordering::Relaxed) == NOT_COUNTED

@@ -74,6 +74,21 @@ impl Lane {
         )
     }
 
+    /// As `with_session`, and continues a session that a standing call has used.
+    pub fn resuming(shared: Arc<Shared>, place: Place, start: SessionStart) -> Self {
+        let session = Arc::new(Session {
+            id: start.id,
+            numbers: Mutex::new(Numbers::starting_at(start.next)),
+            room: Notify::new(),
+        });
+        Self::new(shared, place, Some(Mutex::new(session)), Repeatable::Yes)
+    }
+
+    /// The connection of the lane's next call.
+    pub async fn open(&self) -> Result<Arc<Connection>, Failure> {
+        self.connection(self.current_session().as_ref()).await
+    }
+
     /// Without numbers: for reads and idempotent scripts (`Repeatable::Yes`), or calls on a plain PostgreSQL.
     pub fn without_session(shared: Arc<Shared>, place: Place, repeatable: Repeatable) -> Self {
         Self::new(shared, place, None, repeatable)
@@ -266,7 +281,8 @@ impl Lane {
         })
     }
 
-    async fn wait_after(
+    /// Pauses before the next attempt, or returns the error for the caller.
+    pub async fn wait_after(
         &self,
         failure: Failure,
         attempts: &mut Attempts,

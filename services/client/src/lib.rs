@@ -5,6 +5,7 @@
 //!   over all partitions, `install_schema`. All are `async`, take `&self`, and are pipelined when polled together.
 //!   On a cluster a call goes straight to the leader of its key's partition and follows it when it moves; calls are
 //!   numbered within a session, so that one whose outcome is unknown is retried and runs at most once (I11).
+//! * [`Client::stand`] and [`Client::watch`]: a [`StandingCall`] gets results as the leader commits them.
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
 //!   [`Client::kept`] takes them from there at once.
@@ -47,9 +48,9 @@ mod transport;
 
 pub use answer::Rows;
 pub use cache::{CacheStats, Kept};
-pub use client::{Call, Client, Options, Stats, WAIT_FOR_CHANGE};
+pub use client::{Call, Client, Options, StandOptions, StandingCall, Stats, WAIT_FOR_CHANGE};
 pub use cluster::{Node, ServerKind, Topology};
-pub use connection::Params;
+pub use connection::{OwnedParams, Params};
 pub use error::{Class, Error, Result};
 pub use key::{PartitionKey, SLOTS};
 pub use login::{

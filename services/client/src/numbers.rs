@@ -19,8 +19,12 @@ pub struct Numbers {
 impl Numbers {
     /// Numbers start at 1.
     pub fn new() -> Self {
+        Self::starting_at(1)
+    }
+
+    pub fn starting_at(next: u64) -> Self {
         Self {
-            next: 1,
+            next,
             known: VecDeque::new(),
         }
     }

@@ -42,6 +42,8 @@ pub struct Loops {
     pub pollers: Semaphore,
     /// Loops that still have a replica in crash recovery.
     pub recovering: AtomicUsize,
+    /// The standing calls of the node's clients.
+    pub standing_calls: AtomicUsize,
     /// Held while a loop writes the file `TOPOLOGY`.
     pub topology_file: Mutex<()>,
     pub history: Arc<History>,
@@ -92,6 +94,7 @@ impl Loops {
             // The other half of the machine is left to the clients and the log writer.
             pollers: Semaphore::new((machine / 2).max(1)),
             recovering: AtomicUsize::new(count),
+            standing_calls: AtomicUsize::new(0),
             topology_file: Mutex::default(),
             history: Arc::new(History::new(config.node_id)),
             certificates,

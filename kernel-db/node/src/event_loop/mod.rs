@@ -12,6 +12,7 @@ mod members;
 mod quarantine;
 mod shrink;
 mod siblings;
+mod streams;
 pub mod tasks;
 #[cfg(test)]
 mod tests;
@@ -110,6 +111,7 @@ pub struct EventLoop {
     buffers: Cell<turn::Buffers>,
     wake: Notify,
     waiting: RefCell<Waiters>,
+    streams: streams::Streams,
     next_id: Cell<u64>,
     /// Waiters for a snapshot.
     snapshots: Cell<usize>,
@@ -153,6 +155,7 @@ impl EventLoop {
             buffers: Cell::default(),
             wake: Notify::new(),
             waiting: RefCell::default(),
+            streams: streams::Streams::default(),
             next_id: Cell::new(1),
             snapshots: Cell::new(0),
             threads: RefCell::new(threads),
@@ -229,8 +232,8 @@ impl EventLoop {
         self.group(group).map(|g| g.replica.borrow().status())
     }
 
-    /// Puts an input into the inbox of the group's loop. Of the inputs with an id, only a `Request` may
-    /// be for another loop.
+    /// Puts an input into the inbox of the group's loop. Of the inputs with an id, only a `Request` and a
+    /// `Resume` may be for another loop.
     pub fn send(&self, group: u32, input: Input) {
         let Some(input) = self.route(group, input) else {
             return;
@@ -289,7 +292,8 @@ impl EventLoop {
         })
     }
 
-    fn request(
+    /// Submits the request that `request` builds from its id.
+    pub fn request(
         &self,
         group: u32,
         request: impl FnOnce(u64) -> Request,
@@ -467,6 +471,7 @@ impl EventLoop {
             Some(Waiter::Sink(sink, tag)) => sink.deliver(tag, result),
             // A receiver that is gone was given up by its timeout.
             Some(Waiter::Reply(sender)) => drop(sender.send(result)),
+            None => self.streams.deliver(id, result),
             _ => {}
         }
     }

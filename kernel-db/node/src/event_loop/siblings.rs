@@ -15,7 +15,7 @@ use super::loops::Loops;
 use super::tasks::RunningLoop;
 use crate::State;
 use kernel_base::error::Result;
-use kernel_replication::partition::{Input, RoleChange};
+use kernel_replication::partition::{Input, Request, RoleChange};
 
 /// The bits of a request id from here on hold the index of the sending loop plus one. They are zero
 /// in a loop's own requests.
@@ -138,9 +138,9 @@ impl EventLoop {
             self.collect_inputs();
             return Some(input);
         }
-        if let Input::Request(request) = &mut input {
-            debug_assert!(!Siblings::is_foreign(request.id));
-            request.id |= (self.index() as u64 + 1) << SENDER_SHIFT;
+        if let Input::Request(Request { id, .. }) | Input::Resume { id } = &mut input {
+            debug_assert!(!Siblings::is_foreign(*id));
+            *id |= (self.index() as u64 + 1) << SENDER_SHIFT;
         }
         self.loops().send(group, input);
         None

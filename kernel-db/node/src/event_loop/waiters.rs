@@ -9,6 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures::channel::oneshot;
 
+use super::streams::Stream;
 use super::{EventLoop, Siblings};
 use crate::monitor::metrics::Counters;
 use kernel_base::error::{Error, Result};
@@ -85,6 +86,19 @@ impl EventLoop {
         self.send(group, Input::Request(request(id, self.clock.seen())));
     }
 
+    /// As `submit_to`, for a request with many replies.
+    pub fn submit_stream(
+        &self,
+        stream: Stream,
+        group: u32,
+        request: impl FnOnce(u64, u64) -> Request,
+    ) {
+        let id = self.next_id.replace(self.next_id.get() + 1);
+        self.streams.insert(id, stream);
+        Counters::add(&self.counters.requests, 1);
+        self.send(group, Input::Request(request(id, self.clock.seen())));
+    }
+
     /// Answers what was sent to a group that has no replica here.
     pub(super) fn refuse(&self, input: Input) {
         let id = match input {
@@ -111,7 +125,7 @@ impl EventLoop {
                 self.snapshots.set(self.snapshots.get() - 1);
                 drop(sender.send(Err(error)));
             }
-            None => {}
+            None => self.streams.deliver(id, Err(error)),
         }
     }
 

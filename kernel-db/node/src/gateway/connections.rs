@@ -67,6 +67,9 @@ impl Connection {
 
     /// Ends the statement that runs, the oldest; as in PostgreSQL, what was sent behind it is run.
     fn cancel(&self) {
+        if self.info.cancel_await() {
+            return;
+        }
         let running = self.flags();
         let mut flags = running.iter().filter_map(sync::Weak::upgrade);
         // A thread may still be on its way out of one that was given up before.

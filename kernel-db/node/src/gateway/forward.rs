@@ -19,7 +19,7 @@ use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, answer, call, decode_values, encode_values};
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
-use kernel_replication::partition::{Place, Transaction, Waited};
+use kernel_replication::partition::{Place, Request, Transaction, Waited};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::transaction::schema_changed;
 
@@ -148,6 +148,17 @@ impl Gateway {
         // nothing which these depend on has changed since the sender's version.
         let mut txn = work_of(&plans, params.into_iter(), context);
         Arc::make_mut(&mut txn).schema_version = planned;
+        if let Some(standing) = execute.standing {
+            return Ok(self.event_loop.request(execute.group, |id| Request {
+                id,
+                task: super::standing::forwarded(txn, session, standing),
+                session: None,
+                seen: self.event_loop.clock().seen(),
+                cancel: Some(cancel),
+                waited: Waited::default(),
+                place: None,
+            }));
+        }
         Ok(self.event_loop.submit_placed(
             execute.group,
             txn,
@@ -187,6 +198,7 @@ fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {
         number: txn.session.map_or(0, |(_, n)| n),
         waited_us: txn.waited_us(),
         context: txn.context().to_bytes(),
+        standing: None,
         place: place.map(|place| peer::Place {
             pipeline: place.pipeline,
             number: place.number,

@@ -17,6 +17,7 @@ mod order;
 mod plans;
 mod reads;
 mod reshape;
+mod standing;
 mod submit;
 mod target;
 mod txn;
@@ -47,6 +48,7 @@ use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::functions::is_missing_built_in;
 use plans::{CachedPlan, PlanCache};
+pub use standing::stand;
 
 /// See the module's documentation.
 pub struct Gateway {

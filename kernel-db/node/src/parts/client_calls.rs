@@ -1,6 +1,6 @@
 //! Passes each request of the PostgreSQL server to the part that serves it.
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -128,6 +128,16 @@ impl Backend for Parts {
 
     fn direct_calls(&self, conn: &Rc<ConnInfo>) -> Option<Rc<dyn pg::DirectCalls>> {
         Some(self.gateway.direct_calls(conn))
+    }
+
+    fn stand(
+        &self,
+        conn: &Rc<ConnInfo>,
+        statement: Bound,
+        start: pg::StandingStart,
+        results: Weak<pg::StandingCall>,
+    ) -> Result<Box<dyn pg::Registration>> {
+        gateway::stand(&self.gateway, conn, statement, start, results)
     }
 
     fn begin(&self, conn: &Rc<ConnInfo>, mode: TxnMode) -> Result<Rc<dyn ExplicitTxn>> {

@@ -12,8 +12,9 @@ use crate::explicit::{aborted, done};
 use crate::format::Formats;
 use crate::queue::{Columns, Cursor, Reply, Shape, shifted};
 use crate::reader::Reader;
+use crate::standing;
 use kernel_sql_syntax::utility::copy::{self, Copy};
-use kernel_sql_syntax::utility::{Maintenance, Utility};
+use kernel_sql_syntax::utility::{Maintenance, Standing, Utility};
 
 /// A utility statement with the plan of the query that it contains.
 pub(crate) struct Planned {
@@ -24,6 +25,10 @@ pub(crate) struct Planned {
 }
 
 impl Planned {
+    pub(crate) fn is_await_all(&self) -> bool {
+        matches!(self.utility, Utility::Standing(Standing::AwaitAll))
+    }
+
     pub(crate) fn shape(&self) -> Shape {
         let params = self.query.as_ref().map(|q| q.params.as_slice().into());
         Shape {
@@ -42,6 +47,7 @@ impl Reader {
                 let planned = self.plan_query(&declare.query, oids).await;
                 Some(planned.map_err(|error| shifted(error, declare.offset))?)
             }
+            Utility::Standing(command) => standing::plan(self, command, oids).await?,
             _ => None,
         };
         Ok(Planned {
@@ -99,6 +105,7 @@ impl Reader {
                     .clone(),
             },
             Utility::Execute(execute) => self.prepared.get(&execute.name)?.shape.columns.clone(),
+            Utility::Standing(command) => standing::columns(self, command),
             _ => None,
         }
     }
@@ -132,6 +139,9 @@ impl Reader {
         let outcome = match &planned.utility {
             Utility::Copy(copy) => return self.copy(copy, query?, text).await.map(|()| None),
             Utility::Execute(execute) => return self.execute_named(execute).await.map(Some),
+            Utility::Standing(command) => {
+                return standing::run(self, command, query, text).await.map(Some);
+            }
             Utility::Declare(declare) => self.declare(declare, query?).await?,
             Utility::Fetch(fetch) => self.fetch(fetch).await?,
             Utility::Close(name) => self.close_cursor(name.as_deref()).await?,

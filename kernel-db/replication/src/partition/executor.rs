@@ -16,6 +16,7 @@ mod promises;
 mod queueing;
 mod run;
 mod staged;
+mod standing;
 mod work;
 
 use std::collections::VecDeque;
@@ -353,6 +354,10 @@ impl<S: StateStore> Executor<S> {
         }
         let txn = match &request.task {
             Task::Run(txn) => Arc::clone(txn),
+            Task::Stand(standing) => {
+                self.stand(config, now, Arc::clone(standing), request, out);
+                return true;
+            }
             Task::Txn(work) => {
                 let work = Arc::clone(work);
                 self.work(config, now, request, &work, out);

@@ -28,6 +28,7 @@ mod reads;
 pub mod records;
 mod replica;
 mod sessions;
+mod standing;
 pub mod waits;
 mod watches;
 
@@ -47,3 +48,4 @@ pub use replica::{
     ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
 pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome, encode_outcome_for};
+pub use standing::Standing;

@@ -10,6 +10,7 @@ use kernel_base::transaction::Line;
 
 use super::lines::Lines;
 use super::replica::Request;
+use super::standing::StandingCalls;
 use super::watches::Watches;
 use crate::txn::messages::Span;
 
@@ -40,12 +41,13 @@ pub struct Waits {
     watches: Watches,
     lines: Lines,
     arrivals: u64,
+    pub(super) standing: StandingCalls,
 }
 
 impl Waits {
     /// False if those who wait for a change watch too much for another one.
     pub fn has_room(&self) -> bool {
-        self.watches.bytes() < WATCHED_BYTES_MAX
+        self.watches.bytes() + self.standing.watches().bytes() < WATCHED_BYTES_MAX
     }
 
     /// The request waits for a change in `spans` until it has waited for `until_us`.
@@ -95,17 +97,19 @@ impl Waits {
 
     /// True if anybody waits for a change.
     pub fn watching(&self) -> bool {
-        !self.watches.is_empty()
+        !self.watches.is_empty() || !self.standing.watches().is_empty()
     }
 
     /// `written` was written: who waited for it, in order.
     pub fn changed(&mut self, written: &[Span], now_us: u64) -> Vec<Request> {
         let mut woken = BTreeSet::new();
-        for span in written {
+        for span in written.iter().filter(|_| !self.watches.is_empty()) {
             self.watches.met(span, &mut woken);
         }
         let woken = woken.into_iter().filter_map(|n| self.stop_watching(n));
-        woken.map(|w| w.waited_until(now_us).0).collect()
+        let mut woken = woken.map(|w| w.waited_until(now_us).0).collect();
+        self.standing.changed(written, &mut woken);
+        woken
     }
 
     /// The requests that wait for a change, and the keys that they have read.
@@ -130,7 +134,7 @@ impl Waits {
             now_us.saturating_sub(watching.since_us) >= left
         };
         let due = numbers(&self.watching, is_due);
-        let (mut over, mut again) = (Vec::new(), Vec::new());
+        let (mut over, mut again) = (self.standing.due(now_us), Vec::new());
         let due = due.into_iter().filter_map(|n| self.stop_watching(n));
         for watching in due.collect::<Vec<_>>() {
             match watching.waited_until(now_us) {
@@ -157,7 +161,8 @@ impl Waits {
     fn take(&mut self, which: impl Fn(&Request) -> bool) -> Vec<Request> {
         let chosen = numbers(&self.watching, |w| which(&w.request)).into_iter();
         let taken = chosen.filter_map(|n| self.stop_watching(n));
-        let taken: Vec<Request> = taken.map(|watching| watching.request).collect();
+        let mut taken: Vec<Request> = taken.map(|watching| watching.request).collect();
+        taken.extend(self.standing.take(&which));
         for request in &taken {
             self.lines.leave_unless_parked(request.id);
         }

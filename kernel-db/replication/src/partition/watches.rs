@@ -81,15 +81,15 @@ impl Watches {
 
     /// Adds those who watch anything in `span`.
     pub fn met(&self, span: &Span, watchers: &mut BTreeSet<u64>) {
-        let (from, to) = ends(span);
-        if let Some((_, here)) = self.segments.range::<Bytes, _>(..=&from).next_back() {
+        let (from, to) = (&span.from, &span.to);
+        if let Some((_, here)) = self.segments.range::<Bytes, _>(..=from).next_back() {
             watchers.extend(here);
         }
         if span.is_key() || from >= to {
             return;
         }
         let within = (Bound::Excluded(from), Bound::Excluded(to));
-        for (_, here) in self.segments.range(within) {
+        for (_, here) in self.segments.range::<Bytes, _>(within) {
             watchers.extend(here);
         }
     }

@@ -30,7 +30,7 @@ const FILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// No leader parks a gateway transaction, so its `wait_for_change` polls.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 /// No client tries a request again after so long.
-const REPEATED_WITHIN: Duration = Duration::from_secs(60);
+pub(in crate::gateway) const REPEATED_WITHIN: Duration = Duration::from_secs(60);
 
 impl Gateway {
     /// Runs to its end, over as many attempts as it takes until the deadline. `home`: where it is recorded if it is numbered.

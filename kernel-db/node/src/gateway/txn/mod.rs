@@ -10,6 +10,7 @@ mod implicit;
 mod open;
 mod session_locks;
 
+pub(super) use implicit::REPEATED_WITHIN;
 pub(super) use open::OpenTxn;
 pub(super) use session_locks::SessionLocks;
 

@@ -146,7 +146,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Why nobody may wait for a change in `spans`.
-    fn watched_too_much(&self, spans: &[Span]) -> Option<Error> {
+    pub(super) fn watched_too_much(&self, spans: &[Span]) -> Option<Error> {
         if spans.len() > WATCHED_MAX {
             return Some(reads_too_much());
         }
@@ -159,7 +159,7 @@ impl<S: StateStore> Executor<S> {
         })
     }
 
-    fn next_seed(&mut self, config: &ReplicaConfig) -> u64 {
+    pub(super) fn next_seed(&mut self, config: &ReplicaConfig) -> u64 {
         self.runs += 1;
         let mut run = [0; 16];
         run[..8].copy_from_slice(&self.term.to_be_bytes());
@@ -196,6 +196,7 @@ impl<S: StateStore> Executor<S> {
 
     /// Waits that end without a change.
     pub(super) fn end_parks(&mut self, now: Now, out: &mut Vec<Output>) {
+        self.touch_standing_sessions(now);
         let (over, again) = self.waits.due(now.mono_us);
         self.queue.extend(over);
         self.queue.extend(self.waits.promoted(now.mono_us));
@@ -208,7 +209,7 @@ impl<S: StateStore> Executor<S> {
 }
 
 /// What a client is to be told takes its memory here: without room it is an error, and every write is undone.
-fn run_once(
+pub(super) fn run_once(
     config: &ReplicaConfig,
     txn: &dyn Transaction,
     store: &mut dyn Store,
@@ -222,7 +223,7 @@ fn run_once(
 }
 
 /// Keeps or undoes what a run wrote.
-fn finish<S: StateStore>(
+pub(super) fn finish<S: StateStore>(
     view: TxnView<'_, S>,
     txn: &dyn Transaction,
     result: Result<Bytes>,
@@ -256,7 +257,13 @@ fn reads_too_much() -> Error {
 }
 
 /// The environment of one run of a single-partition transaction.
-fn environment(config: &ReplicaConfig, now: Now, seed: u64, waited_us: u64, pass: &Pass) -> TxnEnv {
+pub(super) fn environment(
+    config: &ReplicaConfig,
+    now: Now,
+    seed: u64,
+    waited_us: u64,
+    pass: &Pass,
+) -> TxnEnv {
     TxnEnv {
         wall_us: now.wall_us,
         seed,

@@ -13,6 +13,7 @@ use raft::eraftpb::Message;
 use super::super::Transaction;
 use super::super::apply::{AppliedReport, ApplyJob};
 use super::super::pipelines::Place;
+use super::super::standing::Standing;
 use crate::txn::messages::{TxnId, Work};
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::Injection;
@@ -151,6 +152,8 @@ pub struct Now {
 pub enum Task {
     /// A transaction of this partition alone, run on the event loop.
     Run(Arc<dyn Transaction>),
+    /// A transaction that runs again and again. It has a reply for each result.
+    Stand(Arc<Standing>),
     /// Work of a transaction that runs elsewhere. The reply is an encoded `messages::Answer`.
     Txn(Arc<Work>),
 }
@@ -162,7 +165,7 @@ impl Task {
     /// which asks for a few ranges at once.
     pub fn ends_waits(&self, holds: impl FnOnce(TxnId) -> bool) -> bool {
         match self {
-            Task::Run(_) => false,
+            Task::Run(_) | Task::Stand(_) => false,
             Task::Txn(work) => match **work {
                 Work::Lock(_) | Work::Read(_) | Work::LookUp(_) | Work::Counter(_) => {
                     work.txn().is_some_and(holds)
@@ -176,6 +179,7 @@ impl Task {
     pub fn read_only(&self) -> bool {
         match self {
             Task::Run(txn) => txn.read_only(),
+            Task::Stand(standing) => standing.txn.read_only(),
             Task::Txn(work) => !matches!(
                 **work,
                 Work::Prepare(_)
@@ -237,6 +241,10 @@ pub enum Input {
     /// An apply job is done, or the state was flushed (then `floor` may be 0).
     Applied(AppliedReport),
     Request(Request),
+    /// The standing call of this request has got further credits.
+    Resume {
+        id: u64,
+    },
     /// The I/O layer's inbox is drained: close the batch if the pipeline has room.
     Flush,
     /// Campaign now (bootstrap, or to take over a preferred leadership).

@@ -135,6 +135,7 @@ impl<S: StateStore> Replica<S> {
         }
         match input {
             Input::Request(request) => return self.request(request, out),
+            Input::Resume { id } => self.resume(id),
             Input::Tick => {
                 if !self.tick()? {
                     return Ok(());
@@ -240,6 +241,13 @@ impl<S: StateStore> Replica<S> {
             return self.pump(out);
         }
         Ok(())
+    }
+
+    fn resume(&mut self, id: u64) {
+        let log_full = self.driver.log_bytes() >= self.config.log_bytes_max;
+        if let Some(executor) = &mut self.executor {
+            executor.resume(&self.config, id, log_full);
+        }
     }
 
     fn transfer(&mut self, to: u64) {

@@ -1,15 +1,18 @@
-//! Statements that a connection builds from ordinary queries: COPY, cursors, PREPARE and VACUUM.
+//! Statements that a connection builds from ordinary queries: COPY, cursors, PREPARE, WATCH and
+//! VACUUM.
 
 pub mod copy;
 mod cursor;
 mod maintenance;
 mod prepare;
+mod standing;
 
 use crate::words::Words;
 pub use cursor::{Declare, Direction, Fetch};
 use kernel_base::error::Result;
 pub use maintenance::Maintenance;
 pub use prepare::{Execute, Prepare};
+pub use standing::{Standing, Watch};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Utility {
@@ -21,6 +24,7 @@ pub enum Utility {
     Prepare(Prepare),
     Execute(Execute),
     Maintenance(Maintenance),
+    Standing(Standing),
 }
 
 /// The statement that begins with the upper-case word `first`, if it is one of these.
@@ -36,6 +40,7 @@ pub(crate) fn parse(first: &str, words: &mut Words<'_>) -> Result<Option<Utility
         "VACUUM" | "ANALYZE" | "ANALYSE" => {
             Utility::Maintenance(Maintenance::parse(words, first == "VACUUM")?)
         }
+        "WATCH" | "AWAIT" | "UNWATCH" => Utility::Standing(Standing::parse(first, words)?),
         _ => return Ok(None),
     }))
 }

@@ -18,6 +18,12 @@ pub struct SqlArgs {
     /// It is an error if the script ends inside a transaction.
     #[arg(short = 'f', long, conflicts_with = "command")]
     pub file: Option<PathBuf>,
+    /// Print the result of this query, and again whenever it changes, until Ctrl-C
+    ///
+    /// The server pushes the changes of a query that reads one partition. Any other query runs once
+    /// a second. A query that writes is refused.
+    #[arg(long, value_name = "QUERY", conflicts_with_all = ["command", "file", "autocommit"])]
+    pub watch: Option<String>,
     /// Commit each statement separately, as psql does, except between BEGIN and COMMIT
     ///
     /// Use it for scripts that are too large for one transaction.

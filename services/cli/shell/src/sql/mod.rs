@@ -13,6 +13,7 @@ mod script;
 mod session;
 mod shell;
 mod transaction;
+mod watch;
 
 use std::io::{IsTerminal, Read};
 use std::os::unix::ffi::OsStrExt;
@@ -28,6 +29,9 @@ use session::Session;
 use transaction::State;
 
 pub async fn run(args: SqlArgs) -> Result<()> {
+    if let Some(query) = &args.watch {
+        return watch::run(&args, query).await;
+    }
     let given = match (&args.command, &args.file) {
         (Some(command), _) => Some(decode(command.as_bytes(), None)?),
         (_, Some(path)) if path != Path::new("-") => {

@@ -1,0 +1,154 @@
+//! Mailboxes as standing calls.
+
+use std::time::Duration;
+
+use dbos_client::{Client, StandOptions};
+use ipc::{Inbox, Message, Messages};
+use testkit::{LocalCluster, engines, leader};
+
+const LONG: Duration = Duration::from_secs(30);
+
+async fn messages_of(client: &Client) -> Messages {
+    ipc::install(client).await.unwrap();
+    Messages::new(client.clone())
+}
+
+fn ids(messages: &[Message]) -> Vec<i64> {
+    messages.iter().map(|message| message.message_id).collect()
+}
+
+/// Mailbox 1 sends the numbers below `rounds` one by one, and mailbox 2 returns each.
+async fn ping_pong(messages: &Messages, rounds: u8, between: impl AsyncFn(u8)) {
+    let (mut one, mut two) = (messages.inbox_alone(1, 10), messages.inbox_alone(2, 10));
+    let ping = async {
+        for n in 0..rounds {
+            between(n).await;
+            let exchanged = one.exchange(2, &[&[n]], LONG).await;
+            assert_eq!(exchanged.sent.unwrap(), [i64::from(n) + 1]);
+            let received = exchanged.received.unwrap();
+            assert_eq!((received.len(), &received[0].data[..]), (1, &[n][..]));
+        }
+    };
+    let pong = async {
+        let mut received = two.receive(LONG).await.unwrap();
+        for _ in 1..rounds {
+            let exchanged = two.exchange(1, &[&received[0].data], LONG).await;
+            exchanged.sent.unwrap();
+            received = exchanged.received.unwrap();
+        }
+        messages.send(1, 2, &received[0].data).await.unwrap();
+    };
+    tokio::join!(ping, pong);
+    assert_eq!(one.finish().await.unwrap(), []);
+    assert_eq!(messages.unread_by_receiver().await.unwrap(), []);
+}
+
+async fn receive_all(inbox: &mut Inbox, count: usize) -> Vec<i64> {
+    let mut received = Vec::new();
+    while received.len() < count {
+        let next = inbox.receive(LONG).await.unwrap();
+        assert!(!next.is_empty(), "only {received:?} arrived");
+        received.extend(ids(&next));
+    }
+    received
+}
+
+#[tokio::test]
+async fn inboxes_and_watches_work_on_every_engine() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let client = engine.client().await.unwrap();
+        let messages = messages_of(&client).await;
+        ping_pong(&messages, 100, async |_| ()).await;
+
+        // The response to a send arrives although no message carries it.
+        let mut lonely = messages.inbox_alone(3, 10);
+        assert_eq!(lonely.receive(Duration::ZERO).await.unwrap(), []);
+        let exchanged = (lonely.exchange(4, &[b"a", b"b"], Duration::from_millis(50))).await;
+        assert_eq!(exchanged.sent.unwrap(), [1, 2]);
+        assert_eq!(exchanged.received.unwrap(), []);
+
+        let (sql, options) = ("SELECT msg_unread($1)", StandOptions::default());
+        let mut unread = client.watch(4_i64, sql, vec![Box::new(4_i64)], options);
+        assert_eq!(unread.next().await.unwrap().field::<i64>(0, 0).unwrap(), 2);
+        let idle = unread.next_within(Duration::from_millis(120)).await;
+        assert!(idle.unwrap().is_none());
+        messages.send(4, 3, b"c").await.unwrap();
+        assert_eq!(unread.next().await.unwrap().field::<i64>(0, 0).unwrap(), 3);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_connection_carries_the_inboxes_of_all_partitions_and_loops() {
+    let flags = ["--nodes", "1", "--partitions", "4", "--cores", "2"];
+    let cluster = LocalCluster::start(&flags).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let receiving = Messages::new(cluster.client().await.unwrap());
+    let receivers: Vec<i64> = (1..=12).collect();
+    let mut inboxes: Vec<Inbox> = receivers.iter().map(|r| receiving.inbox(*r, 1)).collect();
+    // More than the credits, so that each inbox must renew them.
+    for _ in 0..50 {
+        messages.multicast(&receivers, 0, b"x").await.unwrap();
+    }
+    for inbox in &mut inboxes {
+        assert_eq!(receive_all(inbox, 50).await, Vec::from_iter(1..=50));
+    }
+    assert_eq!(receiving.client().stats().connects, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_receiver_that_stops_takes_only_its_credits_and_finish_returns_them() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let mut inbox = messages.inbox(7, 1);
+    messages.send(7, 1, b"first").await.unwrap();
+    assert_eq!(receive_all(&mut inbox, 1).await, [1]);
+    for _ in 0..99 {
+        messages.send(7, 1, b"unread").await.unwrap();
+    }
+    assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
+    assert_eq!(ids(&inbox.finish().await.unwrap()), Vec::from_iter(2..=32));
+    assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_message_arrives_once_across_a_failover() {
+    let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "1"]).unwrap();
+    let client = cluster.client().await.unwrap();
+    let messages = messages_of(&client).await;
+    let mut slow = messages.inbox(9, 1);
+    assert_eq!(slow.receive(Duration::ZERO).await.unwrap(), []);
+    let kill_halfway = async |round| {
+        messages.send(9, 1, b"x").await.unwrap();
+        if round == 20 {
+            let leader = leader(&client, 0).await.unwrap().to_string();
+            cluster.dbos(&["cluster", "kill", &leader]).unwrap();
+        } else if round == 39 {
+            // The old leader took 21 of them, which only its stored responses hold now.
+            assert_eq!(messages.unread(9).await.unwrap(), 19);
+            assert_eq!(messages.receive(9, 100, LONG).await.unwrap().len(), 19);
+        }
+    };
+    ping_pong(&messages, 40, kill_halfway).await;
+    assert_eq!(ids(&slow.finish().await.unwrap()), Vec::from_iter(1..=21));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_message_arrives_once_across_a_repartitioning() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let (mut reading, mut finishing) = (messages.inbox(1, 1), messages.inbox(3, 1));
+    assert_eq!(reading.receive(Duration::ZERO).await.unwrap(), []);
+    assert_eq!(finishing.receive(Duration::ZERO).await.unwrap(), []);
+    for round in 0..10 {
+        if round == 5 {
+            cluster.dbos(&["cluster", "repartition", "2"]).unwrap();
+        }
+        messages.send(1, 0, b"x").await.unwrap();
+        messages.send(3, 0, b"x").await.unwrap();
+    }
+    assert_eq!(receive_all(&mut reading, 10).await, Vec::from_iter(1..=10));
+    let mut received = finishing.finish().await.unwrap();
+    received.extend(messages.receive(3, 100, Duration::ZERO).await.unwrap());
+    assert_eq!(ids(&received), Vec::from_iter(1..=10));
+}

@@ -1,0 +1,222 @@
+//! Standing calls, as a plain driver uses them.
+
+use std::time::Duration;
+
+use kernel_db::node::Durability;
+use tokio_postgres::{Client, NoTls};
+
+use crate::cluster::{Cluster, eventually, query, state, until_runs};
+
+const TAKE: &str =
+    "DELETE FROM t WHERE k = 1 AND n = (SELECT min(n) FROM t WHERE k = 1) RETURNING n";
+const LEFT: &str = "SELECT count(*) FROM t WHERE k = 1";
+const SESSION: &str = "SESSION '000000000000000000000000000000aa'";
+
+async fn with_table(cluster: &Cluster) -> Client {
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    query(
+        &client,
+        "CREATE TABLE t (k int4, n int4, PRIMARY KEY (k, n))",
+    )
+    .await;
+    client
+}
+
+async fn insert(client: &Client, from: i32, to: i32) {
+    let sql = format!("INSERT INTO t SELECT 1, generate_series({from}, {to})");
+    query(client, &sql).await;
+}
+
+/// The SQLSTATE of an AWAIT that may wait for a moment.
+async fn await_briefly(client: &Client, name: &str) -> String {
+    query(client, "SET statement_timeout = 300").await;
+    let state = state(client, &format!("AWAIT {name}")).await;
+    query(client, "RESET statement_timeout").await;
+    state
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn results_follow_changes_at_any_node_and_across_a_failover() {
+    let mut cluster = Cluster::start(3, 1, 3, Durability::Memory);
+    let leader = cluster.leader(&with_table(&cluster).await, 0).await;
+    let writer = cluster.connect(leader % 3 + 1).await;
+    let mut next = 1;
+    for node in [leader, leader % 3 + 1] {
+        let client = cluster.connect(node).await;
+        query(&client, &format!("WATCH size AS {LEFT}")).await;
+        query(&client, &format!("WATCH take AS {TAKE}")).await;
+        assert_eq!(query(&client, "AWAIT size").await, "0");
+        // Neither a write elsewhere nor one that leaves the count as it was is a result.
+        query(&writer, &format!("INSERT INTO t VALUES (2, {next})")).await;
+        assert_eq!(await_briefly(&client, "size").await, "57014");
+        insert(&writer, next, next + 1).await;
+        assert_eq!(query(&client, "AWAIT size").await, "2");
+        assert_eq!(query(&client, "AWAIT take").await, next.to_string());
+        assert_eq!(query(&writer, LEFT).await, "1", "each AWAIT is one credit");
+        if node != leader {
+            cluster.kill(leader);
+        }
+        assert_eq!(query(&client, "AWAIT take").await, (next + 1).to_string());
+        assert_eq!(query(&client, "AWAIT size").await, "0");
+        next += 2;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_new_registration_gets_the_stored_responses_first() {
+    let cluster = Cluster::steady(1, 2, 1, Durability::Memory);
+    let writer = with_table(&cluster).await;
+    let first = cluster.connect(1).await;
+    query(&first, &format!("WATCH a ({SESSION}, CREDITS 3) AS {TAKE}")).await;
+    insert(&writer, 1, 5).await;
+    eventually(&writer, LEFT, |left| left == "2").await;
+    assert_eq!(query(&first, "AWAIT a").await, "1");
+    drop(first);
+
+    let second = cluster.connect(1).await;
+    query(
+        &second,
+        &format!("WATCH a ({SESSION}, REQUEST 2) AS {TAKE}"),
+    )
+    .await;
+    for n in ["2", "3", "4"] {
+        assert_eq!(query(&second, "AWAIT a").await, n);
+    }
+    let finish = format!("WATCH b ({SESSION}, REQUEST 4, FINISH) AS {TAKE}");
+    query(&second, &finish).await;
+    assert_eq!(query(&second, "AWAIT b").await, "4");
+    assert_eq!(state(&second, "AWAIT b").await, "02000");
+    assert_eq!(state(&second, "AWAIT a").await, "02000", "it has ended too");
+    assert_eq!(state(&second, "AWAIT a").await, "42704");
+    assert_eq!(query(&writer, LEFT).await, "1");
+    let other = format!("WATCH c ({SESSION}, REQUEST 1) AS {TAKE} + 1");
+    query(&second, &other).await;
+    assert_eq!(state(&second, "AWAIT c").await, "22023");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_statement_that_cannot_stand_is_refused_with_the_reason() {
+    let cluster = Cluster::steady(1, 2, 1, Durability::Memory);
+    let client = with_table(&cluster).await;
+    for (statement, reason) in [
+        ("SELECT count(*) FROM t", "several partitions"),
+        ("DELETE FROM t RETURNING n", "several partitions"),
+        ("DELETE FROM t WHERE k = 1", "returns no rows"),
+        ("SELECT 1", "reads no table"),
+        ("SELECT * FROM dbos.nodes", "state of the nodes"),
+        ("SELECT set_config('a.b', 'c', false)", "its connection"),
+    ] {
+        let watch = format!("WATCH w AS {statement}");
+        let error = client.batch_execute(&watch).await.unwrap_err();
+        let error = error.as_db_error().unwrap();
+        assert_eq!(error.code().code(), "0A000", "{statement}");
+        assert!(error.message().contains(reason), "{error}");
+    }
+    for (sql, expected) in [
+        (format!("WATCH w (CREDITS 257) AS {LEFT}"), "22023"),
+        (format!("WATCH w (CREDITS -1) AS {LEFT}"), "42601"),
+        (format!("WATCH w (REQUEST 0) AS {LEFT}"), "22023"),
+        (format!("WATCH w (SESSION 'x') AS {LEFT}"), "22023"),
+        (format!("WATCH w AS {LEFT}; WATCH w AS {LEFT}"), "42710"),
+        ("AWAIT w; SELECT 1".to_owned(), "0A000"),
+        ("UNWATCH w; UNWATCH w".to_owned(), "42704"),
+        (format!("{LEFT}; WATCH w AS {LEFT}"), "25001"),
+    ] {
+        assert_eq!(state(&client, &sql).await, expected, "{sql}");
+    }
+    let long = "SELECT count(*) FROM t, generate_series(1, 1000000) WHERE k = 1";
+    insert(&client, 1, 1).await;
+    query(&client, &format!("WATCH long AS {long}")).await;
+    assert_eq!(state(&client, "AWAIT long").await, "0A000");
+
+    let many: Vec<String> = (0..1024).map(|n| format!("WATCH w{n} AS {LEFT}")).collect();
+    query(&client, &many.join(";")).await;
+    assert_eq!(state(&client, &format!("WATCH w AS {LEFT}")).await, "53400");
+    query(&client, "DISCARD ALL").await;
+    query(&client, "SET default_transaction_read_only = on").await;
+    assert_eq!(state(&client, &format!("WATCH w AS {TAKE}")).await, "25006");
+    query(&client, &format!("WATCH w AS {LEFT}")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_call_follows_schema_changes_and_locks_and_ends_with_its_rights() {
+    let cluster = Cluster::steady(1, 2, 1, Durability::Memory);
+    let (admin, client) = (with_table(&cluster).await, cluster.connect(1).await);
+    query(&admin, "CREATE ROLE consumer; GRANT ALL ON t TO consumer").await;
+    query(&client, "SET ROLE consumer").await;
+    query(&client, &format!("WATCH take (CREDITS 4) AS {TAKE}")).await;
+    query(&admin, "ALTER TABLE t ADD COLUMN note text").await;
+    insert(&admin, 1, 1).await;
+    assert_eq!(query(&client, "AWAIT take").await, "1");
+
+    query(&admin, "BEGIN; INSERT INTO t VALUES (1, 2)").await;
+    assert_eq!(await_briefly(&client, "take").await, "57014");
+    query(&admin, "ROLLBACK").await;
+    query(&admin, "BEGIN; INSERT INTO t VALUES (1, 3), (2, 3); COMMIT").await;
+    assert_eq!(query(&client, "AWAIT take").await, "3");
+
+    query(&admin, "REVOKE ALL ON t FROM consumer").await;
+    insert(&admin, 4, 4).await;
+    assert_eq!(state(&client, "AWAIT take").await, "42501");
+    assert_eq!(query(&admin, LEFT).await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_cancel_ends_an_await_and_a_closed_connection_takes_nothing() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let admin = with_table(&cluster).await;
+    let url = cluster.configs().url(1);
+    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
+    let connection = tokio::spawn(connection);
+    query(&client, &format!("WATCH take AS {TAKE}")).await;
+    let cancel = async {
+        until_runs(&admin, "AWAIT").await;
+        client.cancel_token().cancel_query(NoTls).await.unwrap();
+    };
+    assert_eq!(
+        tokio::join!(state(&client, "AWAIT take"), cancel).0,
+        "57014"
+    );
+    insert(&admin, 1, 1).await;
+    assert_eq!(query(&client, "AWAIT take").await, "1");
+
+    tokio::select! {
+        _ = query(&client, "AWAIT take") => panic!("there is no row to take"),
+        () = until_runs(&admin, "AWAIT") => connection.abort(),
+    }
+    let awaits = "SELECT count(*) FROM dbos.statements WHERE query LIKE 'AWAIT%'";
+    eventually(&admin, awaits, |count| count == "0").await;
+    insert(&admin, 2, 2).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert_eq!(query(&admin, LEFT).await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn calls_in_a_line_take_turns_and_keep_its_timer() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let client = with_table(&cluster).await;
+    let function = "ALTER TABLE t ADD COLUMN due timestamptz DEFAULT now();
+    CREATE FUNCTION due(in_k int4) RETURNS int4 LANGUAGE plpgsql AS $$
+    DECLARE first record;
+    BEGIN
+        LOOP
+            SELECT n, due INTO first FROM t WHERE k = in_k ORDER BY n LIMIT 1;
+            EXIT WHEN first.due <= clock_timestamp();
+            PERFORM wait_in_line('t', 600, first.due);
+        END LOOP;
+        DELETE FROM t WHERE k = in_k AND n = first.n;
+        RETURN first.n;
+    END $$";
+    query(&client, function).await;
+    query(&client, "WATCH a (CREDITS 8) AS SELECT due(1)").await;
+    query(&client, "WATCH b (CREDITS 8) AS SELECT due(1)").await;
+    let later = "INSERT INTO t SELECT 1, generate_series(1, 4), now() + interval '0.3 s'";
+    query(&client, later).await;
+    let mut taken = Vec::new();
+    for name in ["a", "b", "a", "b"] {
+        taken.push(query(&client, &format!("AWAIT {name}")).await);
+    }
+    taken.sort();
+    assert_eq!(taken, ["1", "2", "3", "4"]);
+}
