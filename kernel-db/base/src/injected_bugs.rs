@@ -31,6 +31,8 @@ pub enum InjectedBug {
     SeenForgotten,
     /// Of what a transaction has written, only the first key wakes those who wait for a change.
     LostWakeUp,
+    /// A standing call rests after each result, although it has not consumed all that changed.
+    StandingCallRestsEarly,
     /// Going back to an earlier time writes rows before it is decided (I12).
     RollbackBeforeDecided,
     /// A leader changes members for any version of the topology.
@@ -115,7 +117,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 38] = [
+    pub const ALL: [(&'static str, InjectedBug); 39] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -128,6 +130,7 @@ impl InjectedBug {
         ("prepare-without-read-locks", Self::PrepareWithoutReadLocks),
         ("seen-forgotten", Self::SeenForgotten),
         ("lost-wake-up", Self::LostWakeUp),
+        ("standing-call-rests-early", Self::StandingCallRestsEarly),
         ("rollback-before-decided", Self::RollbackBeforeDecided),
         ("late-step-taken", Self::LateStepTaken),
         ("lease-not-awaited", Self::LeaseNotAwaited),

@@ -18,7 +18,7 @@
 //!   transaction manager of each node. * `load`, `ranks`: their
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
-//! * `slots`: slot moves beside writers.
+//! * `slots`: slot moves beside writers. `standing`: standing calls and their clients.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -46,6 +46,7 @@ mod schema;
 mod shrink;
 mod slots;
 mod stalls;
+mod standing;
 mod totals;
 mod verdict;
 mod votes;

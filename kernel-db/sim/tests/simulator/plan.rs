@@ -208,6 +208,14 @@ impl Plan {
         is_wanted && !self.changes_schema()
     }
 
+    /// Standing calls hold places in the queue, and lose messages if their sessions are evicted. No
+    /// other run of `kept.rs` has these seeds.
+    pub fn has_standing_calls(&self) -> bool {
+        let is_wanted = matches!(self.fault_seed % 16, 10 | 11 | 14)
+            || self.sought == Some(InjectedBug::StandingCallRestsEarly);
+        is_wanted && self.queue_max > 4 && self.sessions_max > 3
+    }
+
     /// Clients notify, listen and take an advisory lock.
     pub fn notifies(&self) -> bool {
         self.fault_seed % 16 == 3

@@ -350,6 +350,38 @@ fn slot_moves_lose_nothing() {
     check_slot_moves(3);
 }
 
+/// Every run that can has standing calls.
+fn check_standing_calls(runs: u64) {
+    let plan = |seed| Plan {
+        sought: Some(InjectedBug::StandingCallRestsEarly),
+        ..Plan::of_seed(seed)
+    };
+    let totals = run_all(number("SEED", 0), runs, plan).unwrap_or_else(|failure| {
+        show(&failure, &plan(failure.seed));
+        panic!("seed {} failed", failure.seed);
+    });
+    assert!(totals.get("standing results") >= 100 * runs, "{totals}");
+    // A consumer runs in vain when it registers, and not after each send.
+    let (in_vain, sends) = (
+        totals.get("standing runs in vain"),
+        totals.get("standing sends"),
+    );
+    println!("{in_vain} empty runs for {sends} sends");
+    assert!(2 * in_vain < sends, "{totals}");
+    assert!(totals.get("standing calls left behind") > 0, "{totals}");
+}
+
+#[test]
+fn standing_calls_deliver_each_result_once() {
+    check_standing_calls(4);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_standing_calls_deliver_each_result_once_whatever_fails() {
+    check_standing_calls(number("RUNS", 100));
+}
+
 #[test]
 #[ignore = "long: make test-long"]
 fn long_slot_moves_lose_nothing_whatever_fails() {

@@ -22,6 +22,7 @@ use super::moves::Moves;
 use super::network::{Links, Owner};
 use super::plan::Plan;
 use super::rng::Rng;
+use super::standing::Subscribers;
 use super::totals::Totals;
 use super::transcript;
 use super::watch::Watch;
@@ -93,6 +94,8 @@ pub enum Event {
     TurnEnd(LoopId, u64),
     /// A lane asks what a group wants back.
     Listen(usize, u32),
+    /// The clients of standing calls take a step.
+    Subscribers,
     /// With the number of the sleep that ends.
     Wake(usize, u64),
 }
@@ -117,7 +120,7 @@ impl Event {
             Event::Ask(_, ask) => Some(ask.node),
             Event::Fault | Event::Direct | Event::LateStep(..) => None,
             Event::Cut(_) | Event::Join(_) | Event::Release | Event::Restart(_) => None,
-            Event::Hear(..) | Event::Wake(..) | Event::Listen(..) => None,
+            Event::Hear(..) | Event::Wake(..) | Event::Listen(..) | Event::Subscribers => None,
         }
     }
 }
@@ -174,6 +177,7 @@ pub struct World {
     pub nodes: Vec<Node>,
     pub links: Links,
     pub clients: Clients,
+    pub subscribers: Subscribers,
     pub moves: Moves,
     pub gateways: BTreeMap<LoopId, Gateway>,
     /// What each loop holds until the end of its turn, with the groups.
@@ -217,6 +221,7 @@ impl World {
             nodes,
             links: Links::new(clients.lanes.len()),
             clients,
+            subscribers: Subscribers::new(plan),
             gateways: BTreeMap::new(),
             turns: BTreeMap::new(),
             watch: Watch::new(plan),
@@ -247,6 +252,9 @@ impl World {
         self.after(0, 1_000_000, Event::Fault);
         if self.plan.moves {
             self.at(0, Event::Direct);
+        }
+        if self.plan.has_standing_calls() {
+            self.at(0, Event::Subscribers);
         }
         while let Some(Reverse((time, sequence))) = self.queue.pop() {
             self.now = time;
@@ -352,6 +360,7 @@ impl World {
                 self.listen(lane, group);
                 Ok(())
             }
+            Event::Subscribers => self.subscribers_step(),
             Event::Wake(lane, sleep) => self.wake(lane, sleep),
         }
     }
@@ -522,6 +531,10 @@ impl World {
                 *free = (*free).max(now) + took;
                 let (free, life) = (*free, place.machine.life);
                 self.at(free, Event::ApplyDone(node, group, life));
+            }
+            Output::Reply { id, result, .. } if self.subscribers.owns(id) => {
+                let is_result = self.subscribers.hear(id, result)?;
+                self.totals.add("standing results", is_result.into());
             }
             Output::Reply { id, result, ts } => self.answer(id, Heard::Reply(result, ts)),
             Output::SnapshotTs { id, result } => self.answer(id, Heard::Ts(result)),

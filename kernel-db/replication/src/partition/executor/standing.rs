@@ -21,6 +21,7 @@ use crate::partition::sessions::{Seen, StoredResponse};
 use crate::partition::standing::{Progress, Standing, baseline};
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::{Line, Wait};
 use kernel_storage::StateStore;
 
@@ -140,7 +141,8 @@ impl<S: StateStore> Executor<S> {
     /// The call runs again, behind the others, unless it has consumed all that has changed.
     fn after_write(&mut self, config: &ReplicaConfig, now: Now, request: Request) {
         self.wake(config, now);
-        if self.is_unchanged(request.id) {
+        if self.is_unchanged(request.id) || config.injected.is(InjectedBug::StandingCallRestsEarly)
+        {
             self.waits.standing.rest(request);
         } else {
             self.queue.push_back(request);
