@@ -30,5 +30,6 @@ mod services;
 mod sharing;
 mod site;
 mod sql_scripts;
+mod sql_watch;
 mod top;
 mod workflows;

@@ -46,3 +46,9 @@ fn each_guide_starts_with_an_example_that_prints_what_it_shows() {
         Example::opening(&page).run(&home, directory.path());
     }
 }
+
+#[test]
+fn a_plain_driver_uses_standing_calls_as_the_reference_shows() {
+    let directory = tempfile::tempdir().unwrap();
+    Example::opening("docs/reference/standing-calls.md").run(&cluster(), directory.path());
+}
