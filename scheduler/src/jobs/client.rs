@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use dbos_client::{Client, Error, FromSql, Params, Result, Row, ToSql, field, first_field};
+use dbos_client::{
+    Client, Error, FromSql, OwnedParams, Params, Result, Row, StandOptions, StandingCall, ToSql,
+    field, first_field,
+};
 use dbos_operation::Failure;
 use serde_json::Value;
 
@@ -194,6 +197,14 @@ impl Jobs {
         let sql = "SELECT sched.describe($1, $2, $3, $4) AS job";
         let mut rows = self.query(sql, &[&job_id, &task, &limit]).await?;
         Ok(rows.pop().unwrap_or_default()["job"].take())
+    }
+
+    /// A standing call that has a result at once, and whenever the job's output has grown.
+    pub fn watch_output(&self, job_id: i64) -> StandingCall {
+        let sql = "SELECT last_position FROM sched.output_size WHERE job_id = $1 AND pool = $2";
+        let params: OwnedParams = vec![Box::new(job_id), Box::new(self.pool)];
+        let options = StandOptions::default().credits(1).or_repeat();
+        self.client.watch(job_id, sql, params, options)
     }
 
     /// The next chunks after `position`, of one task or of all. Waits up to `wait` for the first.

@@ -10,6 +10,7 @@ mod health;
 mod lease;
 mod login;
 mod order;
+mod order_watch;
 mod output;
 mod owner;
 mod session;

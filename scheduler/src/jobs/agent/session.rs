@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use dbos_client::{Error, Params, Result, first_field};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::attempt::{self, Context, Event};
 use super::lease::Lease;
 use super::login::{self, Logins};
 use super::order::{AttemptId, Order};
+use super::order_watch::OrderWatch;
 use super::{Mode, Options, log_once};
 use crate::NOT_THERE;
 use crate::jobs::Jobs;
@@ -22,7 +22,6 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A busy worker gets its orders with each sync. Only an idle one waits for them.
 const IDLE_AFTER: Duration = Duration::from_millis(5);
-const AWAIT_ORDERS: Duration = Duration::from_secs(5);
 /// `sched.sync` returns at most this many orders.
 const ORDERS_MAX: usize = 32;
 const EVENTS_MAX: usize = 256;
@@ -47,8 +46,7 @@ pub struct Session<'a> {
     running: HashMap<AttemptId, Running>,
     incoming: mpsc::UnboundedReceiver<Event>,
     unreported: Vec<Event>,
-    /// At most one call of `sched.await_orders`. It yields the serial after which an order exists.
-    awaiting: JoinSet<Option<i64>>,
+    orders: OrderWatch,
     /// `None` if the worker offers no GPU.
     free_gpus: Option<Vec<String>>,
     shards: Vec<i32>,
@@ -80,7 +78,7 @@ impl<'a> Session<'a> {
             running: HashMap::new(),
             incoming,
             unreported: Vec::new(),
-            awaiting: JoinSet::new(),
+            orders: OrderWatch::new(jobs, worker_id),
             free_gpus: options.offer.resources.get("gpu").map(|n| gpu_names(*n)),
             shards: options.offer.shards.clone(),
             draining: false,
@@ -239,33 +237,18 @@ impl<'a> Session<'a> {
 
     /// Returns when there is a reason to sync.
     async fn idle(&mut self, mode: &mut watch::Receiver<Mode>) {
-        let next_sync = Instant::now() + SYNC_INTERVAL;
-        loop {
-            tokio::select! {
-                Some(event) = self.incoming.recv() => return self.note(event),
-                Some(awaited) = self.awaiting.join_next() => {
-                    if awaited.is_ok_and(|after| after == Some(self.seen)) {
-                        return;
-                    }
-                }
-                () = sleep(IDLE_AFTER), if self.awaiting.is_empty() => self.await_orders(),
-                () = sleep_until(next_sync) => return,
-                Ok(()) = mode.changed() => return,
-            }
-        }
-    }
-
-    fn await_orders(&mut self) {
-        let (jobs, worker_id, seen) = (self.context.jobs.clone(), self.worker_id, self.seen);
-        self.awaiting.spawn(async move {
-            let sql = "SELECT sched.await_orders($1, $2, $3, $4)";
-            let params: Params<'_> = &[&worker_id, &seen];
-            let found: Result<bool> = jobs.call_waiting(sql, params, AWAIT_ORDERS).await;
-            if found.is_err() {
+        let ordered = async {
+            sleep(IDLE_AFTER).await;
+            while self.orders.wait(self.seen).await.is_err() {
                 sleep(RETRY_PAUSE).await;
             }
-            found.unwrap_or(false).then_some(seen)
-        });
+        };
+        tokio::select! {
+            Some(event) = self.incoming.recv() => self.note(event),
+            () = ordered => {}
+            () = sleep(SYNC_INTERVAL) => {}
+            Ok(()) = mode.changed() => {}
+        }
     }
 }
 

@@ -13,10 +13,11 @@ use serde_json::json;
 
 use super::args::OutputArgs;
 use super::integrity::Integrity;
-use super::job::{WAIT_STEP, failure_text, patiently, task_names, wait_for_end};
+use super::job::{failure_text, patiently, task_names, wait_for_end};
 
 /// A labelled line that grows longer is printed without waiting for its end.
 const LINE_BYTES_MAX: usize = 64 << 10;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A position in the output of one job.
 pub struct Reader {
@@ -46,7 +47,7 @@ impl Reader {
 
     /// Prints all that is stored.
     pub async fn drain(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<()> {
-        while self.print_next(jobs, printer, Duration::ZERO).await? {}
+        while self.print_next(jobs, printer).await? {}
         Ok(())
     }
 
@@ -54,9 +55,13 @@ impl Reader {
     pub async fn follow(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<String> {
         let end = wait_for_end(jobs, self.job_id);
         let print = async {
+            let mut growth = jobs.watch_output(self.job_id);
             loop {
+                // The read reports an error that lasts, and waits for a database that is away.
+                if growth.next().await.is_err() {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
                 self.drain(jobs, printer).await?;
-                self.print_next(jobs, printer, WAIT_STEP).await?;
             }
         };
         let state = tokio::select! {
@@ -68,13 +73,8 @@ impl Reader {
     }
 
     /// Returns false if there was nothing new.
-    async fn print_next(
-        &mut self,
-        jobs: &Jobs,
-        printer: &mut Printer,
-        wait: Duration,
-    ) -> Result<bool> {
-        let read = || jobs.read_output(self.job_id, self.task, self.position, wait);
+    async fn print_next(&mut self, jobs: &Jobs, printer: &mut Printer) -> Result<bool> {
+        let read = || jobs.read_output(self.job_id, self.task, self.position, Duration::ZERO);
         let chunks = patiently(read).await?;
         let next = chunks.first().map_or(0, |chunk| chunk.position);
         // With a task chosen, the other tasks' chunks leave gaps too.
