@@ -24,15 +24,18 @@ pub(crate) const ALL_IN_USE: &str = "all queues are in use";
 pub enum Shape {
     /// Send a batch, receive a batch and acknowledge it. Stored messages are ready.
     Batch,
-    /// The same, but the stored messages are delayed by a day.
+    /// The same on a packed queue.
+    Packed,
+    /// As `Batch`, but the stored messages are delayed by a day.
     Delayed,
     /// Send one message, which one of many waiting consumers receives and acknowledges.
     Idle,
 }
 
 impl Shape {
-    pub const ALL: [(&'static str, Self); 3] = [
+    pub const ALL: [(&'static str, Self); 4] = [
         ("batch", Self::Batch),
+        ("packed", Self::Packed),
         ("delayed", Self::Delayed),
         ("idle", Self::Idle),
     ];
@@ -63,7 +66,7 @@ pub(crate) async fn prepare(
     } else {
         in_flight
     };
-    let queues = try_join_all((0..count).map(|number| create(&broker, number))).await?;
+    let queues = try_join_all((0..count).map(|number| create(&broker, number, spec.shape))).await?;
     let payload: Vec<u8> = (0..spec.size).map(|_| rand::random()).collect();
     let stored = spec.stored / count;
     try_join_all(
@@ -95,7 +98,7 @@ pub(crate) async fn prepare(
     }))
 }
 
-async fn create(broker: &Broker, number: u32) -> anyhow::Result<Queue> {
+async fn create(broker: &Broker, number: u32, shape: Shape) -> anyhow::Result<Queue> {
     let settings = QueueSettings {
         max_messages: Some(1_000_000_000),
         max_bytes: Some(1 << 40),
@@ -103,6 +106,9 @@ async fn create(broker: &Broker, number: u32) -> anyhow::Result<Queue> {
     };
     let name = format!("{PREFIX}{number}");
     broker.create_queue(&name, settings).await?;
+    if shape == Shape::Packed {
+        broker.set_packed(&name, true).await?;
+    }
     Ok(broker.open(&name).await?)
 }
 

@@ -3,7 +3,8 @@
 //! The module [`mq`] has queues and topics. The rest of this crate is the paper's mailboxes.
 //!
 //! Their state is in the tables `mailbox` and `message`, partitioned by receiver; sending and receiving are one transaction
-//! each on the receiver's partition. A receiver's messages come in the order of their ids.
+//! each on the receiver's partition. A receiver's messages come in the order of their ids. In the usual [`Layout`], a
+//! batch is one row, and `message` is a view.
 //!
 //! How often a message arrives: [`Messages::receive`] reads and deletes in one transaction. On a kernel cluster its reply is
 //! kept under the client's session, so a message arrives exactly once even when a connection or a leader is lost on the
@@ -26,6 +27,7 @@ macro_rules! sql_file {
 }
 
 mod inbox;
+mod layout;
 pub mod mq;
 
 use std::time::{Duration, Instant, SystemTime};
@@ -34,6 +36,7 @@ use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_
 use futures::future::{join_all, try_join_all};
 
 pub use inbox::Inbox;
+pub use layout::{Layout, migrate_layout};
 pub use mq::access::{ACCESS, has_access_control, install_access};
 
 /// The SQL files of the mailboxes, in the order in which they are installed.
@@ -72,11 +75,14 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "mq.topic",
         "mq.publication",
         "mq.topic_cursor",
+        "mq.message_range",
+        "mq.topic_shard",
     ],
     migrations: &[
         FILES[1],
         sql_file!("0002_queues.sql"),
         sql_file!("0003_missed.sql"),
+        sql_file!("0004_ranges.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -84,11 +90,15 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         FILES[3],
         sql_file!("queues/checks.sql"),
         sql_file!("queues/shards.sql"),
+        sql_file!("queues/ranges.sql"),
+        sql_file!("queues/packed.sql"),
         sql_file!("queues/manage.sql"),
         sql_file!("queues/send.sql"),
         sql_file!("queues/topics.sql"),
+        sql_file!("queues/manage_topics.sql"),
         sql_file!("queues/subscriptions.sql"),
         sql_file!("queues/receive.sql"),
+        sql_file!("queues/leases.sql"),
         sql_file!("queues/requests.sql"),
     ],
     replaceable: &[],
@@ -97,14 +107,18 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
 /// Brings the tables up to date and restores all procedures, also those of [`ACCESS`] if the database
 /// has it.
 pub async fn install(client: &Client) -> Result<()> {
-    if !has_access_control(client).await? {
-        return SERVICE.install(client).await;
-    }
     SERVICE.migrate(client).await?;
-    install_access(client).await?;
-    // One transaction, so that no role meets a procedure without its gate.
-    let files = SERVICE.procedures.iter().chain(ACCESS.procedures);
-    let texts: Vec<&str> = files.map(|(_, sql)| *sql).collect();
+    migrate_layout(client).await?;
+    let mut files = SERVICE.procedures.to_vec();
+    if Layout::of(client).await? == Layout::Batches {
+        files.push(layout::PROCEDURES);
+    }
+    if has_access_control(client).await? {
+        install_access(client).await?;
+        files.extend(ACCESS.procedures);
+    }
+    // One transaction, so that no caller meets a procedure of the other layout or without its gate.
+    let texts: Vec<&str> = files.iter().map(|(_, sql)| *sql).collect();
     client.script(&texts.join("\n")).await
 }
 

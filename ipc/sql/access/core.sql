@@ -5,10 +5,10 @@
 -- each other directly.
 CREATE OR REPLACE FUNCTION mq_core.copy_procedures() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    names text[] := ARRAY['create_queue', 'configure', 'drop_queue', 'send_at', 'store', 'receive_at', 'await_at',
+    names text[] := ARRAY['create_queue', 'configure', 'drop_queue', 'send_at', 'receive_at', 'await_shard',
                           'status_at', 'ack_at', 'change_lease', 'sweep', 'purge_at', 'redrive_at', 'create_topic',
-                          'drop_topic', 'publish_at', 'maintain_at', 'subscribe', 'replay', 'open_request',
-                          'request_topic_at', 'reply_at', 'await_reply_at'];
+                          'create_sharded_topic', 'drop_topic', 'publish_at', 'maintain_at', 'subscribe', 'replay',
+                          'open_request', 'request_topic_at', 'reply_at', 'await_reply_at', 'set_packed'];
     found_definitions text[];
     definition        text;
 BEGIN
@@ -100,8 +100,8 @@ DECLARE
     caller text := mq_core.caller(in_home, in_proof);
     held   text[];
 BEGIN
-    IF in_home IS DISTINCT FROM 'sub' THEN
-        RAISE EXCEPTION 'the home of all topics is sub' USING ERRCODE = '22023';
+    IF (in_home = 'sub' OR starts_with(in_home, 'sub#')) IS NOT TRUE THEN
+        RAISE EXCEPTION 'the home of a topic is sub, or sub#N for its shard N' USING ERRCODE = '22023';
     ELSIF in_create THEN
         IF mq.open_topic(in_home, in_topic) THEN
             UPDATE mq.topic SET grants = mq_core.owned_by(caller) WHERE home = in_home AND topic = in_topic;
@@ -138,17 +138,9 @@ BEGIN
 END
 $$;
 
--- Of the service's procedures, only mq.fetch calls this version. It skips a message on NULL.
-CREATE OR REPLACE FUNCTION mq.store(in_home text, in_shard text, in_id int8, in_key text, in_size int4,
-                                    in_sent_at timestamptz, in_not_before timestamptz, in_expires_at timestamptz,
-                                    in_topic text, in_headers jsonb, in_payload bytea)
-RETURNS bool LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION mq.is_fed(in_home text, in_shard text, in_topic text) RETURNS bool LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF in_topic IS NOT NULL AND NOT mq_core.is_fed(in_home, in_shard, in_topic) THEN
-        RETURN NULL;
-    END IF;
-    RETURN mq_core.store(in_home, in_shard, in_id, in_key, in_size, in_sent_at, in_not_before, in_expires_at, in_topic,
-                         in_headers, in_payload);
+    RETURN mq_core.is_fed(in_home, in_shard, in_topic);
 END
 $$;
 

@@ -55,6 +55,20 @@ RETURNS void LANGUAGE sql AS $$
                              in_max_messages, in_max_bytes, in_dedup_window_s)
 $$;
 
+CREATE OR REPLACE FUNCTION mq_gate.set_packed(in_proof text, in_queue text, in_packed bool)
+RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM mq_core.require(mq.home(in_queue), in_proof, in_queue, 'own');
+    PERFORM mq_core.set_packed(in_queue, in_packed);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION mq.set_packed(in_queue text, in_packed bool DEFAULT true)
+RETURNS void LANGUAGE sql AS $$
+    SELECT mq_gate.set_packed(mq.proof(mq.home(in_queue)), in_queue, in_packed)
+$$;
+
 CREATE OR REPLACE FUNCTION mq_gate.drop_queue(in_proof text, in_queue text, in_force bool)
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -109,18 +123,18 @@ RETURNS TABLE (id int8, receipt text, payload bytea, headers jsonb, key text, to
     SELECT * FROM mq_gate.receive_at(in_home, mq.proof(in_home), in_shard, in_limit, in_wait_s, in_lease_s)
 $$;
 
-CREATE OR REPLACE FUNCTION mq_gate.await_at(in_home text, in_proof text, in_wait_s float8)
+CREATE OR REPLACE FUNCTION mq_gate.await_shard(in_home text, in_proof text, in_shard text, in_wait_s float8)
 RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
 BEGIN
-    PERFORM mq_core.require(in_home, in_proof, in_home, 'receive');
-    RETURN mq_core.await_at(in_home, in_wait_s);
+    PERFORM mq_core.require(in_home, in_proof, in_shard, 'receive');
+    RETURN mq_core.await_shard(in_home, in_shard, in_wait_s);
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.await_at(in_home text, in_wait_s float8)
+CREATE OR REPLACE FUNCTION mq.await_shard(in_home text, in_shard text, in_wait_s float8)
 RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.await_at(in_home, mq.proof(in_home), in_wait_s)
+    SELECT mq_gate.await_shard(in_home, mq.proof(in_home), in_shard, in_wait_s)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.status_at(in_home text, in_proof text, in_shard text, OUT is_empty bool,

@@ -57,11 +57,15 @@ $$;
 CREATE OR REPLACE FUNCTION mq_gate.share_topic(in_proof text, in_topic text, in_role text, in_rights text[])
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    own text;
 BEGIN
     PERFORM 1 FROM mq.stream WHERE home = 'sub' FOR UPDATE;
     PERFORM mq_core.require_topic('sub', in_proof, in_topic, 'own', false);
-    UPDATE mq.topic SET grants = mq_core.regrant(mq_core.caller('sub', in_proof), grants, in_role, in_rights)
-        WHERE home = 'sub' AND topic = in_topic;
+    FOR own IN SELECT * FROM mq.homes_of(in_topic) LOOP
+        UPDATE mq.topic SET grants = mq_core.regrant(mq_core.caller('sub', in_proof), grants, in_role, in_rights)
+            WHERE home = own AND topic = in_topic;
+    END LOOP;
 END
 $$;
 

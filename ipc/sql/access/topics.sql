@@ -18,6 +18,34 @@ RETURNS bool LANGUAGE sql AS $$
     SELECT mq_gate.create_topic(mq.proof('sub'), in_topic, in_retention_s, in_max_messages, in_max_bytes)
 $$;
 
+CREATE OR REPLACE FUNCTION mq_gate.create_sharded_topic(in_proof text, in_topic text, in_shards int4, in_retention_s float8,
+                                                        in_max_messages int8, in_max_bytes int8)
+RETURNS bool
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    own text;
+BEGIN
+    PERFORM 1 FROM mq.stream WHERE home = 'sub' FOR UPDATE;
+    IF EXISTS (SELECT 1 FROM mq.topic WHERE home = 'sub' AND topic = in_topic) THEN
+        PERFORM mq_core.require_topic('sub', in_proof, in_topic, 'own', false);
+    END IF;
+    IF NOT mq_core.create_sharded_topic(in_topic, in_shards, in_retention_s, in_max_messages, in_max_bytes) THEN
+        RETURN false;
+    END IF;
+    FOR own IN SELECT * FROM mq.homes_of(in_topic) LOOP
+        INSERT INTO mq_core.secret (home) VALUES (own) ON CONFLICT DO NOTHING;
+        UPDATE mq.topic SET grants = mq_core.owned_by(mq_core.caller('sub', in_proof)) WHERE home = own AND topic = in_topic;
+    END LOOP;
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION mq.create_sharded_topic(in_topic text, in_shards int4, in_retention_s float8 DEFAULT NULL,
+                                                   in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL)
+RETURNS bool LANGUAGE sql AS $$
+    SELECT mq_gate.create_sharded_topic(mq.proof('sub'), in_topic, in_shards, in_retention_s, in_max_messages, in_max_bytes)
+$$;
+
 -- The lock keeps another role from replacing the topic after the check.
 CREATE OR REPLACE FUNCTION mq_gate.drop_topic(in_proof text, in_topic text, in_force bool)
 RETURNS void
@@ -67,6 +95,8 @@ RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     name text := 'sub:' || in_name;
+    part text;
+    own  text;
 BEGIN
     PERFORM 1 FROM mq.stream WHERE home = 'sub' FOR UPDATE;
     IF EXISTS (SELECT 1 FROM mq.shard WHERE home = 'sub' AND shard = name) THEN
@@ -78,7 +108,10 @@ BEGIN
     IF NOT mq_core.subscribe(in_name, in_pattern, in_offset, in_time, in_idle_s) THEN
         RETURN false;
     END IF;
-    UPDATE mq.shard SET grants = mq_core.owned_by(mq_core.caller('sub', in_proof)) WHERE home = 'sub' AND shard = name;
+    FOR part IN SELECT * FROM mq.shards_of(name) LOOP
+        own := mq.home(part);
+        UPDATE mq.shard SET grants = mq_core.owned_by(mq_core.caller('sub', in_proof)) WHERE home = own AND shard = part;
+    END LOOP;
     RETURN true;
 END
 $$;
@@ -108,7 +141,7 @@ RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     PERFORM mq_core.require('sub', in_proof, 'sub:' || in_name, 'own');
-    PERFORM mq.drop_shard('sub', 'sub:' || in_name);
+    PERFORM mq_core.drop_queue('sub:' || in_name, true);
 END
 $$;
 

@@ -1,8 +1,14 @@
 -- Names, limits and small calculations. None of these functions touches a table.
 
--- The partition key of a shard, a receipt or a reply token.
+-- The partition key of a shard, a receipt or a reply token. That of `sub:NAME/N` is `sub#N`.
+-- The body names its argument only once, so that the planner inlines any call and finds the partition.
 CREATE OR REPLACE FUNCTION mq.home(in_name text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
-    SELECT split_part(split_part(in_name, '@', 1), ':', 1)
+    SELECT split_part(split_part(regexp_replace(in_name, '^sub:[^/@]*/', 'sub#'), '@', 1), ':', 1)
+$$;
+
+-- The partition key of a topic's shard.
+CREATE OR REPLACE FUNCTION mq.topic_home(in_number int4) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN in_number = 0 THEN 'sub' ELSE 'sub#' || in_number::text END
 $$;
 
 CREATE OR REPLACE FUNCTION mq.shard_name(in_queue text, in_number int4) RETURNS text LANGUAGE sql IMMUTABLE AS $$
@@ -69,9 +75,9 @@ BEGIN
 END
 $$;
 
--- Refuses a batch that is beyond the limits. Returns the bytes that headers and key add to each message.
-CREATE OR REPLACE FUNCTION mq.check_batch(in_payloads bytea[], in_headers jsonb, in_key text, in_dedup_keys text[])
-RETURNS int4 LANGUAGE plpgsql AS $$
+-- Refuses a batch that is beyond the limits. Returns its bytes, with the headers and the key of each message.
+CREATE OR REPLACE FUNCTION mq.batch_bytes(in_payloads bytea[], in_headers jsonb, in_key text, in_dedup_keys text[])
+RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
     extra   int4 := coalesce(octet_length(in_headers::text), 0);
     total   int8 := 0;
@@ -88,19 +94,23 @@ BEGIN
     ELSIF cardinality(in_dedup_keys) <> cardinality(in_payloads) THEN
         RAISE EXCEPTION 'a batch needs one deduplication key per payload' USING ERRCODE = '22023';
     END IF;
-    extra := extra + coalesce(octet_length(in_key), 0);
     FOREACH payload IN ARRAY in_payloads LOOP
-        IF payload IS NULL THEN
-            RAISE EXCEPTION 'a payload cannot be NULL' USING ERRCODE = '22004';
-        ELSIF octet_length(payload) > 1048576 THEN
-            RAISE EXCEPTION 'a payload has % bytes; the limit is 1048576', octet_length(payload)
-                USING ERRCODE = '54000', HINT = 'store the data as a file, and send its path';
-        END IF;
-        total := total + octet_length(payload) + extra;
+        total := total + octet_length(payload);
     END LOOP;
+    IF total IS NULL OR total > 1048576 THEN
+        FOREACH payload IN ARRAY in_payloads LOOP
+            IF payload IS NULL THEN
+                RAISE EXCEPTION 'a payload cannot be NULL' USING ERRCODE = '22004';
+            ELSIF octet_length(payload) > 1048576 THEN
+                RAISE EXCEPTION 'a payload has % bytes; the limit is 1048576', octet_length(payload)
+                    USING ERRCODE = '54000', HINT = 'store the data as a file, and send its path';
+            END IF;
+        END LOOP;
+    END IF;
+    total := total + cardinality(in_payloads) * (extra + coalesce(octet_length(in_key), 0));
     IF total > 4194304 THEN
         RAISE EXCEPTION 'a batch has % bytes; the limit is 4194304', total USING ERRCODE = '54000';
     END IF;
-    RETURN extra;
+    RETURN total;
 END
 $$;

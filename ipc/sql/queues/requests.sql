@@ -55,7 +55,7 @@ $$;
 CREATE OR REPLACE FUNCTION mq.reply_at(in_home text, in_token text, in_payload bytea, in_error text)
 RETURNS bool LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
-    PERFORM mq.check_batch(ARRAY[in_payload], NULL, NULL, NULL);
+    PERFORM mq.batch_bytes(ARRAY[in_payload], NULL, NULL, NULL);
     UPDATE mq.pending_reply SET payload = in_payload, error = left(in_error, 1000)
         WHERE home = in_home AND token = in_token AND payload IS NULL
           AND coalesce(expires_at > clock_timestamp(), false);

@@ -5,7 +5,9 @@ CREATE OR REPLACE FUNCTION mq.send_at(in_home text, in_payloads bytea[], in_head
                                       in_dedup_keys text[], in_delay_s float8, in_ttl_s float8)
 RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
-    extra   int4 := mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
+    total   int8 := mq.batch_bytes(in_payloads, in_headers, in_key, in_dedup_keys);
+    extra   int4 := coalesce(octet_length(in_headers::text), 0) + coalesce(octet_length(in_key), 0);
+    many    int4 := cardinality(in_payloads);
     s       record;
     t       timestamptz;
     due     timestamptz;
@@ -14,28 +16,45 @@ DECLARE
     first   int8;
     n       int4 := 0;
     added   int4 := 0;
-    total   int8 := 0;
 BEGIN
-    PERFORM mq.check_range('the delay in seconds', in_delay_s, 0, 1e9);
-    PERFORM mq.check_range('the time to live in seconds', in_ttl_s, 0.001, 1e9);
-    SELECT q.sent, q.number, q.shards, q.dedup_window_s INTO s FROM mq.shard q
+    IF in_delay_s IS NOT NULL OR in_ttl_s IS NOT NULL THEN
+        PERFORM mq.check_range('the delay in seconds', in_delay_s, 0, 1e9);
+        PERFORM mq.check_range('the time to live in seconds', in_ttl_s, 0.001, 1e9);
+    END IF;
+    SELECT q.sent, q.number, q.shards, q.dedup_window_s, q.packed INTO s FROM mq.shard q
         WHERE q.home = in_home AND q.shard = in_home FOR UPDATE;
     IF NOT FOUND THEN
         PERFORM mq.no_such_queue(in_home);
     END IF;
     t := clock_timestamp();
-    due := mq.after(t, coalesce(in_delay_s, 0));
-    expiry := mq.after(due, in_ttl_s);
-    IF in_key IS NULL AND in_dedup_keys IS NULL THEN
-        -- No message depends on another, so one statement stores them all.
-        first := (s.sent - 1) * s.shards + s.number + 1;
-        INSERT INTO mq.message (home, shard, id, due_at, remove_at, size, sent_at, not_before, expires_at, headers, payload)
-            SELECT in_home, in_home, first + u.n * s.shards, due, expiry, octet_length(u.content) + extra, t, due, expiry,
-                   in_headers, u.content
-            FROM unnest(in_payloads) WITH ORDINALITY u (content, n);
-        PERFORM mq.admit(in_home, cardinality(in_payloads),
-                         (SELECT coalesce(sum(octet_length(u) + extra), 0) FROM unnest(in_payloads) u));
-        RETURN QUERY SELECT first + u * s.shards, false FROM generate_series(1, cardinality(in_payloads)) u;
+    due := CASE WHEN in_delay_s IS NULL THEN t ELSE mq.after(t, in_delay_s) END;
+    expiry := CASE WHEN in_ttl_s IS NOT NULL THEN mq.after(due, in_ttl_s) END;
+    IF many > 1 AND in_key IS NULL AND in_dedup_keys IS NULL THEN
+        -- No message depends on another, so they form a range.
+        first := s.sent * s.shards + s.number + 1;
+        id := first - s.shards;
+        duplicate := false;
+        IF s.packed AND expiry IS NULL AND array_ndims(in_payloads) = 1 AND array_lower(in_payloads, 1) = 1 THEN
+            INSERT INTO mq.message_range (home, shard, due_at, last_id, first_id, count, bytes, sent_at, not_before, headers,
+                                          payloads)
+                VALUES (in_home, in_home, due, id + many * s.shards, first, many, total, t, due, in_headers, in_payloads);
+            FOR i IN 1 .. many LOOP
+                id := id + s.shards;
+                RETURN NEXT;
+            END LOOP;
+            PERFORM mq.admit(in_home, many, total);
+            RETURN;
+        END IF;
+        FOREACH payload IN ARRAY in_payloads LOOP
+            id := id + s.shards;
+            INSERT INTO mq.message (home, shard, id, due_at, range_due_at, remove_at, size, sent_at, not_before, expires_at,
+                                    headers, payload)
+                VALUES (in_home, in_home, id, due, due, expiry, octet_length(payload) + extra, t, due, expiry, in_headers,
+                        payload);
+            RETURN NEXT;
+        END LOOP;
+        PERFORM mq.add_range(in_home, in_home, due, first, id);
+        PERFORM mq.admit(in_home, many, total);
         RETURN;
     END IF;
     FOREACH payload IN ARRAY in_payloads LOOP
@@ -49,11 +68,11 @@ BEGIN
         duplicate := first IS NOT NULL;
         IF duplicate THEN
             id := first;
+            total := total - octet_length(payload) - extra;
         ELSE
             PERFORM mq.store(in_home, in_home, id, in_key, octet_length(payload) + extra, t, due, expiry, NULL,
                              in_headers, payload);
             added := added + 1;
-            total := total + octet_length(payload) + extra;
         END IF;
         RETURN NEXT;
     END LOOP;
@@ -66,11 +85,13 @@ $$;
 -- Counts new messages, and refuses them if the shard has no room after a sweep.
 CREATE OR REPLACE FUNCTION mq.admit(in_home text, in_messages int4, in_bytes int8) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    s record;
+    s       record;
+    is_full bool;
 BEGIN
     UPDATE mq.shard SET sent = sent + in_messages, messages = messages + in_messages, bytes = bytes + in_bytes
-        WHERE home = in_home AND shard = in_home;
-    LOOP
+        WHERE home = in_home AND shard = in_home
+        RETURNING (messages + dead - 1) * shards >= max_messages OR (bytes - 1) * shards >= max_bytes INTO is_full;
+    WHILE is_full LOOP
         SELECT queue, shards, dead, max_messages, max_bytes, (messages + dead - 1) * shards >= max_messages AS too_many,
                (bytes - 1) * shards >= max_bytes AS too_large INTO s
             FROM mq.shard WHERE home = in_home AND shard = in_home;
@@ -112,7 +133,7 @@ BEGIN
                                               in_dedup_keys, in_delay_s, in_ttl_s);
         RETURN;
     END IF;
-    PERFORM mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
+    PERFORM mq.batch_bytes(in_payloads, in_headers, in_key, in_dedup_keys);
     FOR n IN 1 .. cardinality(in_payloads) LOOP
         RETURN QUERY SELECT * FROM mq.send_at(
             (SELECT mq.shard_name(in_queue, coalesce(mq.shard_number(in_dedup_keys[n], count), chosen))),

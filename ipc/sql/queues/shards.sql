@@ -54,7 +54,10 @@ BEGIN
     DELETE FROM mq.message WHERE home = in_home AND shard = in_shard AND id = in_id RETURNING * INTO m;
     IF NOT FOUND THEN
         RETURN;
-    ELSIF in_reason IS NOT NULL THEN
+    ELSIF m.range_due_at = m.due_at THEN
+        PERFORM mq.shrink_ranges(in_home, in_shard, m.due_at, in_id, in_id);
+    END IF;
+    IF in_reason IS NOT NULL THEN
         -- After a replay, a subscription may have this dead letter already.
         INSERT INTO mq.dead_letter (home, shard, id, key, size, deliveries, sent_at, dead_at, reason, topic, headers, payload)
             VALUES (in_home, in_shard, in_id, m.key, m.size, m.deliveries, m.sent_at, clock_timestamp(),
@@ -125,7 +128,8 @@ BEGIN
 END
 $$;
 
--- Deletes up to 500 messages, or dead letters, with ids up to in_last_id. Returns their number.
+-- Deletes up to 500 messages and a packed range, or up to 500 dead letters, with ids up to in_last_id.
+-- Returns their number.
 CREATE OR REPLACE FUNCTION mq.purge_at(in_home text, in_shard text, in_dead bool, in_last_id int8)
 RETURNS int4 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
@@ -144,6 +148,7 @@ BEGIN
         UPDATE mq.shard SET dead = dead - purged, bytes = bytes - freed WHERE home = in_home AND shard = in_shard;
         RETURN purged;
     END IF;
+    purged := mq.purge_packed(in_home, in_shard, in_last_id);
     FOR m IN SELECT id, size FROM mq.message WHERE home = in_home AND shard = in_shard AND id <= in_last_id
              ORDER BY id LIMIT 500 LOOP
         PERFORM mq.retire(in_home, in_shard, m.id, NULL, false);
@@ -189,6 +194,7 @@ BEGIN
         DELETE FROM mq.topic_cursor WHERE home = in_home AND shard = in_shard;
     END IF;
     DELETE FROM mq.message WHERE home = in_home AND shard = in_shard;
+    DELETE FROM mq.message_range WHERE home = in_home AND shard = in_shard;
     DELETE FROM mq.dead_letter WHERE home = in_home AND shard = in_shard;
     DELETE FROM mq.dedup WHERE home = in_home AND scope = in_shard;
     DELETE FROM mq.shard WHERE home = in_home AND shard = in_shard;

@@ -1,5 +1,79 @@
 -- Subscriptions. A receive copies messages from the topics into the subscription's shard, where they
--- are leased and acknowledged like those of a queue. in_home is always 'sub'.
+-- are leased and acknowledged like those of a queue. in_home is 'sub', or the home of a topic's shard.
+
+-- True if a subscription gets a topic's messages. The access rules replace this function.
+CREATE OR REPLACE FUNCTION mq.is_fed(in_home text, in_shard text, in_topic text) RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN true;
+END
+$$;
+
+-- Copies a topic's messages with offsets from in_first to in_last into a shard that the caller has locked.
+-- It stops when in_ready are deliverable, in_room messages or in_free bytes are copied, or in_steps are
+-- read. It counts those that are older than the retention as `stale`. `next` is the first unread offset.
+CREATE OR REPLACE FUNCTION mq.copy_topic(in_home text, in_shard text, in_topic text, in_first int8, in_last int8,
+                                         in_at timestamptz, in_ready int4, in_room int8, in_free int8, in_steps int4,
+                                         OUT next int8, OUT ready int4, OUT copied int4, OUT bytes int8, OUT steps int4,
+                                         OUT stale int4) LANGUAGE plpgsql AS $$
+DECLARE
+    is_fed    bool := mq.is_fed(in_home, in_shard, in_topic);
+    shared    timestamptz := CASE WHEN in_ready > 1 AND in_last > in_first THEN in_at END;  -- NULL for no range
+    oldest    timestamptz;
+    chunk     int4 := 2;  -- grows, so that few large messages are read in vain
+    last      int8 := in_first - 1;
+    low       int8;       -- with high, the range
+    high      int8;
+    seen      int4;
+    p         record;
+    is_due    bool;
+BEGIN
+    SELECT in_at - retention_s * interval '1 second' INTO oldest FROM mq.topic WHERE home = in_home AND topic = in_topic;
+    ready := 0;
+    copied := 0;
+    bytes := 0;
+    steps := 0;
+    stale := 0;
+    LOOP
+        seen := steps;
+        FOR p IN SELECT * FROM mq.publication WHERE home = in_home AND topic = in_topic AND id > last
+                 ORDER BY id LIMIT chunk LOOP
+            IF p.id > in_last OR ready = in_ready OR copied = in_room OR bytes >= in_free OR steps >= in_steps THEN
+                next := p.id;
+                EXIT;
+            END IF;
+            steps := steps + 1;
+            last := p.id;
+            IF p.sent_at <= oldest THEN
+                stale := stale + 1;
+                CONTINUE;
+            ELSIF NOT is_fed THEN
+                CONTINUE;
+            ELSIF p.key IS NULL THEN
+                -- After a replay, a redriven message may have this offset.
+                INSERT INTO mq.message (home, shard, id, due_at, range_due_at, size, sent_at, not_before, topic, headers, payload)
+                    VALUES (in_home, in_shard, p.id, in_at, shared, p.size, p.sent_at, in_at, in_topic, p.headers, p.payload)
+                    ON CONFLICT DO NOTHING;
+                CONTINUE WHEN NOT FOUND;
+                low := coalesce(low, last);
+                high := last;
+                ready := ready + 1;
+            ELSE
+                is_due := mq.store(in_home, in_shard, p.id, p.key, p.size, p.sent_at, in_at, NULL, in_topic, p.headers,
+                                   p.payload);
+                CONTINUE WHEN is_due IS NULL;
+                ready := ready + is_due::int4;
+            END IF;
+            copied := copied + 1;
+            bytes := bytes + p.size;
+        END LOOP;
+        EXIT WHEN next IS NOT NULL OR steps < seen + chunk;
+        chunk := least(chunk * 4, in_ready - ready + 8, greatest((in_free - bytes) / (1 + p.size), 2));
+    END LOOP;
+    IF shared IS NOT NULL AND low IS NOT NULL THEN
+        PERFORM mq.add_range(in_home, in_shard, shared, low, high);
+    END IF;
+END
+$$;
 
 -- Copies messages in the order of their offsets until in_limit are deliverable, unless the shard has one
 -- that is due. Returns true if it has locked the shard.
@@ -8,38 +82,36 @@ DECLARE
     t      timestamptz := clock_timestamp();
     s      record;
     c      record;
-    p      record;
+    done   record;
     last   int8;  -- all offsets up to this one have committed
     bound  int8;
-    oldest timestamptz;
-    is_due bool;
     ready  int4 := 0;
     copied int4 := 0;
     total  int8 := 0;
     steps  int4 := 0;
-    stale  int4;  -- messages of the current topic that are older than its retention
 BEGIN
     PERFORM 1 FROM mq.topic_cursor WHERE home = in_home AND shard = in_shard AND next_offset IS NOT NULL
         ORDER BY next_offset LIMIT 1;
     IF NOT FOUND THEN
         RETURN false;
     END IF;
-    PERFORM 1 FROM mq.message WHERE home = in_home AND shard = in_shard AND due_at <= t
-        ORDER BY due_at LIMIT 1 FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN
-        RETURN false;
-    END IF;
-    SELECT messages, max_messages - messages - dead AS room, max_bytes - bytes AS free INTO s
+    SELECT messages, (max_messages - 1) / shards + 1 - messages - dead AS room,
+           least((max_bytes - 1) / shards + 1 - bytes, 2097152) AS free INTO s
         FROM mq.shard WHERE home = in_home AND shard = in_shard;
-    IF (s.room <= 0 OR s.free <= 0) AND s.messages = 0 THEN
+    IF s.messages > 0 AND mq.has_due(in_home, in_shard, t) THEN
+        RETURN false;
+    ELSIF (s.room <= 0 OR s.free <= 0) AND s.messages = 0 THEN
         RAISE EXCEPTION 'subscription % is full of dead letters', substring(in_shard, 5) USING ERRCODE = '53400',
-            HINT = format('run `dbos queue redrive %s` or `dbos queue purge --dead %s`', in_shard, in_shard);
+            HINT = format('run `dbos queue redrive %1$s` or `dbos queue purge --dead %1$s`', split_part(in_shard, '/', 1));
     ELSIF s.room <= 0 OR s.free <= 0 THEN
         RETURN false;
     END IF;
-    PERFORM mq.lock_shard(in_home, in_shard);
+    PERFORM 1 FROM mq.shard WHERE home = in_home AND shard = in_shard FOR UPDATE;
+    IF NOT FOUND THEN
+        PERFORM mq.no_such_queue(in_shard);
+    END IF;
     SELECT last_offset INTO last FROM mq.stream WHERE home = in_home;
-    WHILE ready < in_limit AND copied < s.room AND total < least(s.free, 2097152) AND steps < 2 * in_limit + 500 LOOP
+    WHILE ready < in_limit AND copied < s.room AND total < s.free AND steps < 2 * in_limit + 500 LOOP
         SELECT topic, next_offset INTO c FROM mq.topic_cursor
             WHERE home = in_home AND shard = in_shard AND next_offset <= last ORDER BY next_offset LIMIT 1;
         EXIT WHEN NOT FOUND;
@@ -53,27 +125,13 @@ BEGIN
         EXIT WHEN NOT FOUND;
         SELECT next_offset INTO bound FROM mq.topic_cursor
             WHERE home = in_home AND shard = in_shard AND next_offset > c.next_offset ORDER BY next_offset LIMIT 1;
-        bound := least(bound - 1, last);
-        SELECT mq.after(t, -retention_s) INTO oldest FROM mq.topic WHERE home = in_home AND topic = c.topic;
-        stale := 0;
-        LOOP
-            steps := steps + 1;
-            SELECT * INTO p FROM mq.publication WHERE home = in_home AND topic = c.topic AND id >= c.next_offset
-                ORDER BY id LIMIT 1;
-            EXIT WHEN NOT FOUND OR p.id > bound OR ready = in_limit OR copied = s.room
-                      OR total >= least(s.free, 2097152) OR steps > 2 * in_limit + 500;
-            is_due := CASE WHEN p.sent_at > oldest THEN
-                mq.store(in_home, in_shard, p.id, p.key, p.size, p.sent_at, t, NULL, c.topic, p.headers, p.payload) END;
-            IF is_due IS NOT NULL THEN
-                ready := ready + is_due::int4;
-                copied := copied + 1;
-                total := total + p.size;
-            ELSIF p.sent_at <= oldest THEN
-                stale := stale + 1;
-            END IF;
-            c.next_offset := p.id + 1;
-        END LOOP;
-        UPDATE mq.topic_cursor SET next_offset = p.id, missed = missed + stale
+        SELECT * INTO done FROM mq.copy_topic(in_home, in_shard, c.topic, c.next_offset, least(bound - 1, last), t,
+                                              in_limit - ready, s.room - copied, s.free - total, 2 * in_limit + 500 - steps);
+        ready := ready + done.ready;
+        copied := copied + done.copied;
+        total := total + done.bytes;
+        steps := steps + done.steps + 1;
+        UPDATE mq.topic_cursor SET next_offset = done.next, missed = missed + done.stale
             WHERE home = in_home AND topic = c.topic AND shard = in_shard;
     END LOOP;
     UPDATE mq.shard SET sent = sent + copied, messages = messages + copied, bytes = bytes + total
@@ -113,21 +171,30 @@ $$;
 CREATE OR REPLACE FUNCTION mq.replay(in_name text, in_offset int8 DEFAULT NULL, in_time timestamptz DEFAULT NULL)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    name text := 'sub:' || in_name;
-    last int8;
+    queue text := 'sub:' || in_name;
+    name  text;
+    own   text;
+    last  int8;
 BEGIN
-    PERFORM mq.lock_shard('sub', name);
-    SELECT last_offset INTO last FROM mq.stream WHERE home = 'sub' FOR UPDATE;
-    IF in_offset > last + 1 THEN
-        RAISE EXCEPTION 'offset % is in the future: the last one is %', in_offset, last USING ERRCODE = '22023';
-    ELSIF in_time > clock_timestamp() THEN
-        RAISE EXCEPTION 'the time % is in the future', in_time USING ERRCODE = '22023';
-    END IF;
-    PERFORM mq.purge(name);
-    UPDATE mq.topic_cursor
-        SET next_offset = CASE WHEN in_offset IS NOT NULL OR in_time IS NOT NULL
-                               THEN mq.first_offset('sub', topic, in_offset, in_time) END
-        WHERE home = 'sub' AND shard = name;
+    FOR name IN SELECT * FROM mq.shards_of(queue) LOOP
+        own := mq.home(name);
+        IF own <> 'sub' AND in_offset > 0 THEN
+            RAISE EXCEPTION 'a topic with several shards has no order of offsets' USING ERRCODE = '22023',
+                HINT = 'start at a time, or at offset 0 for all messages';
+        END IF;
+        PERFORM mq.lock_shard(own, name);
+        SELECT last_offset INTO last FROM mq.stream WHERE home = own FOR UPDATE;
+        IF in_offset > last + 1 THEN
+            RAISE EXCEPTION 'offset % is in the future: the last one is %', in_offset, last USING ERRCODE = '22023';
+        ELSIF in_time > clock_timestamp() THEN
+            RAISE EXCEPTION 'the time % is in the future', in_time USING ERRCODE = '22023';
+        END IF;
+        UPDATE mq.topic_cursor
+            SET next_offset = CASE WHEN in_offset IS NOT NULL OR in_time IS NOT NULL
+                                   THEN mq.first_offset(own, topic, in_offset, in_time) END
+            WHERE home = own AND shard = name;
+    END LOOP;
+    PERFORM mq.purge(queue);
 END
 $$;
 
@@ -140,6 +207,8 @@ DECLARE
     name  text := 'sub:' || in_name;
     count int4;
     other text;
+    width int4;
+    own   text;
 BEGIN
     PERFORM mq.check_name('subscription', in_name);
     PERFORM mq.check_range('the idle time in seconds', in_idle_s, 0.1, 1e9);
@@ -159,16 +228,24 @@ BEGIN
         RAISE EXCEPTION 'there are 1000 subscriptions, which is the limit' USING ERRCODE = '54000',
             HINT = 'remove some with `dbos topic unsubscribe`';
     END IF;
-    UPDATE mq.stream SET subscriptions = subscriptions + 1 WHERE home = 'sub';
-    INSERT INTO mq.shard (home, shard, queue, pattern, idle_s, expires_at)
-        VALUES ('sub', name, name, in_pattern, in_idle_s, mq.after(clock_timestamp(), in_idle_s));
-    INSERT INTO mq.topic_cursor (home, topic, shard)
-        SELECT 'sub', topic, name FROM mq.topic WHERE home = 'sub' AND mq.matches(in_pattern, topic);
+    -- A topic with several shards matches only its own name, and gives the subscription its shards.
+    width := coalesce((SELECT shards FROM mq.topic_shard WHERE home = 'sub' AND topic = in_pattern), 1);
+    FOR n IN 0 .. width - 1 LOOP
+        own := mq.topic_home(n);
+        UPDATE mq.stream SET subscriptions = subscriptions + 1 WHERE home = own;
+        INSERT INTO mq.shard (home, shard, queue, number, shards, pattern, idle_s, expires_at)
+            VALUES (own, mq.shard_name(name, n), name, n, width, in_pattern, in_idle_s,
+                    mq.after(clock_timestamp(), in_idle_s));
+        INSERT INTO mq.topic_cursor (home, topic, shard)
+            SELECT own, topic, mq.shard_name(name, n) FROM mq.topic
+            WHERE home = own AND mq.matches(in_pattern, topic)
+              AND (topic = in_pattern OR topic NOT IN (SELECT h.topic FROM mq.topic_shard h WHERE h.home = own));
+    END LOOP;
     PERFORM mq.replay(in_name, in_offset, in_time);
     RETURN true;
 END
 $$;
 
 CREATE OR REPLACE FUNCTION mq.unsubscribe(in_name text) RETURNS void LANGUAGE sql AS $$
-    SELECT mq.drop_shard('sub', 'sub:' || in_name)
+    SELECT mq.drop_queue('sub:' || in_name, true)
 $$;

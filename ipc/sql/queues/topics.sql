@@ -1,4 +1,4 @@
--- Topics: publishing and retention. in_home is always 'sub'.
+-- Publishing to topics, and trimming them. in_home is 'sub', or the home of a topic's shard.
 
 -- In a pattern, `*` stands for one part of a name, and a final `>` for one or more.
 CREATE OR REPLACE FUNCTION mq.matches(in_pattern text, in_topic text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$
@@ -27,7 +27,10 @@ BEGIN
         RETURN false;
     END IF;
     PERFORM mq.check_name('topic', in_topic);
-    IF count >= 10000 THEN
+    IF in_home IS DISTINCT FROM 'sub' THEN
+        RAISE EXCEPTION 'topic % has no shard in %', in_topic, left(in_home, 200) USING ERRCODE = 'P0002',
+            HINT = '`dbos topic list` shows the topics';
+    ELSIF count >= 10000 THEN
         RAISE EXCEPTION 'there are 10000 topics, which is the limit' USING ERRCODE = '54000',
             HINT = 'remove some with `dbos topic rm`';
     END IF;
@@ -88,37 +91,46 @@ CREATE OR REPLACE FUNCTION mq.publish_at(in_home text, in_topic text, in_payload
                                          in_dedup_keys text[])
 RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
-    extra   int4 := mq.check_batch(in_payloads, in_headers, in_key, in_dedup_keys);
+    total   int8 := mq.batch_bytes(in_payloads, in_headers, in_key, in_dedup_keys);
+    extra   int4 := coalesce(octet_length(in_headers::text), 0) + coalesce(octet_length(in_key), 0);
     last    int8;
     room    int8;
+    width   int4;
     t       timestamptz;
     content bytea;
     first   int8;
     n       int4 := 0;
     added   int4 := 0;
-    total   int8 := 0;
     is_due  bool;
 BEGIN
-    PERFORM mq.open_topic(in_home, in_topic);
-    SELECT last_offset INTO last FROM mq.stream WHERE home = in_home;
+    SELECT last_offset INTO last FROM mq.stream WHERE home = in_home FOR UPDATE;
     SELECT max_bytes INTO room FROM mq.topic WHERE home = in_home AND topic = in_topic;
+    IF NOT FOUND THEN
+        PERFORM mq.open_topic(in_home, in_topic);
+        SELECT max_bytes INTO room FROM mq.topic WHERE home = in_home AND topic = in_topic;
+    ELSIF in_key IS NOT NULL OR in_dedup_keys[1] IS NOT NULL OR cardinality(in_dedup_keys) > 1 THEN
+        SELECT shards INTO width FROM mq.topic_shard WHERE home = in_home AND topic = in_topic;
+    END IF;
     t := clock_timestamp();
     FOREACH content IN ARRAY in_payloads LOOP
-        IF octet_length(content) + extra > room THEN
-            RAISE EXCEPTION 'the message is larger than the % bytes that topic % keeps', room, in_topic USING ERRCODE = '54000';
-        END IF;
         n := n + 1;
+        IF total > room AND octet_length(content) + extra > room THEN
+            RAISE EXCEPTION 'the message is larger than the % bytes that topic % keeps', room, in_topic USING ERRCODE = '54000';
+        ELSIF width IS NOT NULL AND mq.topic_home(mq.shard_number(coalesce(in_key, in_dedup_keys[n]), width)) <> in_home THEN
+            RAISE EXCEPTION 'the key of a message belongs to another shard of topic %', in_topic USING ERRCODE = '55000',
+                HINT = 'publish with mq.publish or mq.publish_batch, or with a newer client';
+        END IF;
         id := last + added + 1;
         first := CASE WHEN in_dedup_keys[n] IS NOT NULL
                       THEN mq.deduplicate(in_home, 'topic:' || in_topic, in_dedup_keys[n], id, 600) END;
         duplicate := first IS NOT NULL;
         IF duplicate THEN
             id := first;
+            total := total - octet_length(content) - extra;
         ELSE
             INSERT INTO mq.publication (home, topic, id, size, sent_at, key, headers, payload)
                 VALUES (in_home, in_topic, last + added + 1, octet_length(content) + extra, t, in_key, in_headers, content);
             added := added + 1;
-            total := total + octet_length(content) + extra;
         END IF;
         RETURN NEXT;
     END LOOP;
@@ -139,86 +151,45 @@ BEGIN
 END
 $$;
 
+-- Publishes to the shard of the key, or else of each deduplication key, or else to any. in_home is 'sub'.
+CREATE OR REPLACE FUNCTION mq.publish_any(in_home text, in_topic text, in_payloads bytea[], in_headers jsonb, in_key text,
+                                          in_dedup_keys text[])
+RETURNS TABLE (id int8, duplicate bool) LANGUAGE plpgsql AS $$
+DECLARE
+    width  int4;
+    chosen int4;
+BEGIN
+    SELECT shards INTO width FROM mq.topic_shard WHERE home = in_home AND topic = in_topic;
+    IF NOT FOUND THEN
+        RETURN QUERY SELECT * FROM mq.publish_at(in_home, in_topic, in_payloads, in_headers, in_key, in_dedup_keys);
+        RETURN;
+    END IF;
+    -- A shard's home is a subquery below, so that a topic of one shard stays in its partition.
+    chosen := coalesce(mq.shard_number(in_key, width), floor(random() * width)::int4);
+    IF in_key IS NOT NULL OR in_dedup_keys IS NULL THEN
+        RETURN QUERY SELECT * FROM mq.publish_at((SELECT mq.topic_home(chosen)), in_topic, in_payloads, in_headers, in_key,
+                                                 in_dedup_keys);
+        RETURN;
+    END IF;
+    PERFORM mq.batch_bytes(in_payloads, in_headers, in_key, in_dedup_keys);
+    FOR n IN 1 .. cardinality(in_payloads) LOOP
+        RETURN QUERY SELECT * FROM mq.publish_at(
+            (SELECT mq.topic_home(coalesce(mq.shard_number(in_dedup_keys[n], width), chosen))), in_topic,
+            ARRAY[in_payloads[n]], in_headers, NULL, ARRAY[in_dedup_keys[n]]);
+    END LOOP;
+END
+$$;
+
 -- Publishes several messages in one transaction. Returns a row for each; the id is its offset.
 CREATE OR REPLACE FUNCTION mq.publish_batch(in_topic text, in_payloads bytea[], in_headers jsonb DEFAULT NULL,
                                             in_key text DEFAULT NULL, in_dedup_keys text[] DEFAULT NULL)
 RETURNS TABLE (id int8, duplicate bool) LANGUAGE sql AS $$
-    SELECT * FROM mq.publish_at('sub', in_topic, in_payloads, in_headers, in_key, in_dedup_keys)
+    SELECT * FROM mq.publish_any('sub', in_topic, in_payloads, in_headers, in_key, in_dedup_keys)
 $$;
 
 -- Publishes one message and returns its offset.
 CREATE OR REPLACE FUNCTION mq.publish(in_topic text, in_payload bytea, in_headers jsonb DEFAULT NULL,
                                       in_key text DEFAULT NULL, in_dedup_key text DEFAULT NULL)
 RETURNS int8 LANGUAGE sql AS $$
-    SELECT id FROM mq.publish_at('sub', in_topic, ARRAY[in_payload], in_headers, in_key, ARRAY[in_dedup_key])
-$$;
-
--- Returns false if the topic exists. It then gets the settings that are not NULL.
-CREATE OR REPLACE FUNCTION mq.create_topic(in_topic text, in_retention_s float8 DEFAULT NULL,
-                                           in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL)
-RETURNS bool LANGUAGE plpgsql AS $$
-DECLARE
-    created bool := mq.open_topic('sub', in_topic);
-BEGIN
-    PERFORM mq.check_range('the retention in seconds', in_retention_s, 0.001, 1e9);
-    PERFORM mq.check_range('the number of messages', in_max_messages, 1, 1e12);
-    PERFORM mq.check_range('the number of bytes', in_max_bytes, 1, 1e14);
-    UPDATE mq.topic SET retention_s = coalesce(in_retention_s, retention_s), max_bytes = coalesce(in_max_bytes, max_bytes),
-                        max_messages = coalesce(in_max_messages, max_messages)
-        WHERE home = 'sub' AND topic = in_topic;
-    PERFORM mq.trim_topic('sub', in_topic);
-    RETURN created;
-END
-$$;
-
--- Removes a topic. Without in_force, it must have no messages.
-CREATE OR REPLACE FUNCTION mq.drop_topic(in_topic text, in_force bool DEFAULT false) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    held int8;
-BEGIN
-    UPDATE mq.stream SET topics = topics - 1 WHERE home = 'sub';
-    DELETE FROM mq.topic WHERE home = 'sub' AND topic = in_topic RETURNING messages INTO held;
-    IF NOT FOUND THEN
-        RAISE EXCEPTION 'no such topic: %', left(in_topic, 200) USING ERRCODE = 'P0002',
-            HINT = '`dbos topic list` shows the topics';
-    ELSIF held > 0 AND in_force IS NOT TRUE THEN
-        RAISE EXCEPTION 'topic % has messages', in_topic USING ERRCODE = '55000', HINT = 'force the removal (--force)';
-    END IF;
-    DELETE FROM mq.topic_cursor WHERE home = 'sub' AND topic = in_topic;
-    DELETE FROM mq.publication WHERE home = 'sub' AND topic = in_topic;
-    DELETE FROM mq.dedup WHERE home = 'sub' AND scope = 'topic:' || in_topic;
-END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.maintain_at(in_home text) RETURNS bool LANGUAGE plpgsql SET enable_seqscan = off AS $$
-DECLARE
-    t    timestamptz := clock_timestamp();
-    name text;
-BEGIN
-    SELECT shard INTO name FROM mq.shard WHERE home = in_home AND expires_at <= t
-        ORDER BY expires_at LIMIT 1 FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN
-        -- A subscriber that is working on a message is not idle.
-        PERFORM 1 FROM mq.message WHERE home = in_home AND shard = name AND leased_until > t LIMIT 1;
-        IF FOUND THEN
-            UPDATE mq.shard SET expires_at = mq.after(t, idle_s) WHERE home = in_home AND shard = name;
-        ELSE
-            PERFORM mq.drop_shard(in_home, name);
-        END IF;
-        RETURN true;
-    END IF;
-    SELECT topic INTO name FROM mq.topic WHERE home = in_home AND trim_at <= t ORDER BY trim_at LIMIT 1;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    PERFORM 1 FROM mq.stream WHERE home = in_home FOR UPDATE;
-    PERFORM mq.trim_topic(in_home, name);
-    RETURN true;
-END
-$$;
-
--- Does one step of retention: removes an idle temporary subscription, or trims a topic. Returns false
--- if there was nothing to do. Any client may call it at any time.
-CREATE OR REPLACE FUNCTION mq.maintain() RETURNS bool LANGUAGE sql AS $$
-    SELECT mq.maintain_at('sub')
+    SELECT id FROM mq.publish_any('sub', in_topic, ARRAY[in_payload], in_headers, in_key, ARRAY[in_dedup_key])
 $$;

@@ -17,6 +17,7 @@ pub const ACCESS: Service = Service {
     migrations: &[
         sql_file!("access/0001_tables.sql"),
         sql_file!("access/0002_policies.sql"),
+        sql_file!("access/0003_ranges.sql"),
     ],
     procedures: &[
         sql_file!("access/core.sql"),

@@ -65,6 +65,14 @@ impl Broker {
         self.client.call(home(name), sql, params).await.map(drop)
     }
 
+    /// Chooses whether a queue stores each further batch as one row. That makes batches much cheaper,
+    /// but their messages have no rows in `mq.message`, and no provenance.
+    pub async fn set_packed(&self, name: &str, is_packed: bool) -> Result<()> {
+        let params: Params<'_> = &[&name, &is_packed];
+        let sql = "SELECT mq.set_packed($1, $2)";
+        self.client.call(home(name), sql, params).await.map(drop)
+    }
+
     /// Opens a queue, or a subscription as `sub:NAME`. Fails with P0002 if there is none, and with
     /// 42501 if the role has no right to it.
     pub async fn open(&self, name: &str) -> Result<Queue> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dbos_client::{Client, Params, Result, first_field};
 
 use super::message::check_batch;
-use super::{Broker, SendOptions, Sent, home, seconds};
+use super::{Broker, SendOptions, Sent, home, seconds, shard_number};
 
 /// A queue or a subscription. Clones share the client.
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl Queue {
         let (procedure, shard) = match (&options.key, &options.dedup_keys[..]) {
             // This procedure gives the error for a subscription.
             _ if home(self.name()) != self.name() => ("send_batch", 0),
-            (Some(key), _) | (None, [key]) => ("send_at", self.shard_of(key)),
+            (Some(key), _) | (None, [key]) => ("send_at", shard_number(key, self.shards.len())),
             (None, []) => ("send_at", self.next_turn()),
             (None, _) => ("send_batch", 0),
         };
@@ -84,11 +84,6 @@ impl Queue {
             &seconds(options.ttl),
         ];
         Sent::all_of(&self.client().call(shard, &sql, params).await?)
-    }
-
-    /// As `mq.shard_number`.
-    fn shard_of(&self, key: &str) -> usize {
-        usize::from(md5::compute(key).0[0]) % self.shards.len()
     }
 
     /// Removes the messages that have expired, and makes dead letters of those whose last lease has
@@ -144,13 +139,17 @@ impl Queue {
     }
 
     async fn last_id(&self, shard: &str, dead: bool) -> Result<i64> {
-        let table = if dead { "dead_letter" } else { "message" };
-        let sql = format!(
-            "SELECT id FROM mq.{table} WHERE home = $1 AND shard = $2 ORDER BY id DESC LIMIT 1"
-        );
+        let sql = if dead {
+            "SELECT id FROM mq.dead_letter WHERE home = $1 AND shard = $2 ORDER BY id DESC LIMIT 1"
+        } else if home(shard) == shard {
+            // A packed message has no row, but a queue's ids follow from its counter.
+            "SELECT (sent - 1) * shards + number + 1 FROM mq.shard WHERE home = $1 AND shard = $2"
+        } else {
+            "SELECT id FROM mq.message WHERE home = $1 AND shard = $2 ORDER BY id DESC LIMIT 1"
+        };
         let rows = self
             .client()
-            .read(home(shard), &sql, &[&home(shard), &shard])
+            .read(home(shard), sql, &[&home(shard), &shard])
             .await?;
         if rows.is_empty() {
             Ok(0)

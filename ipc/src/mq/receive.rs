@@ -93,11 +93,14 @@ impl Queue {
     async fn await_work(&self, wait: Duration) -> Result<usize> {
         let waits = self.shards.iter().map(|shard| {
             Box::pin(async move {
-                let params: Params<'_> = &[shard, &wait.as_secs_f64()];
-                let sql = "SELECT mq.await_at($1, $2)";
-                self.client()
-                    .call_waiting(shard.as_str(), sql, params, wait)
-                    .await
+                let (home, seconds) = (home(shard), wait.as_secs_f64());
+                let params: Params<'_> = &[&home, &seconds, shard];
+                let (sql, params) = if home == shard {
+                    ("SELECT mq.await_at($1, $2)", &params[..2])
+                } else {
+                    ("SELECT mq.await_shard($1, $3, $2)", params)
+                };
+                self.client().call_waiting(home, sql, params, wait).await
             })
         });
         let (result, index, _) = select_all(waits).await;

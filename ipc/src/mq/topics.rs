@@ -2,10 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use dbos_client::{Error, Params, Result, Row, first_field};
+use dbos_client::{Params, Result, Row, first_field};
 
-use super::message::check_batch;
-use super::{Broker, SendOptions, Sent, TOPICS_HOME, seconds};
+use super::{Broker, TOPICS_HOME, seconds};
 
 /// What a topic keeps. A limit that is `None` gets its default, or stays as it is.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,35 +45,25 @@ impl Broker {
         )
     }
 
+    /// As [`Broker::create_topic`], for a topic that spreads over partitions. Only each shard keeps the
+    /// order of its messages, and only a subscription to the topic's own name gets them.
+    pub async fn create_sharded_topic(
+        &self,
+        topic: &str,
+        shards: i32,
+        keep: Retention,
+    ) -> Result<bool> {
+        let sql = "SELECT mq.create_sharded_topic($1, $2, $3, $4, $5)";
+        let time = seconds(keep.time);
+        let params: Params<'_> = &[&topic, &shards, &time, &keep.messages, &keep.bytes];
+        first_field(&self.call(sql, params).await?)
+    }
+
     /// Without `force`, the topic must have no messages.
     pub async fn remove_topic(&self, topic: &str, force: bool) -> Result<()> {
         self.call("SELECT mq.drop_topic($1, $2)", &[&topic, &force])
             .await
             .map(drop)
-    }
-
-    /// Publishes all payloads or none. The first publication creates the topic.
-    pub async fn publish(
-        &self,
-        topic: &str,
-        payloads: &[&[u8]],
-        options: &SendOptions,
-    ) -> Result<Vec<Sent>> {
-        check_batch(payloads)?;
-        if options.delay.or(options.ttl).is_some() {
-            let message = "a topic's messages have no delay and no time to live";
-            return Err(Error::request(message).sqlstate_is(sqlstate::INVALID_PARAMETER_VALUE));
-        }
-        let sql = "SELECT * FROM mq.publish_at($1, $2, $3, $4::text::jsonb, $5, $6)";
-        let params: Params<'_> = &[
-            &TOPICS_HOME,
-            &topic,
-            &payloads,
-            &options.headers_json(),
-            &options.key,
-            &options.dedup_keys(),
-        ];
-        Sent::all_of(&self.call(sql, params).await?)
     }
 
     /// Creates the subscription that [`Broker::open`] opens as `sub:NAME`. With `idle`, it is removed

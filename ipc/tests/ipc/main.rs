@@ -2,6 +2,7 @@
 
 mod exchange;
 mod inbox;
+mod layout;
 mod leaders;
 mod messages;
 mod mq;

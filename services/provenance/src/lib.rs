@@ -40,6 +40,16 @@ pub const SERVICE: Service = Service {
     replaceable: &[],
 };
 
+/// This is no migration of [`SERVICE`], because the history service of the last release would then
+/// refuse the schema.
+const SHARDS: Service = Service {
+    name: "provenance shards",
+    tables: &[],
+    migrations: &[sql_file!("0001_shards.sql")],
+    procedures: &[],
+    replaceable: &[],
+};
+
 /// Fails with 0A000 unless the server captures events.
 pub fn require_kernel(client: &Client) -> Result<()> {
     if client.kind() == ServerKind::KernelDb {
@@ -54,6 +64,12 @@ pub fn require_kernel(client: &Client) -> Result<()> {
 /// Brings the schema up to date. Returns false if it was.
 pub async fn install(client: &Client) -> Result<bool> {
     require_kernel(client)?;
-    let questions = SERVICE.migrate(client).await?;
+    let mut questions = SERVICE.migrate(client).await?;
+    if SHARDS.migrate(client).await? {
+        questions = true;
+    } else if questions {
+        // The first migration has run again.
+        client.install_schema(SHARDS.migrations).await?;
+    }
     Ok(alerts::SERVICE.migrate(client).await? || questions)
 }

@@ -2,7 +2,10 @@
 
 mod access;
 mod missed;
+mod model;
 mod queues;
+mod ranges;
+mod sharded_topics;
 mod topics;
 mod waiting;
 

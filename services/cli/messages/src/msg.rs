@@ -4,14 +4,14 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use cli_console::TargetArgs;
 use cli_console::exit::{tell, written};
 use cli_console::output::{late_spinner, report, spinner};
 use cli_console::query::service_rows;
 use dbos_operation::service::client;
 use dbos_operation::{Failure, Result, TRY_AGAIN, db};
-use ipc::{Message, Messages};
+use ipc::{Layout, Message, Messages};
 use serde_json::json;
 
 use crate::mq::{payload, print};
@@ -23,10 +23,22 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 /// A receiver waits this long for another one to finish printing.
 const TURN_WAIT: Duration = Duration::from_secs(5);
 
+#[derive(Clone, Copy, ValueEnum)]
+pub enum LayoutArg {
+    /// One row per batch; `message` is a view
+    Batches,
+    /// One row per message; `message` is a table, which can have triggers, policies and provenance
+    Rows,
+}
+
 #[derive(Subcommand)]
 pub enum MsgCommand {
     /// Create the tables and procedures of mailboxes, queues and topics
-    Install,
+    Install {
+        /// How the mailboxes store their messages; later installations keep the choice
+        #[arg(long, value_enum)]
+        layout: Option<LayoutArg>,
+    },
     /// Send a message to one or more receivers
     ///
     /// Either all receivers get it or none does. The exit code is 6 if a mailbox is full.
@@ -107,9 +119,15 @@ pub struct ReceiveArgs {
 
 pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
     match command {
-        MsgCommand::Install => {
+        MsgCommand::Install { layout } => {
             let progress = late_spinner("installing");
-            ipc::install(&client(target).await?).await?;
+            let client = client(target).await?;
+            ipc::install(&client).await?;
+            match layout {
+                Some(LayoutArg::Batches) => Layout::Batches.set(&client).await?,
+                Some(LayoutArg::Rows) => Layout::Rows.set(&client).await?,
+                None => {}
+            }
             progress.finish_and_clear();
             println!("messages installed: tables mailbox and message, procedures msg_*");
             println!("queues and topics installed: schema mq");

@@ -73,8 +73,8 @@ pub struct BenchArgs {
     ///
     /// For workflow: direct (default), queue (a workflow of three steps); step (one step).
     ///
-    /// For queue: batch (default); delayed (the stored messages are delayed); idle (one message to
-    /// waiting consumers).
+    /// For queue: batch (default); packed (on a packed queue); delayed (the stored messages are
+    /// delayed); idle (one message to waiting consumers).
     #[arg(long)]
     pub shape: Option<String>,
     /// The message size in bytes [default: 64 for ipc, 256 for queue]. For fs shapes that read or

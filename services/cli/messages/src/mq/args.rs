@@ -132,6 +132,9 @@ pub enum TopicCommand {
     Create {
         /// The topic
         topic: String,
+        /// Spread a new topic over this many shards; only each shard keeps its order [default: 1]
+        #[arg(long, visible_alias = "partitions", value_name = "N")]
+        shards: Option<i32>,
         /// Keep a message for this long [default: 7days]
         #[arg(long, value_parser = times::duration)]
         retention: Option<Duration>,
@@ -199,6 +202,9 @@ pub struct CreateArgs {
     /// How long a deduplication key is remembered [default: 10m]
     #[arg(long, value_parser = times::duration)]
     pub dedup_window: Option<Duration>,
+    /// Store each batch as one row: faster, but without provenance [default: false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub packed: Option<bool>,
 }
 
 #[derive(Args)]

@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// A query for the rows of `mq.subscriptions`, with the column `missed` if the service counts it.
 pub async fn subscriptions(broker: &Broker) -> &'static str {
-    match count(broker, "sub:").await {
+    match count(broker, "sub", "sub:").await {
         Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
             "SELECT * FROM mq.subscriptions"
         }
@@ -20,13 +20,16 @@ pub async fn subscriptions(broker: &Broker) -> &'static str {
     }
 }
 
-async fn count(broker: &Broker, queue: &str) -> dbos_client::Result<i64> {
-    first_field(
-        &broker
-            .client()
-            .read("sub", COUNT, &[&"sub", &queue])
-            .await?,
-    )
+async fn count(broker: &Broker, home: &str, shard: &str) -> dbos_client::Result<i64> {
+    first_field(&broker.client().read(home, COUNT, &[&home, &shard]).await?)
+}
+
+async fn count_all(queue: &Queue) -> dbos_client::Result<i64> {
+    let mut missed = 0;
+    for (home, shard) in queue.shards() {
+        missed += count(queue.broker(), home, shard).await?;
+    }
+    Ok(missed)
 }
 
 /// Runs a consumer of `queue`. If that is a subscription, it warns of missed messages before the
@@ -50,9 +53,7 @@ pub async fn warning_during(queue: &Queue, work: impl Future<Output = Result<()>
 
 /// Returns the present count. The consumer itself reports an unavailable cluster.
 async fn warn(queue: &Queue, reported: i64) -> i64 {
-    let missed = count(queue.broker(), queue.name())
-        .await
-        .unwrap_or(reported);
+    let missed = count_all(queue).await.unwrap_or(reported);
     if missed > reported {
         tell(format!(
             "dbos: {} has missed {missed} messages so far: their topic removed them before they \

@@ -21,17 +21,22 @@ pub async fn peek(queue: &Queue, dead: bool, limit: Option<u32>, format: Format)
         );
     }
     queue.sweep().await?;
-    let mut pages: Vec<Page<'_>> = queue
-        .shards()
-        .map(|(home, shard)| Page::new(home, shard))
-        .collect();
+    let sources: &[Source] = if dead {
+        &[Source::DeadLetters]
+    } else {
+        &[Source::Messages, Source::Packed]
+    };
+    let mut pages = Vec::new();
+    for (home, shard) in queue.shards() {
+        pages.extend(sources.iter().map(|source| Page::new(home, shard, *source)));
+    }
     let mut left = limit.map_or(u64::MAX, u64::from);
     while left > 0 {
         for page in pages
             .iter_mut()
             .filter(|page| page.rows.is_empty() && !page.is_last)
         {
-            page.fetch(queue, dead).await?;
+            page.fetch(queue).await?;
         }
         let filled = pages.iter_mut().filter(|page| !page.rows.is_empty());
         let oldest = filled.min_by_key(|page| page.rows.last().map(|(sent_at, ..)| *sent_at));
@@ -63,8 +68,16 @@ pub async fn peek(queue: &Queue, dead: bool, limit: Option<u32>, format: Format)
     Ok(())
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Messages,
+    Packed,
+    DeadLetters,
+}
+
 /// The next messages of one shard.
 struct Page<'a> {
+    source: Source,
     home: &'a str,
     shard: &'a str,
     after: i64,
@@ -74,8 +87,9 @@ struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    fn new(home: &'a str, shard: &'a str) -> Self {
+    fn new(home: &'a str, shard: &'a str, source: Source) -> Self {
         Self {
+            source,
             home,
             shard,
             after: 0,
@@ -84,22 +98,35 @@ impl<'a> Page<'a> {
         }
     }
 
-    async fn fetch(&mut self, queue: &Queue, dead: bool) -> Result<()> {
-        let (view, fields) = match dead {
-            true => ("dead_letters", "'dead_at', dead_at, 'reason', reason"),
-            false => ("messages", "'state', state, 'due_at', due_at"),
+    async fn fetch(&mut self, queue: &Queue) -> Result<()> {
+        let (own, live) = (
+            "WHERE home = $1 AND shard = $2 AND id > $3",
+            "'state', state, 'due_at', due_at",
+        );
+        let (rows, fields) = match self.source {
+            Source::Messages => (format!("mq.messages {own}"), live),
+            Source::Packed => (format!("mq.packed_after($1, $2, $3, {PEEK_PAGE})"), live),
+            Source::DeadLetters => (
+                format!("mq.dead_letters {own}"),
+                "'dead_at', dead_at, 'reason', reason",
+            ),
         };
         let sql = format!(
             "SELECT id, sent_at, payload, headers::text, json_build_object('id', id, 'deliveries', deliveries, \
              'topic', topic, 'key', key, 'sent_at', sent_at, {fields})::text \
-             FROM mq.{view} WHERE home = $1 AND shard = $2 AND id > $3 ORDER BY id LIMIT {PEEK_PAGE}"
+             FROM {rows} ORDER BY id LIMIT {PEEK_PAGE}"
         );
         let params: Params<'_> = &[&self.home, &self.shard, &self.after];
-        let found = queue
-            .broker()
-            .client()
-            .read(self.home, &sql, params)
-            .await?;
+        let found = match queue.broker().client().read(self.home, &sql, params).await {
+            // The service has not been migrated, so it has no packed messages.
+            Err(error)
+                if self.source == Source::Packed
+                    && error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) =>
+            {
+                Vec::new()
+            }
+            found => found?,
+        };
         self.is_last = found.len() < PEEK_PAGE as usize;
         for row in found.iter().rev() {
             let (id, sent_at, payload) = (field(row, 0)?, field(row, 1)?, field(row, 2)?);

@@ -91,6 +91,9 @@ async fn create(broker: &Broker, args: &CreateArgs, as_json: bool) -> Result<()>
         false => broker.create_queue(name, args.settings()).await,
     };
     let created = created?;
+    if let Some(is_packed) = args.packed {
+        broker.set_packed(name, is_packed).await?;
+    }
     let text = match created {
         true => format!("created queue {name}"),
         false => format!("queue {name} exists, and has the given settings"),

@@ -5,7 +5,7 @@ use std::io::Write;
 use cli_console::exit::{tell, written};
 use cli_console::output::late_spinner;
 use dbos_operation::{Failure, Result, UNKNOWN};
-use ipc::mq::{BATCH_BYTES_MAX, BATCH_MAX, Broker, PAYLOAD_BYTES_MAX, Queue, SendOptions, Sent};
+use ipc::mq::{BATCH_BYTES_MAX, BATCH_MAX, PAYLOAD_BYTES_MAX, Queue, SendOptions, Sent, Topic};
 use serde_json::json;
 
 use super::args::{BatchArgs, MessageArgs, RequestArgs};
@@ -14,7 +14,7 @@ use super::print;
 
 pub enum Destination<'a> {
     Queue(&'a Queue),
-    Topic(&'a Broker, &'a str),
+    Topic(&'a Topic),
 }
 
 /// How far a stream of lines has come.
@@ -57,7 +57,10 @@ impl Destination<'_> {
         let progress = late_spinner("waiting for the reply");
         let reply = match self {
             Self::Queue(queue) => queue.request(&payload, &options, timeout).await,
-            Self::Topic(broker, topic) => broker.request(topic, &payload, &options, timeout).await,
+            Self::Topic(topic) => {
+                let (broker, name) = (topic.broker(), topic.name());
+                broker.request(name, &payload, &options, timeout).await
+            }
         };
         progress.finish_and_clear();
         let Some(reply) = reply? else {
@@ -83,7 +86,7 @@ impl Destination<'_> {
     async fn batch(&self, payloads: &[&[u8]], options: &SendOptions) -> Result<Vec<Sent>> {
         Ok(match self {
             Self::Queue(queue) => queue.send(payloads, options).await?,
-            Self::Topic(broker, topic) => broker.publish(topic, payloads, options).await?,
+            Self::Topic(topic) => topic.publish(payloads, options).await?,
         })
     }
 

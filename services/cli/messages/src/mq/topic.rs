@@ -42,8 +42,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
     let (broker, as_json) = (broker(&common.target).await?, common.json);
     match command {
         C::Publish { topic, batch } => {
-            let destination = Destination::Topic(&broker, &topic);
-            destination
+            Destination::Topic(&broker.open_topic(&topic).await?)
                 .send(&batch, batch.message.options(), as_json)
                 .await?;
         }
@@ -51,6 +50,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
         C::List { subscriptions } => list(&broker, subscriptions, as_json).await?,
         C::Create {
             topic,
+            shards,
             retention,
             max_messages,
             max_bytes,
@@ -60,13 +60,7 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
                 messages: max_messages,
                 bytes: max_bytes,
             };
-            let created = broker.create_topic(&topic, keep).await?;
-            maintain(&broker).await?;
-            let text = match created {
-                true => format!("created topic {topic}"),
-                false => format!("topic {topic} exists, and has the given settings"),
-            };
-            report(as_json, json!({"topic": topic, "created": created}), text);
+            create(&broker, &topic, shards, keep, as_json).await?;
         }
         C::Rm { topic, force } => {
             waiting("deleting", broker.remove_topic(&topic, force)).await?;
@@ -94,11 +88,32 @@ pub async fn run(command: TopicCommand, common: &Common) -> Result<()> {
         }
         C::Access(command) => access::run(&broker, access::Kind::Topic, command, as_json).await?,
         C::Request { topic, request } => {
-            Destination::Topic(&broker, &topic)
+            Destination::Topic(&broker.open_topic(&topic).await?)
                 .request(&request, as_json)
                 .await?
         }
     }
+    Ok(())
+}
+
+async fn create(
+    broker: &Broker,
+    topic: &str,
+    shards: Option<i32>,
+    keep: Retention,
+    as_json: bool,
+) -> Result<()> {
+    let created = match shards {
+        Some(shards) => broker.create_sharded_topic(topic, shards, keep).await?,
+        None => broker.create_topic(topic, keep).await?,
+    };
+    maintain(broker).await?;
+    let text = if created {
+        format!("created topic {topic}")
+    } else {
+        format!("topic {topic} exists, and has the given settings")
+    };
+    report(as_json, json!({"topic": topic, "created": created}), text);
     Ok(())
 }
 

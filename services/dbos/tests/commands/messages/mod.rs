@@ -1,5 +1,6 @@
 //! `dbos queue`, `dbos topic` and `dbos msg`, in shell scripts as users write them.
 
+mod batches;
 mod commands;
 mod faults;
 mod missed;

@@ -127,7 +127,8 @@ impl<'a> Event<'a> {
         self.class = Class::Message;
         self.queue = Some(format!("queue:{queue}"));
         self.message = Some(format!("message:{queue}/{id}"));
-        match key.is("home", "sub") && queue.contains(':') {
+        let home = key.get("home").unwrap_or_default();
+        match (home == "sub" || home.starts_with("sub#")) && queue.contains(':') {
             true => Some(format!("offset:{id}")),
             false => self.message.clone(),
         }

@@ -1,4 +1,5 @@
 SELECT s.*,
-       (SELECT coalesce(sum(c.missed), 0)::int8 FROM mq.topic_cursor c
-        WHERE c.home = 'sub' AND c.shard = s.queue) AS missed
+       (SELECT coalesce(sum(c.missed), 0)::int8
+        FROM mq.shards_of(s.queue) AS own (name),
+             LATERAL (SELECT missed FROM mq.topic_cursor WHERE home = mq.home(own.name) AND shard = own.name) c) AS missed
 FROM mq.subscriptions s

@@ -1,0 +1,23 @@
+//! Packed queues, topics with several shards, and the layout of the mailboxes.
+
+use super::Shell;
+
+#[test]
+fn the_commands_use_packed_queues_sharded_topics_and_both_layouts() {
+    let shell = Shell::new(1);
+    shell.ok(
+        r#"dbos queue create q --packed; seq 20 | dbos queue send q --lines
+        test "$(dbos sql --json -c 'SELECT count(*) AS n FROM mq.message')" = '{"n":0}'
+        test "$(dbos queue peek q --limit 18 --raw)" = "$(seq 18)"
+        test "$(dbos queue receive q --limit 20 --ack --raw)" = "$(seq 20)""#,
+    );
+    shell.ok(r#"dbos topic create t --shards 3
+        for key in a b c d; do dbos topic publish t $key --key $key; done
+        test "$(dbos topic subscribe t --group g --from-start --drain --raw | sort | xargs)" = 'a b c d'
+        dbos topic list --subscriptions | grep ' g '; dbos queue show sub:g | grep 'acked  *4'"#);
+    shell.ok(r#"kind() { dbos sql --json -c "SELECT relkind FROM pg_class WHERE oid = 'message'::regclass"; }
+        dbos sql -c "SELECT msg_send_batch(7, 1, '{a,b}')"; kind | grep '"v"'
+        dbos msg install --layout rows; dbos install; kind | grep '"r"'
+        dbos msg install --layout batches; kind | grep '"v"'
+        test "$(dbos msg receive 7 --limit 9 --raw | xargs)" = 'a b'"#);
+}
