@@ -39,6 +39,7 @@ pub const SERVICE: Service = Service {
         sql!("0003_listings.sql"),
         sql!("0004_history.sql"),
         sql!("0005_liveness.sql"),
+        sql!("0006_capacity_index.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -70,6 +71,7 @@ pub const SERVICE: Service = Service {
     replaceable: &[
         ("sched_fifo", "8396a7c2fb61484ceb314423d17f8326"),
         ("sched_least_loaded", "2ad38c53e7defb74e0485121c14a8847"),
+        ("sched_least_loaded", "d366e9942f74ac736ada6fc035f56988"),
         ("sched_locality", "8e5c08ccee19dacd7cc2a99a61d17dff"),
     ],
 };

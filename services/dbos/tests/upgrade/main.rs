@@ -159,7 +159,8 @@ fn a_cluster_of_release_46ffae7_opens_whole_and_its_services_answer() {
     home.dbos(&["sql", "-c", own_policy]);
     home.dbos(&["up"]);
     assert_eq!(value(&home, "SELECT sched_locality(7, 43, 0)"), 77);
-    let renewed = "SELECT prosrc LIKE '%>= 64%' FROM pg_proc WHERE proname = 'sched_least_loaded'";
+    let renewed = "SELECT prosrc LIKE '%capacity DESC, worker_id%' FROM pg_proc \
+                   WHERE proname = 'sched_least_loaded'";
     assert_eq!(value(&home, renewed), true);
     assert_eq!(home.dbos(&["run", "--", "echo", "job"]), "job\n");
     let captured = "SELECT count(*) > 0 FROM dbos.provenance_events WHERE table_name = 'sched.job'";
