@@ -22,9 +22,10 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       redraw the paper's figures within 30 minutes; FULL=1 runs every figure (docs/performance/benchmarks.md)
+#   make repro       redraw the paper's figures within 45 minutes; FULL=1 runs every figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
-#   make bench       run the micro-benchmarks and the engine benchmark
+#   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
+#   make bench-budgets   count a node's instructions, wake-ups and syncs per operation [ARGS=--help]
 #   make bench-compare BASE=rev   compare the micro-benchmarks of the working tree with a revision
 #   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
 
@@ -75,7 +76,7 @@ HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE
 PACKAGED = build $(if $(NO_HISTORY),,history)
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -261,6 +262,12 @@ audit:
 
 bench: rocksdb
 	$(CARGO) bench --locked --workspace
+	$(MAKE) bench-budgets
+
+bench-budgets: build
+	@scripts/build/setup.sh budgets
+	$(CARGO) build --release --locked --bin paper-repro
+	"$(CARGO_TARGET_DIR)/release/paper-repro" budgets $(ARGS)
 
 # Micro-benchmarks of a revision and of the working tree: make bench-compare BASE=HEAD~1 [FILTER=name]
 bench-compare: rocksdb

@@ -5,6 +5,7 @@
 
 pub mod analytics;
 mod compute;
+mod counted;
 pub mod fdatasync;
 pub mod files;
 pub mod load;
@@ -23,6 +24,7 @@ pub mod trace;
 mod transfers;
 pub mod workflow;
 
+pub use counted::Counted;
 pub use processors::{Processors, Thread, Ticks};
 pub use report::{BeforeAfter, Cache, Latency, Report, Timed};
 pub use run::{IN_FLIGHT_TRIED, Kind, Options, Progress, Run, clean_up, measure, run};

@@ -1,8 +1,9 @@
 //! Offering load: closed loop (so many operations in flight) or open loop (so many per second, whatever the answers).
 //!
 //! In the open loop an operation's latency counts from the moment it was meant to start, so that a stall of the target is
-//! seen by every operation it delayed. Up to 4,000 a second start on time, but for a hand-off between two threads; where there are
-//! more, those of a millisecond start together, up to 1 ms late. Latencies include that.
+//! seen by every operation it delayed. [`pace`] says how punctually operations start.
+
+mod pace;
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -28,20 +29,14 @@ pub struct Load {
     pub in_flight: u32,
     /// Operations per second; `None` is the closed loop.
     pub rate: Option<f64>,
+    /// The open loop busy-waits for each start, which needs a core that the target does not use.
+    pub busy_waits: bool,
     /// Not measured, before `duration`.
     pub warm_up: Duration,
     pub duration: Duration,
     /// The run ends earlier after so many operations.
     pub operations_max: Option<u64>,
 }
-
-/// Operations per second that start one by one in the open loop.
-const ONE_BY_ONE_MAX: f64 = 4_000.0;
-/// More start so often what is due by then: to wake each 0.2 ms keeps a processor from sleeping, on which the target may run too.
-const PACE: Duration = Duration::from_millis(1);
-/// Linux wakes a thread some 70 µs later than it asked for. To start one operation on time it wakes so much earlier and looks at the
-/// clock, which takes some 30 µs of a processor.
-const EARLY: Duration = Duration::from_micros(100);
 
 /// Where the answer of an operation that reads through a cache came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,33 +95,6 @@ impl Load {
     fn is_over(&self, start: Instant, number: u64, began: Instant) -> bool {
         let end = start + self.warm_up + self.duration;
         began >= end || self.operations_max.is_some_and(|max| number >= max)
-    }
-
-    /// How long to sleep before an operation that is due in `left`.
-    fn asleep(&self, left: Duration) -> Duration {
-        match self.rate {
-            Some(rate) if rate > ONE_BY_ONE_MAX => PACE,
-            _ => left.saturating_sub(EARLY),
-        }
-    }
-}
-
-/// Adds a permit for each operation of the open loop when it is due, and at the end one for each that waits in vain.
-fn pace(load: &Load, start: Instant, due: &Semaphore) {
-    for number in 0.. {
-        let began = load.began(start, number);
-        if load.is_over(start, number, began) {
-            return due.add_permits(load.in_flight as usize);
-        }
-        let left = began.saturating_duration_since(Instant::now());
-        if !left.is_zero() {
-            // This thread does nothing else, and the runtime's timers are too coarse.
-            std::thread::sleep(load.asleep(left));
-        }
-        while Instant::now() < began {
-            std::hint::spin_loop();
-        }
-        due.add_permits(1);
     }
 }
 
@@ -273,13 +241,17 @@ where
     });
     let operation = Rc::new(operation);
     let start = Instant::now();
-    if load.rate.is_some() {
-        let due = Arc::clone(&shared.due);
-        // It ends by itself, with the run.
-        std::thread::spawn(move || pace(&load, start, &due));
-    }
     // They end with this future.
     let mut tasks = JoinSet::new();
+    if load.rate.is_some() {
+        let due = Arc::clone(&shared.due);
+        if load.busy_waits {
+            tasks.spawn_local(pace::busily(load, start, due));
+        } else {
+            // It ends by itself, with the run.
+            std::thread::spawn(move || pace::sleeping(&load, start, &due));
+        }
+    }
     for _ in 0..load.in_flight {
         let (shared, operation) = (shared.clone(), operation.clone());
         tasks.spawn_local(one_in_flight(load, start, shared, operation));
@@ -400,7 +372,7 @@ where
 mod tests {
     use super::*;
 
-    fn block_on<F: Future>(future: F) -> F::Output {
+    pub(super) fn block_on<F: Future>(future: F) -> F::Output {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -408,10 +380,11 @@ mod tests {
         runtime.block_on(tokio::task::LocalSet::new().run_until(future))
     }
 
-    fn load(in_flight: u32, rate: Option<f64>) -> Load {
+    pub(super) fn load(in_flight: u32, rate: Option<f64>) -> Load {
         Load {
             in_flight,
             rate,
+            busy_waits: false,
             warm_up: Duration::ZERO,
             duration: Duration::from_millis(300),
             operations_max: None,
@@ -445,7 +418,11 @@ mod tests {
         };
         block_on(async {
             let run = run(load(2, None), operation, |_, _| ());
-            assert!(tokio::time::timeout(PACE, run).await.is_err());
+            assert!(
+                tokio::time::timeout(Duration::from_millis(1), run)
+                    .await
+                    .is_err()
+            );
             let unused = async {
                 while Rc::strong_count(&used) > 1 {
                     tokio::task::yield_now().await;
@@ -466,15 +443,6 @@ mod tests {
         let mut record = Measured::new();
         record.timeline = [vec![9; 20], vec![6; 600], vec![3; 600], vec![1; 310]].concat();
         assert_eq!(record.per_minute(&long), [60.0, 30.0]);
-    }
-
-    #[test]
-    fn operations_that_are_far_apart_start_on_time() {
-        let (far, near) = (load(1, Some(4_000.0)), load(1, Some(80_000.0)));
-        let left = Duration::from_micros(250);
-        assert!(far.asleep(left) < left, "the rest is waited for awake");
-        assert_eq!(far.asleep(EARLY), Duration::ZERO, "and not overslept");
-        assert_eq!(near.asleep(EARLY), PACE, "many together, not one awake");
     }
 
     #[test]

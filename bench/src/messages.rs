@@ -397,8 +397,7 @@ fn start_responders(
 /// How a request goes to its receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requests {
-    Grpc(Transport),
-    GrpcStream(Transport),
+    Grpc(Transport, rpc::Calls),
     Tcp,
 }
 
@@ -421,20 +420,19 @@ pub(crate) async fn prepare_requests(kind: Requests, spec: Spec) -> anyhow::Resu
     refuse_send_receive(spec.shape)?;
     let (address, responder) = match kind {
         Requests::Tcp => tcp::responder().map(|(address, task)| (address.to_string(), task))?,
-        Requests::Grpc(transport) | Requests::GrpcStream(transport) => rpc::responder(transport)?,
+        Requests::Grpc(transport, _) => rpc::responder(transport)?,
     };
     let (size, count) = (spec.size, spec.per_link());
     let mut groups = Vec::new();
     for _ in 0..spec.pairs {
         let mut group = Vec::new();
         for _ in 0..spec.links() {
-            let streaming = matches!(kind, Requests::GrpcStream(_));
             group.push(match kind {
                 Requests::Tcp => {
                     Link::Tcp(tcp::Link::connect(address.parse()?, size, count).await?)
                 }
-                _ => {
-                    let link = rpc::Link::connect(&address, size, count, streaming).await?;
+                Requests::Grpc(_, calls) => {
+                    let link = rpc::Link::connect(&address, size, count, calls).await?;
                     Link::Rpc(Box::new(link))
                 }
             });
@@ -445,5 +443,13 @@ pub(crate) async fn prepare_requests(kind: Requests, spec: Spec) -> anyhow::Resu
         let all = try_join_all(group.iter_mut().map(Link::round));
         in_time(async { all.await.map(drop) }).await
     });
-    Ok(Prepared::new(operation, |_| async { Ok(()) }).keep(Some(responder)))
+    let writes_before = match kind {
+        Requests::Grpc(_, rpc::Calls::UnbatchedStream) => Some(rpc::writes()?),
+        _ => None,
+    };
+    let check = move |rounds: u64| async move {
+        let messages = rounds * 2 * u64::from(spec.links() * count);
+        writes_before.map_or(Ok(()), |before| rpc::expect_unbatched(before, messages))
+    };
+    Ok(Prepared::new(operation, check).keep(Some(responder)))
 }

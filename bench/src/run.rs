@@ -125,7 +125,7 @@ pub(crate) struct Prepared {
     /// Operations after which there is nothing left to do.
     pub operations_max: Option<u64>,
     /// What answers while the benchmark runs.
-    responders: Option<Background>,
+    pub responders: Option<Background>,
 }
 
 impl Prepared {
@@ -263,6 +263,7 @@ pub async fn measure(
     let mut load = Load {
         in_flight,
         rate: options.rate,
+        busy_waits: target.has_own_cores,
         warm_up: (options.duration / 5).min(Duration::from_secs(2)),
         duration: options.duration,
         operations_max: None,
@@ -292,15 +293,11 @@ pub async fn measure(
     let retries = client.as_ref().map(|client| client.stats().retries);
     let operation = prepared.operation.clone();
     let watch = Watch::start(load.warm_up, load.duration);
-    let mut measured = load::run(
-        load,
-        move |n| operation(n),
-        |passed, done| {
-            let s = passed.as_secs();
-            progress(format!("{in_flight} in flight: {done} done after {s} s"));
-        },
-    )
-    .await;
+    let show = |passed: Duration, done| {
+        let s = passed.as_secs();
+        progress(format!("{in_flight} in flight: {done} done after {s} s"));
+    };
+    let mut measured = load::run(load, move |n| operation(n), show).await;
     let processors = watch.end(measured.completed);
     drop(prepared.responders.take());
     let mut report = report(target, options, &load, &measured);
@@ -337,7 +334,7 @@ fn cached(before: CacheStats, after: CacheStats, by_source: &BySource) -> Cache 
 }
 
 /// `None` for a peer that is no database.
-async fn connect(target: &Target, options: &Options) -> anyhow::Result<Option<Client>> {
+pub(crate) async fn connect(target: &Target, options: &Options) -> anyhow::Result<Option<Client>> {
     if target.peer.is_some() {
         return Ok(None);
     }
@@ -371,7 +368,7 @@ fn fill_for(load: &Load) -> Duration {
     (load.warm_up + load.duration).mul_f64(1.5)
 }
 
-async fn prepare(
+pub(crate) async fn prepare(
     target: &Target,
     options: &Options,
     load: &Load,

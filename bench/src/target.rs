@@ -13,12 +13,14 @@ use crate::peers::ext4::Folder;
 use crate::peers::nats::Nats;
 use crate::peers::on_disk;
 use crate::peers::redis::Redis;
+use crate::peers::rpc::Calls;
 use crate::peers::slurm::Slurm;
 
 /// Targets that are no database, as users name them.
-pub const PEERS: [&str; 14] = [
+pub const PEERS: [&str; 15] = [
     "grpc",
     "grpc-stream",
+    "grpc-stream-unbatched",
     "tcp",
     "redis",
     "nats",
@@ -96,9 +98,7 @@ impl Peer {
     /// `None` for a file system and for Slurm.
     fn transport(&self) -> Option<Transport> {
         match self {
-            Self::Requests(Requests::Grpc(transport) | Requests::GrpcStream(transport)) => {
-                Some(*transport)
-            }
+            Self::Requests(Requests::Grpc(transport, _)) => Some(*transport),
             Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) => None,
             _ => Some(Transport::Tcp),
         }
@@ -145,6 +145,8 @@ pub struct Target {
     pub replicas: Option<u32>,
     pub partitions: Option<u32>,
     pub durability: Option<String>,
+    /// The target and the load generator run on different cores, so an open loop may busy-wait.
+    pub has_own_cores: bool,
     /// A system that is no database.
     pub(crate) peer: Option<Peer>,
     /// Stopped and removed on drop.
@@ -218,9 +220,11 @@ impl Target {
             anyhow::Ok(Peer::Ext4(Folder { path, fsync }))
         };
         let bindfs = |path, fsync| Bindfs::start(&folder(path)?, fsync).map(Peer::Bindfs);
+        let grpc = |calls| anyhow::Ok(Peer::Requests(Requests::Grpc(local_transport()?, calls)));
         let peer = match name {
-            "grpc" => Peer::Requests(Requests::Grpc(local_transport()?)),
-            "grpc-stream" => Peer::Requests(Requests::GrpcStream(local_transport()?)),
+            "grpc" => grpc(Calls::Unary)?,
+            "grpc-stream" => grpc(Calls::Stream)?,
+            "grpc-stream-unbatched" => grpc(Calls::UnbatchedStream)?,
             "tcp" => Peer::Requests(Requests::Tcp),
             "redis" => Peer::Redis(Redis::start()?),
             "nats" => Peer::Nats(Nats::start()?),

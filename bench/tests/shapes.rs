@@ -330,7 +330,7 @@ fn main() {
     let bindfs = format!("bindfs:{}", probe.path().display());
     let trials = vec![
         trial("messages_go_round_on_connections", || {
-            for name in ["tcp", "grpc", "grpc-stream"] {
+            for name in ["tcp", "grpc", "grpc-stream", "grpc-stream-unbatched"] {
                 rounds(&peer(name));
             }
         }),

@@ -9,6 +9,7 @@ use anyhow::{Context, ensure};
 use bench::{Kind, Options, Run};
 use hdrhistogram::Histogram;
 
+use crate::affinity::Pinned;
 use crate::record::{Cache, Row, Timed};
 use crate::systems::{System, Systems};
 
@@ -123,6 +124,10 @@ impl Load {
             duration: self.duration,
         };
         let target = systems.target(&self.system)?;
+        let pinned = target
+            .has_own_cores
+            .then(Pinned::as_generator)
+            .transpose()?;
         let errors = RefCell::new(Vec::new());
         let show = |line: String| {
             if let Some(errors_of_run) = line.strip_prefix("errors: ") {
@@ -136,7 +141,12 @@ impl Load {
             let measure = bench::measure(target, &options, self.in_flight, &show);
             tokio::time::timeout(self.hung_after(), measure).await
         })?;
-        let run = run.map_err(|_| anyhow::anyhow!("timed out after {:?}", self.hung_after()))??;
+        let mut run =
+            run.map_err(|_| anyhow::anyhow!("timed out after {:?}", self.hung_after()))??;
+        if let Some((processors, pinned)) = run.report.processors.as_mut().zip(pinned) {
+            // The generator has divided the whole machine's time by its own processors.
+            processors.busy *= pinned.share;
+        }
         Ok((run, errors.into_inner()))
     }
 }

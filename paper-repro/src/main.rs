@@ -7,16 +7,20 @@
 //! * [`csv`], [`plot`], [`report`], [`summary`], [`output`]: from records to files; nothing of them measures.
 //! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
 //! * [`profile`]: the functions that take the most CPU time.
+//! * [`budgets`]: a node's instructions, wake-ups and syncs per operation, for `make bench`.
 //! * [`verify`]: whether a run is whole and without errors. It never judges speed.
 //!
 //! An interrupted run goes on where it stopped, unless the commit or the scale changed: then earlier records are set aside. What failed is
 //! done again, and stays in the records: a report counts it.
 
 mod action;
+mod affinity;
+mod budgets;
 mod csv;
 mod figures;
 mod machine;
 mod output;
+mod pgbench;
 mod plan;
 mod plot;
 mod probe;
@@ -62,7 +66,10 @@ const BASE_PORT_OFFSET: u16 = 1000;
 /// An interrupted run resumes when the same command is run again. The exit code is 3 if a run
 /// failed or had errors.
 #[derive(Parser)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// How much to measure
     #[arg(long, value_enum, default_value = "default")]
     scale: Scale,
@@ -78,7 +85,7 @@ struct Args {
     /// Runs of each point [default: 5; smoke: 1]
     #[arg(long)]
     repeats: Option<u32>,
-    /// Start no new run after this many minutes. Run the same command to resume [default: 27 for
+    /// Start no new run after this many minutes. Run the same command to resume [default: 42 for
     /// the whole default report, otherwise no limit]
     #[arg(long)]
     minutes: Option<u64>,
@@ -104,6 +111,14 @@ struct Args {
     render: bool,
 }
 
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Count a node's instructions, wake-ups and syncs per operation; this needs valgrind
+    ///
+    /// The exit code is 3 if an operation exceeds its bound of instructions.
+    Budgets(budgets::Args),
+}
+
 impl Args {
     fn minutes_max(&self) -> Option<u64> {
         let usual = self.scale == Scale::Default && self.only.is_empty() && self.repeats.is_none();
@@ -122,12 +137,19 @@ struct Origin {
 }
 
 fn main() -> ExitCode {
-    match run(&Args::parse()) {
-        Ok(0) => ExitCode::SUCCESS,
-        Ok(faults) => {
-            eprintln!("failed runs: {faults}; the report lists them");
-            ExitCode::from(3)
-        }
+    let args = Args::parse();
+    let succeeded = match &args.command {
+        Some(Command::Budgets(args)) => budgets::run(args),
+        None => run(&args).map(|faults| {
+            if faults > 0 {
+                eprintln!("failed runs: {faults}; the report lists them");
+            }
+            faults == 0
+        }),
+    };
+    match succeeded {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::from(3),
         Err(error) => {
             eprintln!("{error:#}");
             ExitCode::FAILURE

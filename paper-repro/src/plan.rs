@@ -9,8 +9,8 @@ use crate::figures::{self, Figure};
 use crate::scale::Scale;
 use crate::systems::System;
 
-/// The default report starts no run after this many minutes, so that it ends within thirty.
-pub const DEFAULT_MINUTES_MAX: u64 = 27;
+/// The default report starts no run after this many minutes, so that it ends within 45.
+pub const DEFAULT_MINUTES_MAX: u64 = 42;
 /// Ends the name of a series that runs on the binary of `--base`.
 pub const BASE: &str = " (base)";
 
@@ -22,6 +22,8 @@ pub struct Point {
     pub action: Action,
     /// The load that the action offers, if the built-in load generator runs it.
     pub load: Option<Load>,
+    /// The only system that may be running during a run. Without it, the others stay up.
+    pub alone: Option<System>,
     /// Runs once however many repeats there are, because it takes minutes.
     pub once: bool,
     /// The expected time of one run.
@@ -36,6 +38,7 @@ impl Point {
             label: x.to_string(),
             action,
             load: None,
+            alone: None,
             once: false,
             planned: Duration::ZERO,
         }
@@ -171,9 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_report_is_planned_for_about_23_minutes() {
+    fn the_default_report_is_planned_for_about_39_minutes() {
         let minutes = planned(Scale::Default, Scale::Default.repeats()).as_secs_f64() / 60.0;
-        assert!((21.0..24.0).contains(&minutes), "{minutes}");
+        assert!((37.0..41.0).contains(&minutes), "{minutes}");
     }
 
     #[test]

@@ -154,6 +154,9 @@ mod tests {
         data.run.experiments.truncate(1);
         data.experiments.truncate(1);
         data.results.truncate(1);
+        let due = plan::select(data.run.scale, false, &[]).unwrap();
+        data.missing = due.iter().map(|e| e.name().to_string()).collect();
+        data.missing.retain(|name| data.run.usage(name).is_none());
         output::write(&data.parts(), &out).unwrap();
         let (folder, name) = (root.join(FOLDER), data.experiments[0].name());
         fs::create_dir_all(&folder).unwrap();

@@ -272,10 +272,6 @@ impl Results {
         all.max_by(|a, b| a.1.median.total_cmp(&b.1.median))
     }
 
-    pub fn best(&self, series: &str, metric: Metric) -> Option<Spread> {
-        self.best_at(series, metric).map(|(_, spread)| spread)
-    }
-
     /// What the processors did in the run in the middle of those of a series at x.
     pub fn processors(&self, series: &str, x: f64) -> Option<&Processors> {
         let rows = self
@@ -417,7 +413,7 @@ pub mod tests {
             (spread.median, spread.min, spread.max, spread.runs),
             (5.0, 1.0, 9.0, 3)
         );
-        assert_eq!(results.best("a", Metric::Value).unwrap().median, 7.0);
+        assert_eq!(results.best_at("a", Metric::Value).unwrap().1.median, 7.0);
         assert_eq!(results.runs(), Some((1, 3)));
     }
 

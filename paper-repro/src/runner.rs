@@ -84,11 +84,8 @@ pub fn run(
                 return Ok(());
             }
             bar.set_message(format!("{}: {}", experiment.name(), point.series));
-            let systems = base
-                .as_mut()
-                .filter(|_| point.is_of_base())
-                .unwrap_or(systems);
             let start = Instant::now();
+            let systems = systems_of(point, systems, base.as_mut());
             if extent.apart {
                 settle(point, systems, &mut quiet);
             }
@@ -113,6 +110,25 @@ pub fn run(
     }
     bar.finish_and_clear();
     Ok(())
+}
+
+/// The systems of the point's binary. If the point runs alone, all other systems are silenced.
+fn systems_of<'a>(
+    point: &Point,
+    own: &'a mut Systems,
+    base: Option<&'a mut Systems>,
+) -> &'a mut Systems {
+    let (used, unused) = match base {
+        Some(base) if point.is_of_base() => (base, Some(own)),
+        base => (own, base),
+    };
+    if let Some(system) = &point.alone {
+        used.silence_all_but(Some(system));
+        if let Some(unused) = unused {
+            unused.silence_all_but(None);
+        }
+    }
+    used
 }
 
 /// Fails after Ctrl-C.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub enum Scale {
     /// One short run of a few points. Tests this program and says nothing about speed
     Smoke,
-    /// The paper's figures and the main comparisons, with five runs of each point. At most 30
+    /// The paper's figures and the main comparisons, with five runs of each point. At most 45
     /// minutes on two cores
     Default,
     /// Every figure, in longer runs and on larger data. About seven hours

@@ -21,6 +21,9 @@ pub fn whole(parts: &Parts<'_>) -> String {
          [report.html](report.html) has the plots, the method and each experiment's setup.\n",
         origin(parts)
     );
+    if !parts.missing.is_empty() {
+        let _ = writeln!(text, "\nNot measured yet: {}.", parts.missing.join(", "));
+    }
     let shown = parts.figures();
     if let Some(table) = verdicts(&shown) {
         let _ = write!(text, "\n## The paper's figures\n\n{table}\n{RULE}\n");

@@ -1,5 +1,7 @@
 //! What is measured: clusters of this kernel, PostgreSQL, and the peers of `bench`, started when they are first needed.
 
+mod alone;
+
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,6 +13,7 @@ use bench::peers::NotInstalled;
 use dbos_client::launcher::{Launcher, node_url};
 use dbos_client::{Transport, local_postgres};
 
+use crate::affinity::Pinned;
 use crate::programs::Programs;
 
 /// Systems that are up at the same time; the one not used for longest is stopped for the next.
@@ -49,6 +52,8 @@ pub enum System {
     },
     /// One node in memory, with this many event loops.
     Cores(u32),
+    /// One node in memory, on a core that the load generator does not use.
+    OwnCore,
     /// A durable cluster of the default shape that no other system shares, with further flags of
     /// `dbos cluster up`. A figure may change it; see [`Systems::prepared`].
     Own {
@@ -302,6 +307,7 @@ struct Up {
     cluster: Option<Cluster>,
     used: u64,
     prepared: bool,
+    paused: bool,
 }
 
 impl Up {
@@ -311,6 +317,7 @@ impl Up {
             cluster,
             used: 0,
             prepared: false,
+            paused: false,
         }
     }
 }
@@ -421,6 +428,7 @@ impl Systems {
         let uses = self.uses;
         let up = self.up.get_mut(system).context("it was just started")?;
         up.used = uses;
+        up.set_paused(false)?;
         Ok(up)
     }
 
@@ -435,6 +443,12 @@ impl Systems {
             System::Cores(cores) => {
                 let (one, cores) = (System::one(Durability::Memory), cores.to_string());
                 return self.start_cluster(&one, &format!("cores{cores}-"), &["--cores", &cores]);
+            }
+            System::OwnCore => {
+                let (_pinned, one) = (Pinned::as_node()?, System::one(Durability::Memory));
+                let mut up = self.start_cluster(&one, "pinned-", &["--cores", "1"])?;
+                up.target.has_own_cores = true;
+                return Ok(up);
             }
             System::Own { name, nodes, flags } => {
                 let shape = System::Cluster {
@@ -490,9 +504,11 @@ impl Systems {
     }
 
     pub fn stop(&mut self, system: &System) {
-        if let Some(up) = self.up.remove(system)
-            && let Some(cluster) = &up.cluster
+        if let Some(mut up) = self.up.remove(system)
+            && let Some(cluster) = up.cluster.clone()
         {
+            // A paused node cannot shut down. If this fails, `destroy` kills it.
+            let _ = up.set_paused(false);
             if *system == System::Mount {
                 unmount(&cluster.launcher, &self.folder);
             }

@@ -244,6 +244,20 @@ fn a_run_that_failed_is_done_again_and_stays_in_the_report() {
 }
 
 #[test]
+#[ignore = "long: make test-long"]
+fn long_a_call_has_instructions_and_wake_ups_and_its_profile_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let profiles = folder.path().to_str().unwrap();
+    let ran = paper_repro(&["budgets", "fifo-1", "--json", "--profiles", profiles]);
+    // Only a release build is within the bounds.
+    assert!(matches!(ran.status.code(), Some(0 | 3)), "{}", text(&ran));
+    let line: serde_json::Value = serde_json::from_slice(&ran.stdout).unwrap();
+    assert!(line["instructions"].as_u64().unwrap() > 5000, "{line}");
+    assert!(line["wakeups"].as_f64().unwrap() > 0.0, "{line}");
+    assert!(folder.path().join("fifo-1.callgrind").is_file());
+}
+
+#[test]
 fn an_unknown_experiment_is_refused() {
     let refused = paper_repro(&["--scale", "smoke", "--only", "nothing"]);
     assert!(!refused.status.success());

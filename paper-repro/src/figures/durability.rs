@@ -51,10 +51,10 @@ fn plan(scale: Scale) -> Plan {
     let point = |(series, x, system, connections, in_flight)| {
         let load = Load {
             connections,
-            ..runs::load(system, runs::fifo(), in_flight, runs::duration(scale, 1200))
+            ..runs::load(system, runs::fifo(), in_flight, runs::duration(scale, 2000))
         };
         let label = if x == ONE { "one node" } else { "three nodes" };
-        runs::scheduling(series, x, load, 400).labelled(label)
+        runs::alone(runs::scheduling(series, x, load, 900).labelled(label))
     };
     let ours = format!(
         "FIFO scheduling with {IN_FLIGHT} calls in flight, one commit per call. PostgreSQL \

@@ -1,4 +1,7 @@
-//! Figures 6 to 8: messages through the database, against gRPC and raw TCP.
+//! Figures 6 to 8: messages through the database, against gRPC, NATS and raw TCP.
+//!
+//! The checks use the paper's peers over TCP. Harder peers and faster transports stand on the plots
+//! without a check. Each system has the machine to itself while it runs.
 
 use bench::Kind;
 use bench::messages::{Shape, Spec};
@@ -20,8 +23,10 @@ const DBOS_UNIX: &str = "DBOS, Unix socket";
 const DBOS_SHARED: &str = "DBOS, shared memory";
 const GRPC: &str = "gRPC, TCP";
 const GRPC_UNIX: &str = "gRPC, Unix socket";
-const STREAM: &str = "gRPC stream, TCP";
-const STREAM_UNIX: &str = "gRPC stream, Unix socket";
+/// The paper's kind of stream.
+pub const STREAM: &str = "gRPC stream, one write per message, TCP";
+const MERGED: &str = "gRPC stream, merged writes, TCP";
+const NATS: &str = "NATS core (stores nothing), TCP";
 const RAW: &str = "raw TCP";
 const BATCH_MESSAGES: u32 = 20;
 /// Bytes of a message and senders, for Figures 6 and 7.
@@ -36,9 +41,6 @@ const RECEIVERS: [u32; 3] = [1, 10, 40];
 /// The x of 40 receivers.
 const FORTY: f64 = 2.0;
 const PAPER_MARK: &str = "paper's ratio to gRPC";
-const DIFFER: &str = "Loopback replaces the network, and senders, receivers and the node share \
-    the cores. Receivers wait in the node instead of polling. The checks use TCP on both sides, as \
-    the paper does.";
 
 pub const PING_PONG: Figure = Figure {
     name: "figure-6",
@@ -47,7 +49,9 @@ pub const PING_PONG: Figure = Figure {
     title: "Ping-pong",
     claim: "0.51 to 0.76 × gRPC's throughput.",
     papers: "One message and its reply; 64 B and 8 KB; 1 and 10 senders; a 25 Gbit/s network.",
-    differ: DIFFER,
+    differ: "Loopback replaces the network, and senders, receivers and the node share the cores. \
+             That hurts a broker, which has four hops to gRPC's two. In DBOS's favour, its sender \
+             does not wait for an acknowledgement and its receivers do not poll, as the paper's do.",
     unit: "rounds/s",
     profiled: Some((DBOS_UNIX, 0.0)),
     optional: false,
@@ -62,7 +66,11 @@ pub const BATCH: Figure = Figure {
     title: "Batches of 20",
     claim: "Up to 2.7 × gRPC with 64 B, and 0.52 × with 8 KB.",
     papers: "20 messages, then 20 replies; 64 B and 8 KB; 1 and 10 senders. The paper's artifact \
-             uses a gRPC stream here, so the checks cover both streaming and unary calls.",
+             uses a stream of gRPC for C++, with one blocking write per message.",
+    differ: "The checks use a tonic stream that writes each message separately, as the paper's \
+             does; every run counts its writes. tonic's usual stream merges a round into one write \
+             each way, and has no check. In DBOS's favour, a batch is one transaction, where the \
+             paper has 20, and receivers do not poll. All sides share the cores.",
     profiled: None,
     plan: |scale| plan(scale, Shape::Batch, 0.0),
     view: batch,
@@ -76,6 +84,9 @@ pub const FAN_OUT: Figure = Figure {
     title: "Fan-out",
     claim: "2.3 × gRPC's throughput with 40 receivers, at 0.36 × its median latency.",
     papers: "One sender sends 64 B to 1, 10 and 40 receivers, which reply. gRPC uses unary calls.",
+    differ: "In DBOS's favour, a fan-out is one transaction per partition, where the paper has one \
+             per receiver, and receivers do not poll. All sides share the cores. The receivers of \
+             NATS share one connection.",
     profiled: Some((DBOS_UNIX, FORTY)),
     plan: |scale| plan(scale, Shape::FanOut, FORTY),
     view: fan_out,
@@ -101,89 +112,96 @@ fn specs(shape: Shape) -> Vec<Spec> {
     }
 }
 
-/// The runs at `compared` are in the speed table, and last longer.
-fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
-    let mut sides = vec![
-        (DBOS, System::one(Memory), Transport::Tcp),
-        (DBOS_UNIX, System::one(Memory), Transport::Unix),
-        (DBOS_SHARED, System::one(Memory), Transport::SharedMemory),
-        (GRPC, System::TcpPeer("grpc"), Transport::Tcp),
-        (GRPC_UNIX, System::Peer("grpc"), Transport::Unix),
-    ];
-    if shape == Shape::Batch {
-        sides.push((STREAM, System::TcpPeer("grpc-stream"), Transport::Tcp));
-        sides.push((STREAM_UNIX, System::Peer("grpc-stream"), Transport::Unix));
+/// A series, its system and its transport.
+type Side = (&'static str, System, Transport);
+
+/// The series of one case. Only the case of the speed table has the other transports.
+fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
+    let dbos = |series, transport| (series, System::one(Memory), transport);
+    let tcp = |series, peer| (series, System::TcpPeer(peer), Transport::Tcp);
+    let mut sides = vec![dbos(DBOS, Transport::Tcp)];
+    if is_compared {
+        sides.push(dbos(DBOS_UNIX, Transport::Unix));
+        sides.push(dbos(DBOS_SHARED, Transport::SharedMemory));
     }
-    sides.push((RAW, System::Peer("tcp"), Transport::Tcp));
-    let mut points = Vec::new();
+    if shape == Shape::Batch {
+        sides.push(tcp(STREAM, "grpc-stream-unbatched"));
+        sides.push(tcp(MERGED, "grpc-stream"));
+    }
+    sides.push(tcp(GRPC, "grpc"));
+    if is_compared {
+        sides.push((GRPC_UNIX, System::Peer("grpc"), Transport::Unix));
+    }
+    sides.push(tcp(NATS, "nats"));
+    if shape == Shape::PingPong {
+        sides.push(tcp(RAW, "tcp"));
+    }
+    sides
+}
+
+/// The case at `compared` is in the speed table.
+fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
+    let (duration, mut points) = (runs::duration(scale, 2000), Vec::new());
     for (x, spec) in (0..).map(f64::from).zip(specs(shape)) {
-        let duration = runs::duration(scale, if x == compared { 600 } else { 300 });
         let label = format!("{} B, {} to {}", spec.size, spec.pairs, spec.receivers);
-        for (series, system, transport) in &sides {
-            let load = runs::load(system.clone(), Kind::Ipc(spec), spec.pairs, duration);
+        for (series, system, transport) in sides(shape, x == compared) {
+            let load = runs::load(system, Kind::Ipc(spec), spec.pairs, duration);
             let point = runs::point(series, x, load, 0).labelled(&label);
-            points.push(runs::over(*transport, point));
+            points.push(runs::alone(runs::over(transport, point)));
         }
     }
-    let ours = "The paper's cases, on one node with memory durability. A message is a row, and \
-        one transaction sends a batch or a fan-out. DBOS and gRPC (tonic) run over TCP and \
-        over a Unix socket, and DBOS also over shared memory. \
-        Throughput counts the payload of both directions.";
+    let ours = format!(
+        "The paper's cases, on one node with memory durability. A round ends when all replies have \
+         arrived, and a run lasts {} s. The node is paused while a peer runs. gRPC is tonic, with \
+         unary calls unless a series names a stream. NATS core shows what a broker reaches that \
+         stores nothing. The checks use TCP on both sides, as the paper does.",
+        duration.as_secs_f64()
+    );
     Plan::new(ours, points, 2)
 }
 
-/// `paper` has the x and the ratio to gRPC's throughput of each value that the paper states.
-fn panels(data: &Data<'_>, shape: Shape, paper: &[(f64, f64)]) -> Vec<Panel> {
-    let specs = specs(shape);
-    let megabits = |x: f64| {
-        let spec = &specs[x as usize];
-        2.0 * f64::from(spec.outstanding * spec.receivers) * spec.size as f64 * 8.0 / 1e6
-    };
+/// `paper` has the x and the ratio to `peer`'s throughput of each value that the paper states.
+fn panels(data: &Data<'_>, shape: Shape, peer: &str, paper: &[(f64, f64)]) -> Vec<Panel> {
     let (names, x_label) = match shape {
         Shape::FanOut => (&["1", "10", "40"][..], "receivers"),
         _ => (&CASE_NAMES[..], ""),
     };
+    let series = |metric| {
+        let sides = sides(shape, true).into_iter();
+        let all = sides.map(|(name, ..)| data.scaled(name, metric, |_| 1.0));
+        all.filter(|series| !series.points.is_empty()).collect()
+    };
     let mark = |(x, ratio): &(f64, f64)| {
-        let grpc = data.value((GRPC, *x))?.median;
-        Some(Mark::At(*x, grpc * ratio * megabits(*x), PAPER_MARK))
+        let peer = data.value((peer, *x))?.median;
+        Some(Mark::At(*x, peer * ratio, PAPER_MARK))
     };
     vec![
         Panel {
             title: "(a) Median latency",
             x_label,
-            log_y: true,
-            ..bars(names, "µs", data.all(Metric::P50, |_| 1.0))
+            ..bars(names, "µs", series(Metric::P50))
         },
         Panel {
             title: "(b) Throughput",
             x_label,
-            log_y: true,
             marks: paper.iter().filter_map(mark).collect(),
-            ..bars(names, "Mbit/s", data.all(Metric::Value, megabits))
+            ..bars(names, "rounds/s", series(Metric::Value))
         },
     ]
 }
 
-/// One row of the speed table for each transport. `peers` are the series over TCP and Unix.
-fn comparisons(
-    data: &Data<'_>,
-    (load, x): (&str, f64),
-    against: &str,
-    peers: [&str; 2],
-) -> Vec<Comparison> {
-    let ours = [
-        (DBOS, "TCP", 0),
-        (DBOS_UNIX, "Unix socket", 1),
-        (DBOS_SHARED, "shared memory", 1),
-    ];
-    let row = |(series, transport, peer): (&str, &str, usize)| Comparison {
+/// The rows of the speed table: TCP against `peers`, and the other transports against unary gRPC.
+fn comparisons(data: &Data<'_>, (load, x): (&str, f64), peers: &[&str]) -> Vec<Comparison> {
+    let row = |(series, peer): (&str, &str)| Comparison {
         topic: Topic::Messages,
-        load: format!("{load}, 64 B, {transport}"),
-        against: format!("{against}, {}", ours[peer].1),
+        load: format!("{load}, 64 B, {}", series.trim_start_matches("DBOS, ")),
+        against: peer.into(),
         unit: "rounds/s",
-        paired: data.paired((series, x), (peers[peer], x)),
+        paired: data.paired((series, x), (peer, x)),
     };
-    ours.map(row).into()
+    let others = [(DBOS_UNIX, GRPC_UNIX), (DBOS_SHARED, GRPC_UNIX)];
+    let pairs = peers.iter().map(|peer| (DBOS, *peer)).chain(others);
+    pairs.map(row).collect()
 }
 
 fn ping_pong(data: &Data<'_>) -> View {
@@ -196,11 +214,13 @@ fn ping_pong(data: &Data<'_>) -> View {
     View {
         summary: ends.map(|(low, high)| {
             let [low, high] = [low.median, high.median].map(rounded);
-            format!("{low} to {high} × gRPC's throughput.")
+            format!(
+                "{low} to {high} × gRPC's throughput. In DBOS's favour, its receivers do not poll."
+            )
         }),
         headline: times(rates[0])
             .map(|ratio| format!("A message and its reply travel at {ratio} gRPC's rate.")),
-        panels: panels(data, Shape::PingPong, &paper),
+        panels: panels(data, Shape::PingPong, GRPC, &paper),
         checks: vec![
             Check::ratio(
                 "24 to 49 % less throughput than gRPC",
@@ -221,7 +241,7 @@ fn ping_pong(data: &Data<'_>) -> View {
                 highest(cases(Metric::Value, RAW, DBOS)),
             ),
         ],
-        comparisons: comparisons(data, ("Ping-pong", 0.0), "gRPC", [GRPC, GRPC_UNIX]),
+        comparisons: comparisons(data, ("Ping-pong", 0.0), &[GRPC, NATS]),
         ..View::default()
     }
 }
@@ -231,48 +251,38 @@ fn batch(data: &Data<'_>) -> View {
     let cases = |peer, xs: [f64; 2]| xs.map(|x| data.ratio((DBOS, x), (peer, x)));
     let small = |peer| highest(cases(peer, [0.0, 1.0]));
     let large = |peer| lowest(cases(peer, [2.0, 3.0]));
-    let up_to = |quantity, peer| {
-        let bound = AtLeast(papers::BATCH_OF_GRPC);
-        Check::ratio(
-            "Up to 2.7 times gRPC with 64 B",
-            quantity,
-            bound,
-            small(peer),
-        )
-    };
-    let behind = |quantity, peer| {
-        let bound = AtLeast(LARGE_OF_GRPC);
-        Check::ratio("48 % behind gRPC with 8 KB", quantity, bound, large(peer))
-    };
     let summary = || {
         Some(format!(
-            "Up to {} unary gRPC and {} a gRPC stream with 64 B; {} and {} with 8 KB.",
-            times(small(GRPC))?,
+            "Up to {} the paper's kind of gRPC stream with 64 B, and {} with 8 KB. Against a \
+             stream that merges its writes, {} and {}. In DBOS's favour, a batch is one \
+             transaction, not 20.",
             times(small(STREAM))?,
-            times(large(GRPC))?,
             times(large(STREAM))?,
+            times(small(MERGED))?,
+            times(large(MERGED))?,
         ))
     };
     let load = ("20 messages and 20 replies", 0.0);
-    let mut rows = comparisons(data, load, "unary gRPC", [GRPC, GRPC_UNIX]);
-    rows.extend(comparisons(
-        data,
-        load,
-        "gRPC stream",
-        [STREAM, STREAM_UNIX],
-    ));
     let (best, worst) = (papers::BATCH_OF_GRPC, LARGE_OF_GRPC);
     let paper = [(0.0, best), (1.0, best), (2.0, worst), (3.0, worst)];
     View {
         summary: summary(),
-        panels: panels(data, Shape::Batch, &paper),
+        panels: panels(data, Shape::Batch, STREAM, &paper),
         checks: vec![
-            up_to("throughput ÷ unary gRPC's, best case", GRPC),
-            up_to("throughput ÷ a gRPC stream's, best case", STREAM),
-            behind("throughput ÷ unary gRPC's, worst case", GRPC),
-            behind("throughput ÷ a gRPC stream's, worst case", STREAM),
+            Check::ratio(
+                "Up to 2.7 times gRPC with 64 B",
+                "throughput ÷ that of a stream with one write per message, best case",
+                AtLeast(best),
+                small(STREAM),
+            ),
+            Check::ratio(
+                "48 % behind gRPC with 8 KB",
+                "throughput ÷ that of a stream with one write per message, worst case",
+                AtLeast(worst),
+                large(STREAM),
+            ),
         ],
-        comparisons: rows,
+        comparisons: comparisons(data, load, &[STREAM, MERGED, GRPC, NATS]),
         ..View::default()
     }
 }
@@ -282,9 +292,17 @@ fn fan_out(data: &Data<'_>) -> View {
         [Metric::Value, Metric::P50].map(|of| data.ratio_of(of, (DBOS, FORTY), (GRPC, FORTY)));
     View {
         summary: times(rate).zip(times(p50)).map(|(rate, p50)| {
-            format!("{rate} gRPC's throughput with 40 receivers, at {p50} its median latency.")
+            format!(
+                "{rate} gRPC's throughput with 40 receivers, at {p50} its median latency. In \
+                 DBOS's favour, a fan-out is one transaction per partition, not 40."
+            )
         }),
-        panels: panels(data, Shape::FanOut, &[(FORTY, papers::FAN_OUT_OF_GRPC)]),
+        panels: panels(
+            data,
+            Shape::FanOut,
+            GRPC,
+            &[(FORTY, papers::FAN_OUT_OF_GRPC)],
+        ),
         checks: vec![
             Check::ratio(
                 "2.3 times gRPC's throughput with 40 receivers",
@@ -299,7 +317,7 @@ fn fan_out(data: &Data<'_>) -> View {
                 p50,
             ),
         ],
-        comparisons: comparisons(data, ("Fan-out to 40", FORTY), "gRPC", [GRPC, GRPC_UNIX]),
+        comparisons: comparisons(data, ("Fan-out to 40", FORTY), &[GRPC, NATS]),
         ..View::default()
     }
 }

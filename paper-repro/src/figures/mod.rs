@@ -21,6 +21,7 @@ mod data;
 mod durability;
 mod engine;
 mod failover;
+mod idle;
 mod jobs;
 mod loads;
 mod memory;
@@ -39,6 +40,7 @@ mod scheduling;
 mod services;
 #[cfg(test)]
 mod tests;
+mod tpcb;
 mod view;
 mod worker_loss;
 
@@ -133,7 +135,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 48] = [
+pub const ALL: [&Figure; 51] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -165,7 +167,9 @@ pub const ALL: [&Figure; 48] = [
     &scheduler::SCAN,
     &worker_loss::FIGURE,
     &loads::POINT_READS,
+    &tpcb::FIGURE,
     &loads::MESSAGE_PATTERNS,
+    &services::BACKLOG,
     &loads::BLOCK_SIZES,
     &loads::FILE_CLIENTS,
     &loads::COMMANDS,
@@ -175,6 +179,7 @@ pub const ALL: [&Figure; 48] = [
     &dashboard::PAGE_TIMES,
     &code_size::FIGURE,
     &memory::FIGURE,
+    &idle::FIGURE,
     &costs::PROVENANCE,
     &costs::SECURITY,
     &costs::BACKUP,

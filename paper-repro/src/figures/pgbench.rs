@@ -1,21 +1,19 @@
 //! FIFO scheduling through pgbench, which has one call in flight on each connection.
 
-use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bench::Kind;
-use bench::peers::NotInstalled;
 use bench::sched::Spec;
-use dbos_client::{Client, first_field, local_postgres};
+use dbos_client::{Client, first_field};
 
 use super::data::{Data, lines};
 use super::view::{Topic, times};
 use super::{BEYOND, Comparison, Figure, Part, Plan, View, runs};
 use crate::action::{Outcome, block_on};
+use crate::pgbench::{self, reported};
 use crate::plan::Point;
-use crate::programs;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::{System, Systems};
@@ -39,15 +37,6 @@ pub const FIGURE: Figure = Figure {
     view,
     ..BEYOND
 };
-
-/// The number that follows `label` in pgbench's output.
-fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
-    let number = output
-        .split_once(label)
-        .and_then(|(_, rest)| rest.split_whitespace().next());
-    let number = number.and_then(|number| number.parse().ok());
-    number.with_context(|| format!("pgbench did not report {label:?}: {output}"))
-}
 
 /// Installs the scheduler and registers workers on new keys, by a very short benchmark.
 fn prepare(systems: &mut Systems, system: &System) -> anyhow::Result<(Spec, String)> {
@@ -76,8 +65,7 @@ fn run(
     clients: u32,
     seconds: u64,
 ) -> anyhow::Result<Outcome> {
-    let program = programs::find("pgbench", local_postgres::find_bin().ok());
-    let program = program.ok_or_else(|| NotInstalled("no program pgbench".into()))?;
+    let mut command = pgbench::command()?;
     let (spec, version) = prepare(systems, system)?;
     let url = systems
         .target(system)?
@@ -87,7 +75,6 @@ fn run(
         .clone();
     let script = systems.folder().join("fifo.pgbench");
     std::fs::write(&script, SCRIPT)?;
-    let mut command = Command::new(program);
     command
         .args(["-n", "-M", "prepared", "-j", "2", "-f"])
         .arg(&script);
@@ -97,14 +84,11 @@ fn run(
         "-D",
         &format!("last_key={}", spec.first_key + spec.keys - 1),
     ]);
-    // PostgreSQL's URL names its Unix socket already. A node's is in the abstract folder @dbos.
-    let socket_url = url.replace("@127.0.0.1:", "@%40dbos:");
-    let url_used = if *system == System::Postgres {
-        &url
-    } else {
-        &socket_url
-    };
-    command.args(["-D", &format!("n={FIRST_TASK}"), url_used]);
+    command.args([
+        "-D",
+        &format!("n={FIRST_TASK}"),
+        &pgbench::socket_url(system, &url),
+    ]);
     let text = runs::output(&mut command)?;
     let processed = reported(&text, "actually processed: ")? as i64;
     let stored = block_on(stored(&url, spec))??;

@@ -98,6 +98,12 @@ pub fn scheduling(series: &str, x: f64, load: Load, extra_ms: u64) -> Point {
     }
 }
 
+/// Gives the system of the point's load the machine to itself.
+pub fn alone(point: Point) -> Point {
+    let alone = point.load.as_ref().map(|load| load.system.clone());
+    Point { alone, ..point }
+}
+
 /// Makes the point's clients use one transport, in place of the best that the server has.
 pub fn over(transport: Transport, point: Point) -> Point {
     let action = point.action;

@@ -1,4 +1,11 @@
 //! Figure 5: scheduling latency against throughput.
+//!
+//! The paper's 80 cores are those of its database hosts, and its clients run elsewhere. Here the
+//! node therefore gets one core, and the load generator the others. The loop is open, so a stall
+//! delays every call that is due during it. Each run has a new node, because an overloaded run
+//! would leave its compactions to the next.
+
+use std::time::Duration;
 
 use bench::Kind;
 use bench::sched::{Policy, Spec};
@@ -8,19 +15,32 @@ use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{NEARLY, times};
 use super::{Check, Figure, Part, Plan, View, rounded, runs};
+use crate::action::{Load, Outcome};
+use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series, XAxis};
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
-use crate::systems::Durability::Memory;
-use crate::systems::System;
+use crate::systems::{System, Systems};
 
-const FIFO: &str = "DBOS, FIFO";
+/// The x of these two series is the offered rate.
+pub const FIFO: &str = "DBOS, FIFO";
 const LEAST_LOADED: &str = "DBOS, least-loaded";
+/// These series have one point, at x = 0.
+pub const SEARCH: &str = "DBOS, FIFO, highest rate with p99 under 1 ms";
+const FIFO_PEAK: &str = "DBOS, FIFO, closed loop";
+pub const LEAST_LOADED_PEAK: &str = "DBOS, least-loaded, closed loop";
 /// Of the paper's two database hosts.
 const PAPER_CORES: f64 = 80.0;
-/// The throughput at which the paper gives the median.
-const PAPER_LOADED_PER_S: f64 = 1e6;
+/// The paper's rate per core with a p99 under 1 ms.
+const UNDER_TAIL_PER_S: f64 = papers::FIFO_PER_S / PAPER_CORES;
+/// The rate per core at which the paper gives the median.
+const LOADED_PER_S: f64 = 1e6 / PAPER_CORES;
 const TAIL_US: f64 = 1000.0;
+/// Calls that may be outstanding in the open loop before later ones wait.
+const OUTSTANDING_MAX: u32 = 1024;
+const PEAK_IN_FLIGHT: u32 = 160;
+/// The planned time to start a node, register its workers, check its rows and remove it.
+const SETUP_MS: u64 = 1000;
 
 pub const FIGURE: Figure = Figure {
     name: "figure-5",
@@ -30,53 +50,119 @@ pub const FIGURE: Figure = Figure {
     claim: "750,000 tasks/s with p99 under 1 ms on 80 cores, or 9,375 per core.",
     papers: "FIFO and least-loaded; 40 schedulers; two database hosts of 40 cores; VoltDB in \
              memory. Tasks are placed, not run.",
-    differ: "Throughput is judged per core, and here the load generator uses the same cores. The \
-             loop is closed, so a stall delays only the calls in flight; the figure `sched-load` \
-             has an open loop. Each call also inserts the task's row.",
+    differ: "As in the paper, only the database's cores count. In DBOS's favour, one core need not \
+             scale to 80, a Unix socket replaces the network, and calls arrive at even intervals. \
+             Against it, each call also inserts the task's row and is written to a log.",
     unit: "tasks/s",
-    profiled: Some((FIFO, 40.0)),
+    profiled: Some((FIFO, LOADED_PER_S)),
     optional: false,
     plan,
     view,
 };
 
-fn plan(scale: Scale) -> Plan {
-    let all = [1, 2, 4, 8, 16, 40, 80, 160, 320];
-    let schedulers = scale.pick(&[1, 40], &[1, 4, 16, 40, 160], &all);
-    let mut points = Vec::new();
-    for count in &schedulers {
-        for (series, policy) in [(FIFO, Policy::Fifo), (LEAST_LOADED, Policy::LeastLoaded)] {
-            let kind = Kind::Sched(Spec {
-                keys: 40,
-                workers_per_key: 200,
-                ..Spec::new(policy)
-            });
-            let duration = runs::duration(scale, 500);
-            let load = runs::load(System::one(Memory), kind, *count, duration);
-            points.push(runs::scheduling(series, f64::from(*count), load, 300));
-        }
+fn load(policy: Policy, rate: Option<f64>, duration: Duration) -> Load {
+    let kind = Kind::Sched(Spec {
+        keys: 40,
+        workers_per_key: 200,
+        rows_stay: true,
+        ..Spec::new(policy)
+    });
+    let in_flight = rate.map_or(PEAK_IN_FLIGHT, |_| OUTSTANDING_MAX);
+    Load {
+        rate,
+        ..runs::load(System::OwnCore, kind, in_flight, duration)
     }
-    let ours = format!(
-        "One node with memory durability and 8,000 workers on 40 keys. Each dot has more \
-         schedulers, from 1 to {}, and each scheduler keeps one call in flight.",
-        schedulers[schedulers.len() - 1]
-    );
-    Plan::new(ours, points, 2)
 }
 
-/// Throughput and latency at each number of schedulers.
-fn curve(data: &Data<'_>, series: &str, metric: Metric) -> Vec<(Spread, Spread)> {
-    let rates = data.results.spreads(series, Metric::Value).into_iter();
-    let point = |(x, rate)| Some((rate, data.get((series, x), metric)?));
-    rates.filter_map(point).collect()
+fn on_new_node(systems: &mut Systems, load: Load, x: f64) -> anyhow::Result<Outcome> {
+    let outcome = load.action(x)(systems);
+    systems.stop(&System::OwnCore);
+    outcome
+}
+
+fn point(series: &str, x: f64, load: Load) -> Point {
+    let point = runs::point(series, x, load.clone(), SETUP_MS);
+    Point {
+        action: Box::new(move |systems| on_new_node(systems, load.clone(), x)),
+        ..point
+    }
+}
+
+/// The highest rate that `passes` within `probes` runs, or zero. The search starts at the paper's
+/// rate. It doubles or halves the rate until the result changes, and then bisects.
+fn search(probes: u32, mut passes: impl FnMut(f64) -> anyhow::Result<bool>) -> anyhow::Result<f64> {
+    let (mut passed, mut failed): (Option<f64>, Option<f64>) = (None, None);
+    for _ in 0..probes {
+        let rate = match (passed, failed) {
+            (None, None) => UNDER_TAIL_PER_S,
+            (Some(low), None) => low * 2.0,
+            (None, Some(high)) => high / 2.0,
+            (Some(low), Some(high)) => low.midpoint(high),
+        };
+        if passes(rate)? {
+            passed = Some(rate);
+        } else {
+            failed = Some(rate);
+        }
+    }
+    Ok(passed.unwrap_or(0.0))
+}
+
+/// The row has the rate that was found, with the latencies of its run. If no rate passes, it has
+/// those of the last run.
+fn search_point(probes: u32, duration: Duration) -> Point {
+    let action = move |systems: &mut Systems| {
+        let (mut best, mut last) = (None, None);
+        let rate = search(probes, |rate| {
+            let outcome = on_new_node(systems, load(Policy::Fifo, Some(rate), duration), 0.0)?;
+            let row = &outcome.rows[0];
+            anyhow::ensure!(row.errors == 0, "{}", outcome.errors.join("; "));
+            let passes = Metric::P99.of(row).is_some_and(|us| us < TAIL_US);
+            *(if passes { &mut best } else { &mut last }) = Some(outcome);
+            Ok(passes)
+        })?;
+        let mut outcome = best.or(last).expect("a search has a run");
+        outcome.rows[0].value = rate;
+        Ok(outcome)
+    };
+    let each = duration.mul_f64(1.2) + Duration::from_millis(SETUP_MS);
+    runs::planned(Point::new(SEARCH, 0.0, Box::new(action)), each * probes, 0)
+}
+
+fn plan(scale: Scale) -> Plan {
+    let rates = scale.pick(&[1.0], &[0.25, 1.0, 2.0], &[0.25, 0.5, 1.0, 1.5, 2.0, 3.0]);
+    let probes = scale.pick(&[2], &[5], &[7])[0];
+    let open = Duration::from_millis(scale.pick(&[200], &[5000], &[10_000])[0]);
+    let mut points = vec![search_point(probes, open)];
+    for (policy, series, peak) in [
+        (Policy::Fifo, FIFO, FIFO_PEAK),
+        (Policy::LeastLoaded, LEAST_LOADED, LEAST_LOADED_PEAK),
+    ] {
+        for rate in rates.iter().map(|factor| factor * LOADED_PER_S) {
+            points.push(point(series, rate, load(policy, Some(rate), open)));
+        }
+        let closed = load(policy, None, runs::duration(scale, 2000));
+        points.push(point(peak, 0.0, closed));
+    }
+    let ours = format!(
+        "One node with memory durability and 8,000 workers on 40 keys. All its threads share one \
+         core, and the load generator has the others. Each run of the open loop lasts {} s on a \
+         new node, and latency counts from a call's scheduled start. A search of {probes} such \
+         runs finds the highest rate with a p99 under 1 ms. A closed loop with {PEAK_IN_FLIGHT} \
+         calls in flight gives each policy's peak.",
+        open.as_secs_f64()
+    );
+    Plan::new(ours, points, 0)
 }
 
 fn panel(data: &Data<'_>, title: &'static str, metric: Metric, mark: Mark) -> Panel {
-    let series = [FIFO, LEAST_LOADED].map(|name| {
-        let points = curve(data, name, metric).into_iter();
+    let series = [FIFO, LEAST_LOADED, SEARCH].map(|name| {
+        let rates = data.results.spreads(name, Metric::Value).into_iter();
+        let point = |(x, rate): (f64, Spread)| Some((rate.median, data.get((name, x), metric)?));
+        let points = rates.filter_map(point).filter(|(rate, _)| *rate > 0.0);
         Series {
             name: name.into(),
-            points: points.map(|(rate, us)| (rate.median, us)).collect(),
+            points: points.collect(),
         }
     });
     Panel {
@@ -89,50 +175,19 @@ fn panel(data: &Data<'_>, title: &'static str, metric: Metric, mark: Mark) -> Pa
     }
 }
 
-/// The highest throughput per core with a p99 under 1 ms; zero if no load has such a tail.
-fn under_tail(data: &Data<'_>) -> Option<Spread> {
-    let tails = curve(data, FIFO, Metric::P99);
-    let short = tails.iter().filter(|(_, p99)| p99.median < TAIL_US);
-    let best = short.max_by(|a, b| a.0.median.total_cmp(&b.0.median));
-    let rate = best.map_or(Spread::exactly(0.0), |(rate, _)| *rate);
-    (!tails.is_empty()).then(|| rate.times(1.0 / data.cores as f64))
-}
-
-/// The median latency at the first load that reaches the paper's throughput per core. If none
-/// does, the check fails on the throughput instead.
-fn median_check(data: &Data<'_>) -> Check {
-    let statement = "p50 is about 200 µs at 1,000,000 tasks/s, or 12,500 per core";
-    let (medians, per_core) = (curve(data, FIFO, Metric::P50), 1.0 / data.cores as f64);
-    let needed = PAPER_LOADED_PER_S / PAPER_CORES;
-    match medians
-        .iter()
-        .find(|(rate, _)| rate.median * per_core >= needed)
-    {
-        Some((_, p50)) => {
-            let quantity = "p50 at the lightest load with that throughput per core";
-            let bound = AtMost(papers::FIFO_P50_US / NEARLY);
-            Check::ratio(statement, quantity, bound, Some(*p50)).unit("µs")
-        }
-        None => {
-            let peak = data.results.best(FIFO, Metric::Value);
-            let peak = peak.map(|rate| rate.times(per_core));
-            let quantity = "peak throughput per core";
-            Check::ratio(statement, quantity, AtLeast(needed), peak).unit("tasks/s")
-        }
-    }
-}
-
 fn view(data: &Data<'_>) -> View {
-    let per_core = under_tail(data);
-    let peaks = data.best(LEAST_LOADED).zip(data.best(FIFO));
-    let least_loaded = peaks.and_then(|(a, b)| data.ratio(a, b));
-    let summary = per_core.zip(times(least_loaded)).map(|(rate, ratio)| {
-        let [all, each] = [data.cores as f64, 1.0].map(|cores| rounded(rate.median * cores));
-        let tail = match rate.median > 0.0 {
-            true => format!("{all} tasks/s with p99 under 1 ms, or {each} per core"),
-            false => "No load has a p99 under 1 ms".into(),
+    let under_tail = data.value((SEARCH, 0.0));
+    let least_loaded = data.ratio((LEAST_LOADED_PEAK, 0.0), (FIFO_PEAK, 0.0));
+    let summary = under_tail.zip(times(least_loaded)).map(|(rate, ratio)| {
+        let tail = if rate.median > 0.0 {
+            format!("{} tasks/s", rounded(rate.median))
+        } else {
+            "No rate".into()
         };
-        format!("{tail}. Least-loaded runs at {ratio} FIFO.")
+        format!(
+            "{tail} with p99 under 1 ms on one core. Least-loaded runs at {ratio} FIFO. In DBOS's \
+             favour, there is no network, and one core need not scale to 80."
+        )
     });
     let median = Mark::Level(papers::FIFO_P50_US, "paper: about 200 µs");
     let tail = Mark::Level(TAIL_US, "paper: under 1 ms");
@@ -145,12 +200,18 @@ fn view(data: &Data<'_>) -> View {
         checks: vec![
             Check::ratio(
                 "750,000 tasks/s with p99 under 1 ms, or 9,375 per core",
-                "highest throughput per core with p99 under 1 ms",
-                AtLeast(papers::FIFO_PER_S / PAPER_CORES),
-                per_core,
+                "highest rate on one core with p99 under 1 ms",
+                AtLeast(UNDER_TAIL_PER_S),
+                under_tail,
             )
             .unit("tasks/s"),
-            median_check(data),
+            Check::ratio(
+                "p50 is about 200 µs at 1,000,000 tasks/s, or 12,500 per core",
+                "p50 with 12,500 tasks/s offered to one core",
+                AtMost(papers::FIFO_P50_US / NEARLY),
+                data.get((FIFO, LOADED_PER_S), Metric::P50),
+            )
+            .unit("µs"),
             Check::ratio(
                 "Least-loaded is only slightly slower",
                 "peak throughput ÷ FIFO's",
@@ -159,5 +220,20 @@ fn view(data: &Data<'_>) -> View {
             ),
         ],
         ..View::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_search_returns_the_highest_rate_that_passed() {
+        let found = |capacity: f64| search(5, |rate| Ok(rate <= capacity)).unwrap();
+        assert_eq!(found(9375.0), 9375.0);
+        assert_eq!(found(30_000.0), 28_125.0);
+        assert_eq!(found(6000.0), 5859.375);
+        assert_eq!(found(1e9), 150_000.0);
+        assert_eq!(found(100.0), 0.0);
     }
 }

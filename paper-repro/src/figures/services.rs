@@ -4,8 +4,9 @@ use bench::{Kind, queues, workflow};
 
 use super::data::{Data, bars};
 use super::view::times;
-use super::{BEYOND, Figure, Plan, View, runs};
+use super::{BEYOND, FURTHER, Figure, Plan, View, chart, runs};
 use crate::action::Load;
+use crate::plan::Point;
 use crate::plot::Panel;
 use crate::record::Metric;
 use crate::scale::Scale;
@@ -24,6 +25,7 @@ const SHARES: [(&str, f64); 5] = [
     ("100 %", 1.0),
 ];
 const QUEUE_COUNTS: [(&str, u32); 2] = [("1 queue", 1), ("16 queues", 16)];
+const BACKLOG_SERIES: [&str; 2] = ["DBOS, with a backlog", "DBOS, without"];
 const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
     ("one step", workflow::Shape::Step),
     ("workflow", workflow::Shape::Direct),
@@ -51,6 +53,15 @@ pub const QUEUES: Figure = Figure {
     plan: plan_queues,
     view: view_queues,
     ..TRANSFERS
+};
+
+pub const BACKLOG: Figure = Figure {
+    name: "queue-backlog",
+    title: "Queues with a backlog",
+    unit: QUEUES.unit,
+    plan: plan_backlog,
+    view: |data| chart::cases(data, &[BACKLOG_SERIES]),
+    ..FURTHER
 };
 
 pub const WORKFLOWS: Figure = Figure {
@@ -123,22 +134,53 @@ fn view_transfers(data: &Data<'_>) -> View {
     }
 }
 
-fn plan_queues(scale: Scale) -> Plan {
-    let kind = Kind::Queue(queues::Spec {
+/// Batches through queues that begin with `stored` messages in all.
+fn batches(stored: u32) -> Kind {
+    Kind::Queue(queues::Spec {
         shape: queues::Shape::Batch,
         size: 256,
-        stored: 0,
+        stored,
         consumers: 0,
-    });
+    })
+}
+
+fn plan_backlog(scale: Scale) -> Plan {
+    let ((label, count), stored) = (QUEUE_COUNTS[1], scale.one_of(2000, 1_000_000));
+    let point = |(series, stored): (&str, u32)| {
+        let duration = runs::duration(scale, 5000);
+        let load = runs::load(System::one(Fsync), batches(stored), count, duration);
+        let point = runs::point(series, 0.0, load.clone(), 1000 + u64::from(stored) / 50);
+        Point {
+            action: Box::new(move |systems| {
+                let outcome = load.clone().action(0.0)(systems);
+                systems.stop(&load.system);
+                outcome
+            }),
+            ..point.labelled(label)
+        }
+    };
+    let ours = format!(
+        "The load of `queues`, each run on a new durable node. With a backlog, the queues first \
+         get {} messages in all, so a receive returns old messages.",
+        super::number(stored.into())
+    );
+    let points = BACKLOG_SERIES.into_iter().zip([stored, 0]).map(point);
+    Plan::new(ours, points.collect(), 0)
+}
+
+fn plan_queues(scale: Scale) -> Plan {
+    let kind = batches(0);
     let mut points = Vec::new();
     for (x, (label, count)) in (0..).map(f64::from).zip(QUEUE_COUNTS) {
-        let [ours, postgres] = both(&kind, count, scale, 700);
+        let [ours, postgres] = both(&kind, count, scale, 2000);
         let jetstream = Load {
             system: System::Peer("jetstream-nosync"),
             ..ours.1.clone()
         };
         for (series, load) in [ours, postgres, (JETSTREAM, jetstream)] {
-            points.push(runs::point(series, x, load, 200).labelled(label));
+            points.push(runs::alone(
+                runs::point(series, x, load, 500).labelled(label),
+            ));
         }
     }
     let ours = "Each client has a queue of its own. It sends, receives and acknowledges batches of \

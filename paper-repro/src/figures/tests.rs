@@ -195,17 +195,49 @@ fn one_slow_case_fails_a_statement_about_all_cases() {
 }
 
 #[test]
-fn scheduling_is_judged_per_core_and_only_under_the_tail() {
-    let passed = |rate: f64, tail_from: f64| {
-        let measured = |_: &str, x: f64| (rate * x, if x < tail_from { 100 } else { 2000 });
+fn scheduling_is_judged_on_one_core_by_the_search_the_papers_rate_and_the_peaks() {
+    let passed = |highest: f64, p50: u64, least_loaded: f64| {
+        let measured = |series: &str, x: f64| match series {
+            scheduling::SEARCH => (highest, 900),
+            scheduling::FIFO if x == 12_500.0 => (x, p50),
+            scheduling::LEAST_LOADED_PEAK => (least_loaded, 5000),
+            _ => (1000.0, 5000),
+        };
         let checks = view(&scheduling::FIGURE, measured).checks;
         checks.iter().filter_map(Check::passed).collect::<Vec<_>>()
     };
-    // Two cores need 18,750 tasks/s for the tail, and 25,000 for the median.
-    assert_eq!(passed(2000.0, 40.0), [true, true, true]);
-    assert_eq!(passed(2000.0, 16.0), [false, false, true]);
-    assert_eq!(passed(120.0, 1000.0), [true, false, true]);
-    assert_eq!(passed(2000.0, 0.0), [false, false, true]);
+    assert_eq!(passed(9375.0, 250, 800.0), [true, true, true]);
+    assert_eq!(passed(9374.0, 250, 800.0), [false, true, true]);
+    assert_eq!(passed(9375.0, 251, 800.0), [true, false, true]);
+    assert_eq!(passed(0.0, 250, 799.0), [false, true, false]);
+}
+
+#[test]
+fn batches_are_judged_against_the_papers_stream_and_no_other_peer() {
+    let verdict = |stream: f64| {
+        let rate = |series: &str| match series {
+            messages::DBOS => 271.0,
+            messages::STREAM => stream,
+            _ => 10_000.0,
+        };
+        view(&messages::BATCH, |series, _| (rate(series), 1)).verdict()
+    };
+    assert_eq!(verdict(100.0), Verdict::Reproduced);
+    assert_eq!(verdict(101.0), Verdict::Partly);
+    assert_eq!(verdict(530.0), Verdict::Not);
+}
+
+#[test]
+fn messages_run_alone_for_two_seconds_and_stand_on_linear_axes() {
+    for figure in [&messages::PING_PONG, &messages::BATCH, &messages::FAN_OUT] {
+        for point in (figure.plan)(Scale::Default).points {
+            let load = point.load.unwrap();
+            assert!(load.duration >= Duration::from_secs(2));
+            assert_eq!(point.alone, Some(load.system));
+        }
+        let panels = view(figure, |_, _| (1.0, 1)).panels;
+        assert!(panels.iter().all(|panel| !panel.log_y));
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The plots of the figures: panels side by side under one legend, as SVG.
 //!
-//! A bar or a dot is a median, and its whisker the range. The paper's values are dashed lines.
+//! A bar or a dot is a median, and its whisker the range. Each bar carries its value. The paper's
+//! values are dashed lines.
 
 mod axis;
 
@@ -21,6 +22,8 @@ const LEGEND_ROW: f64 = 19.0;
 /// The share of a category that its bars fill.
 const BARS: f64 = 0.8;
 const BAR_MAX: f64 = 44.0;
+/// Values stand upright above narrower bars.
+const LEVEL_VALUE_MIN: f64 = 30.0;
 /// A line with more points is a time line, and gets no dots.
 const DOTS_MAX: usize = 20;
 const PAPER: &str = "stroke=\"#b3123c\" stroke-width=\"1.6\" stroke-dasharray=\"5 3\"";
@@ -32,7 +35,10 @@ const HUES: [(&str, &[&str]); 4] = [
             "#1f5fbf", "#7db4f0", "#0b2e66", "#1fa8b8", "#8f86e0", "#a3dbe0",
         ],
     ),
-    ("gRPC", &["#e07b14", "#f6c07e", "#8f4300", "#c9a08a"]),
+    (
+        "gRPC",
+        &["#e07b14", "#f6c07e", "#8f4300", "#c9a08a", "#d9b300"],
+    ),
     ("PostgreSQL", &["#2f8f5b", "#93d1ab"]),
     ("", &["#6f7782", "#b9bfc7", "#8a5fb0", "#33383f"]),
 ];
@@ -175,6 +181,8 @@ impl Panel {
         let values = values.filter(|y| *y > 0.0);
         let (low, high) = extremes(values.map(|y| axis.to(y)));
         let ends = match (self.log_y, &self.x) {
+            // The highest bar leaves room for its value.
+            (false, XAxis::Categories(_)) => (0.0, high * 1.2),
             (false, _) => (0.0, high * 1.14),
             // Bars start at a power of ten.
             (true, XAxis::Categories(_)) => ((low - 0.15).floor(), high + 0.2),
@@ -262,6 +270,7 @@ impl Panel {
             let middle = left + (width - 1.0) / 2.0;
             let ends = [value.min, value.max].map(|end| (middle, y.pixel(end)));
             line(svg, ends[0], ends[1], "stroke=\"#111\"");
+            bar_value(svg, ends[1], width, value.median);
         }
     }
 
@@ -292,6 +301,18 @@ impl Panel {
 /// Pixels of one category.
 fn category(x: &Scale) -> f64 {
     (x.pixels.1 - x.pixels.0) / (x.ends.1 - x.ends.0)
+}
+
+/// Writes a bar's value above the upper end of its whisker.
+fn bar_value(svg: &mut String, (x, y): (f64, f64), width: f64, value: f64) {
+    let value = crate::figures::rounded(value);
+    if width >= LEVEL_VALUE_MIN {
+        let style = "font-size=\"10\" text-anchor=\"middle\"";
+        text(svg, (x, y - 3.0), style, &value);
+    } else {
+        let style = "font-size=\"10\" transform=\"rotate(-90)\"";
+        text(svg, (3.0 - y, x + 3.5), style, &value);
+    }
 }
 
 fn curve(svg: &mut String, series: &Series, colour: &str, (x, y): (&Scale, &Scale)) {
@@ -432,7 +453,7 @@ mod tests {
             x: XAxis::Categories(vec!["a".into()]),
             y_label: "",
             log_y: false,
-            series: vec![series("DBOS", 10.0), series("a <peer>", 40.0)],
+            series: vec![series("DBOS", 10.0), series("a <peer>", 40.1)],
             marks: vec![Mark::Level(100.0, "paper")],
         };
         let text = svg(&[panel]);
@@ -440,6 +461,7 @@ mod tests {
         let bars = text.lines().filter(|line| line.starts_with("<rect x"));
         let heights: Vec<f64> = bars.map(height).collect();
         assert!((heights[1] / heights[0] - 4.0).abs() < 0.05, "{heights:?}");
+        assert!(text.contains(">40.1</text>"), "a bar carries its value");
         assert!(text.contains(">100</text>") && text.contains("a &lt;peer&gt;"));
     }
 }

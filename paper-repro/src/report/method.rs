@@ -21,10 +21,10 @@ pub const RULES: [(&str, &str); 8] = [
         "Order",
         "Each repeat runs all systems at the first x, then at the next, so peers alternate with \
          DBOS. One thread generates the load, with the same driver, SQL and pipelining for every \
-         database, on the same cores as the servers. An experiment's other systems stay up without \
-         load. A run starts when the machine is at least 90 % idle, or after two seconds. A node \
-         may still compact files later; <code>dbos rocksdb</code> then appears in a peer's CPU \
-         time.",
+         database, on the same cores as the servers unless a setup says otherwise. An experiment's \
+         other systems are paused, stopped or without load. A run starts when the machine is at \
+         least 90 % idle, or after two seconds. A node that is only without load may still compact \
+         files; <code>dbos rocksdb</code> then appears in a peer's CPU time.",
     ),
     (
         "Check",

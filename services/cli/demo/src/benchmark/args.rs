@@ -38,7 +38,7 @@ pub struct BenchArgs {
     ///
     /// For every benchmark: a postgres:// URL, or local-postgres for a temporary PostgreSQL server.
     ///
-    /// For ipc: grpc, grpc-stream, tcp, redis, nats.
+    /// For ipc: grpc, grpc-stream, grpc-stream-unbatched (one write per message), tcp, redis, nats.
     ///
     /// For queue: jetstream (syncs each write; nats-server 2.10 or newer), jetstream-nosync.
     ///

@@ -224,7 +224,9 @@ fn kind(args: &BenchArgs) -> Result<Option<Kind>> {
 fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
     let target = args.target.as_deref().unwrap_or_default();
     let (does, name) = match target.split(':').next().unwrap_or_default() {
-        "grpc" | "grpc-stream" | "tcp" | "redis" | "nats" => (BenchKind::Ipc, "ipc"),
+        "grpc" | "grpc-stream" | "grpc-stream-unbatched" | "tcp" | "redis" | "nats" => {
+            (BenchKind::Ipc, "ipc")
+        }
         "jetstream" | "jetstream-nosync" => (BenchKind::Queue, "queue"),
         "etcd" | "etcd-one" | "slurm" => (BenchKind::Sched, "sched"),
         "ext4" | "ext4-fsync" | "bindfs" | "bindfs-fsync" => (BenchKind::Fs, "fs"),

@@ -1,0 +1,305 @@
+//! `paper-repro budgets`: what one operation costs a node, in counts that noise hardly moves.
+//!
+//! A node with one replica runs the load of each of the [`rows`] under callgrind, which counts its
+//! instructions. Another node runs the load at full speed, for its wake-ups and syncs: callgrind
+//! runs one thread at a time and would change both. Rows of one durability share these two nodes,
+//! because a start under callgrind takes seconds.
+//!
+//! A count comes from three windows after a warm-up: a short series of operations, a long one, and
+//! an idle time. The difference of the first two removes what a series costs once, such as pgbench's
+//! login. The third gives the rate of the timers' work, which is subtracted too.
+//!
+//! The node is about fifty times slower under callgrind. Work that a timer batches, such as apply,
+//! is therefore shared by fewer operations than at full speed.
+
+mod node;
+mod rows;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bench::{Counted, Options, Target};
+use dbos_client::Transport;
+use serde::Serialize;
+
+use self::node::{Home, Node};
+use self::rows::{Row, Work};
+use crate::action::block_on;
+use crate::figures::{number, rounded, runs};
+use crate::pgbench;
+
+/// After a series, the node applies and syncs its last entries within this time.
+const SETTLE: Duration = Duration::from_millis(250);
+/// It covers each of the node's frequent timers at least once.
+const IDLE: Duration = Duration::from_secs(1);
+const SERIES_TIMEOUT: Duration = Duration::from_secs(300);
+
+#[derive(clap::Args)]
+pub struct Args {
+    /// Measure only the rows whose names contain one of these texts
+    filter: Vec<String>,
+    /// The binary of the node [default: the dbos beside this program]
+    #[arg(long)]
+    dbos: Option<PathBuf>,
+    /// Event loops of the node; 0 is the node's default
+    #[arg(long, default_value_t = 0)]
+    cores: u32,
+    /// Keep callgrind's profile of each row as FOLDER/NAME.callgrind
+    #[arg(long, value_name = "FOLDER")]
+    profiles: Option<PathBuf>,
+    /// Print one line of JSON for each row
+    #[arg(long)]
+    json: bool,
+    /// First port for the node
+    #[arg(long, default_value_t = 23_000)]
+    port: u16,
+}
+
+/// Instructions, wake-ups and syncs.
+type Counts = [f64; 3];
+
+/// One line of the output. The counts are per `unit`.
+#[derive(Serialize)]
+struct Line {
+    name: &'static str,
+    unit: &'static str,
+    instructions: u64,
+    wakeups: f64,
+    syncs: f64,
+    instructions_max: u64,
+    /// The operations in the row's profile.
+    operations: u64,
+}
+
+impl Line {
+    fn new(row: &Row, counts: Counts, baseline: Option<Counts>) -> Self {
+        let baseline = baseline.unwrap_or_default();
+        let each = |at: usize| (counts[at] - baseline[at]).max(0.0) / f64::from(row.units);
+        Self {
+            name: row.name,
+            unit: row.unit,
+            instructions: each(0).round() as u64,
+            wakeups: (each(1) * 100.0).round() / 100.0,
+            syncs: (each(2) * 100.0).round() / 100.0,
+            instructions_max: row.instructions_max,
+            operations: row.operations,
+        }
+    }
+
+    fn print(&self, json: bool) -> anyhow::Result<()> {
+        if json {
+            println!("{}", serde_json::to_string(self)?);
+        } else {
+            let instructions = number(self.instructions as f64);
+            let [wakeups, syncs] = [self.wakeups, self.syncs].map(rounded);
+            print_cells([self.name, &instructions, &wakeups, &syncs, self.unit]);
+        }
+        Ok(())
+    }
+}
+
+fn print_cells([name, instructions, wakeups, syncs, unit]: [&str; 5]) {
+    println!("{name:17} {instructions:>12} {wakeups:>8} {syncs:>6}  {unit}");
+}
+
+/// Measures and prints the selected rows. Returns false if one exceeds its bound.
+pub fn run(args: &Args) -> anyhow::Result<bool> {
+    let all = rows::all();
+    let selected = rows::select(&all, &args.filter)?;
+    let dbos = match &args.dbos {
+        Some(dbos) => dbos.clone(),
+        None => std::env::current_exe()?.with_file_name("dbos"),
+    };
+    let dbos = dbos
+        .canonicalize()
+        .with_context(|| format!("cannot find {}", dbos.display()))?;
+    node::require_valgrind()?;
+    Transport::Tcp.select();
+    if !args.json {
+        print_cells(["name", "instructions", "wake-ups", "syncs", "per"]);
+    }
+    let is_selected = |row: &Row| selected.iter().any(|other| other.name == row.name);
+    let is_baseline = |row: &Row| selected.iter().any(|of| of.baseline == Some(row.name));
+    let needed = all
+        .iter()
+        .filter(|row| is_selected(row) || is_baseline(row));
+    let needed: Vec<&Row> = needed.collect();
+    let (mut measured, mut within_bounds) = (BTreeMap::<&str, Counts>::new(), true);
+    let mut report = |row: &Row, counts: Counts| -> anyhow::Result<()> {
+        measured.insert(row.name, counts);
+        if is_selected(row) {
+            let line = Line::new(row, counts, row.baseline.map(|name| measured[name]));
+            line.print(args.json)?;
+            if line.instructions > row.instructions_max {
+                let bound = number(row.instructions_max as f64);
+                eprintln!("{} exceeds its bound of {bound} instructions", row.name);
+                within_bounds = false;
+            }
+        }
+        Ok(())
+    };
+    for rows in needed.chunk_by(|a, b| a.durability == b.durability) {
+        let home = || Home::create(&dbos, rows[0].durability, args.cores, args.port);
+        block_on(async {
+            let others = at_full_speed(&home()?, rows).await?;
+            let home = home()?;
+            // The tables and procedures are installed at full speed too.
+            drop(installed(&home, rows).await?);
+            let mut node = home.start_under_callgrind().await?;
+            for (row, [wakeups, syncs]) in rows.iter().zip(others) {
+                let counted = instructions(&home, &mut node, row, args).await;
+                report(row, [counted.context(row.name)?, wakeups, syncs])?;
+            }
+            anyhow::Ok(())
+        })??;
+    }
+    Ok(within_bounds)
+}
+
+/// Starts the node, and creates the tables and procedures that `rows` need.
+async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Node> {
+    let node = home.start().await?;
+    if rows.iter().any(|row| matches!(row.work, Work::Pgbench(_))) {
+        // Keys that are added afterwards would leave old tables for the node to reclaim.
+        pgbench::initialise(&home.url, "--init-steps=dtpG")?;
+    }
+    for row in rows {
+        let driver = Driver::prepare(&home.target(), &row.work, 1).await;
+        driver.context(row.name)?.finish().await?;
+    }
+    Ok(node)
+}
+
+/// The wake-ups and the syncs of one operation of each row.
+async fn at_full_speed(home: &Home, rows: &[&Row]) -> anyhow::Result<Vec<[f64; 2]>> {
+    let (node, mut all) = (installed(home, rows).await?, Vec::new());
+    for row in rows {
+        let driver = Driver::prepare(&home.target(), &row.work, row.operations).await?;
+        let read = || Ok([node.wakeups()?, home.syncs()?]);
+        let counts = per_operation(driver, row.operations, read).await;
+        all.push(counts.context(row.name)?);
+    }
+    Ok(all)
+}
+
+/// The instructions of one operation, on a node that runs under callgrind.
+async fn instructions(home: &Home, node: &mut Node, row: &Row, args: &Args) -> anyhow::Result<f64> {
+    let driver = Driver::prepare(&home.target(), &row.work, row.operations / 4).await?;
+    node.instrument(true)?;
+    let first = node.dumps;
+    let read = || Ok([node.instructions()?]);
+    let [instructions] = per_operation(driver, row.operations, read).await?;
+    node.instrument(false)?;
+    if let Some(folder) = &args.profiles {
+        std::fs::create_dir_all(folder)?;
+        let kept = folder.join(format!("{}.callgrind", row.name));
+        std::fs::copy(node.profile(first + LONG_WINDOW), kept)?;
+    }
+    Ok(instructions)
+}
+
+/// The number of the reading that ends the long series in [`per_operation`], from 1.
+const LONG_WINDOW: u32 = 3;
+
+/// What one operation adds to the counters that `read` returns.
+async fn per_operation<const N: usize>(
+    mut driver: Driver,
+    operations: u64,
+    mut read: impl FnMut() -> anyhow::Result<[f64; N]>,
+) -> anyhow::Result<[f64; N]> {
+    let few = operations.div_ceil(10);
+    let (mut windows, mut before, mut start) = (Vec::new(), [0.0; N], Instant::now());
+    // The first window is not used. In it, callgrind translates the code that the load runs.
+    for operations in [few, few, operations, 0] {
+        if operations > 0 {
+            driver.run(operations).await?;
+        }
+        tokio::time::sleep(if operations > 0 { SETTLE } else { IDLE }).await;
+        let (seconds, after) = (start.elapsed().as_secs_f64(), read()?);
+        let counts: [f64; N] = std::array::from_fn(|at| after[at] - before[at]);
+        windows.push((counts, seconds));
+        (before, start) = (after, Instant::now());
+    }
+    driver.finish().await?;
+    Ok(std::array::from_fn(|at| {
+        let [short, long, idle] =
+            [1, 2, 3].map(|window| (windows[window].0[at], windows[window].1));
+        difference(short, long, idle) / (operations - few) as f64
+    }))
+}
+
+/// What the long window counted beyond the short one, less the idle work of the additional time.
+/// Each window is a count and its seconds.
+fn difference(short: (f64, f64), long: (f64, f64), idle: (f64, f64)) -> f64 {
+    long.0 - short.0 - idle.0 / idle.1 * (long.1 - short.1)
+}
+
+/// A load generator that runs exact numbers of operations.
+enum Driver {
+    Bench(Box<Counted>),
+    Pgbench { url: String, protocol: &'static str },
+}
+
+impl Driver {
+    /// Sets the load up, and runs `warm_up` operations.
+    async fn prepare(target: &Target, work: &Work, warm_up: u64) -> anyhow::Result<Self> {
+        let mut driver = match work {
+            Work::Bench { kind, in_flight } => {
+                let options = Options {
+                    kind: kind.clone(),
+                    connections: runs::CONNECTIONS,
+                    in_flight: Some(*in_flight),
+                    rate: None,
+                    duration: SERIES_TIMEOUT,
+                };
+                Self::Bench(Box::new(Counted::prepare(target, &options).await?))
+            }
+            Work::Pgbench(protocol) => Self::Pgbench {
+                url: target.urls.concat(),
+                protocol,
+            },
+        };
+        driver.run(warm_up).await?;
+        Ok(driver)
+    }
+
+    async fn run(&mut self, operations: u64) -> anyhow::Result<()> {
+        match self {
+            Self::Bench(counted) => counted.run(operations).await,
+            Self::Pgbench { url, protocol } => {
+                // A transaction loses its locks if callgrind stalls the node for too long.
+                let flags = [
+                    format!("--transactions={operations}"),
+                    "--max-tries=5".into(),
+                ];
+                let output = pgbench::built_in(url, protocol, &flags)?;
+                let all = format!("processed: {operations}/{operations}");
+                ensure!(output.contains(&all), "transactions failed: {output}");
+                Ok(())
+            }
+        }
+    }
+
+    async fn finish(self) -> anyhow::Result<()> {
+        match self {
+            Self::Bench(counted) => counted.finish().await,
+            Self::Pgbench { .. } => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_login_nor_the_timers_count() {
+        let (login, timers_per_s, operation) = (5000.0, 300.0, 7.0);
+        let series = |count: f64, s: f64| (login + timers_per_s * s + operation * count, s);
+        let idle = (timers_per_s * 2.0, 2.0);
+        let counted = difference(series(10.0, 1.0), series(100.0, 4.0), idle);
+        assert_eq!(counted, 90.0 * operation);
+    }
+}

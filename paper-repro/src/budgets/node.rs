@@ -1,0 +1,199 @@
+//! A node that this program starts itself, at full speed or under callgrind, and its counters.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bench::Target;
+use dbos_client::launcher::{Launcher, node_url};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+
+use crate::figures::runs;
+use crate::programs;
+use crate::systems::Durability;
+
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL: Duration = Duration::from_millis(20);
+/// `dbos cluster up` serves metrics this many ports above SQL.
+const METRICS_PORT_OFFSET: u16 = 150;
+const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count ";
+
+pub fn require_valgrind() -> anyhow::Result<()> {
+    for program in ["valgrind", "callgrind_control"] {
+        let found = programs::find(program, None);
+        found.with_context(|| format!("no program {program}: install valgrind"))?;
+    }
+    Ok(())
+}
+
+/// The number after `label` at the start of a line.
+fn value(text: &str, label: &str) -> Option<f64> {
+    let rest = text.lines().find_map(|line| line.strip_prefix(label))?;
+    rest.trim().parse().ok()
+}
+
+/// The files of a stopped cluster of one node, which are removed on drop.
+pub struct Home {
+    dbos: PathBuf,
+    folder: TempDir,
+    config: PathBuf,
+    port: u16,
+    pub url: String,
+}
+
+impl Home {
+    pub fn create(
+        dbos: &Path,
+        durability: Durability,
+        cores: u32,
+        port: u16,
+    ) -> anyhow::Result<Self> {
+        let folder = tempfile::Builder::new()
+            .prefix("dbos-bench-budgets-")
+            .tempdir_in(bench::peers::on_disk())?;
+        let (launcher, cores) = (Launcher::new(dbos, folder.path()), cores.to_string());
+        let flags = [
+            "--nodes",
+            "1",
+            "--durability",
+            durability.name(),
+            "--cores",
+            &cores,
+        ];
+        let port = launcher.up(&flags, (port..u16::MAX - 200).step_by(10).take(40))?;
+        launcher.run(&["cluster", "down"])?;
+        // Polling would add instructions for as long as the client takes.
+        let config = folder.path().join("dbos/default/node-1/config.toml");
+        let text = fs::read_to_string(&config)?;
+        let others = text
+            .lines()
+            .filter(|line| !line.starts_with("busy_poll_us"));
+        let others: Vec<&str> = others.collect();
+        fs::write(
+            &config,
+            format!("busy_poll_us = 0\n{}\n", others.join("\n")),
+        )?;
+        Ok(Self {
+            dbos: dbos.into(),
+            folder,
+            config,
+            port,
+            url: node_url(port, 1),
+        })
+    }
+
+    pub fn target(&self) -> Target {
+        Target::url(&self.url)
+    }
+
+    pub async fn start(&self) -> anyhow::Result<Node> {
+        self.spawn(Command::new(&self.dbos)).await
+    }
+
+    /// Callgrind counts nothing until [`Node::instrument`].
+    pub async fn start_under_callgrind(&self) -> anyhow::Result<Node> {
+        let mut command = Command::new("valgrind");
+        command.args(["--quiet", "--tool=callgrind", "--instr-atstart=no"]);
+        command.arg("--callgrind-out-file=profile").arg(&self.dbos);
+        self.spawn(command).await
+    }
+
+    async fn spawn(&self, mut command: Command) -> anyhow::Result<Node> {
+        let (folder, log) = (self.folder.path(), self.folder.path().join("stderr"));
+        command.args(["node", "--config"]).arg(&self.config);
+        command.current_dir(folder).stderr(File::create(&log)?);
+        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+        let mut node = Node {
+            child: child.context("cannot start the node")?,
+            folder: folder.into(),
+            dumps: 0,
+            instructions: 0.0,
+        };
+        let start = Instant::now();
+        while let Err(error) = self.target().version().await {
+            ensure!(
+                node.child.try_wait()?.is_none() && start.elapsed() < START_TIMEOUT,
+                "the node does not start: {error:#}\n{}",
+                fs::read_to_string(&log)?
+            );
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(node)
+    }
+
+    /// The syncs of the running node's log since its start.
+    pub fn syncs(&self) -> anyhow::Result<f64> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port + METRICS_PORT_OFFSET))?;
+        stream.set_read_timeout(Some(STOP_TIMEOUT))?;
+        stream
+            .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+        let mut metrics = String::new();
+        stream.read_to_string(&mut metrics)?;
+        value(&metrics, SYNCS).with_context(|| format!("the node has no metric {SYNCS}"))
+    }
+}
+
+/// A node's process, which is stopped on drop.
+pub struct Node {
+    child: Child,
+    folder: PathBuf,
+    /// The profiles that callgrind has written, and the sum of their instructions.
+    pub dumps: u32,
+    instructions: f64,
+}
+
+impl Node {
+    fn control(&self, flag: &str) -> anyhow::Result<()> {
+        let pid = self.child.id().to_string();
+        runs::output(Command::new("callgrind_control").args([flag, &pid])).map(drop)
+    }
+
+    /// Turns counting on or off. The node is ten times faster without it.
+    pub fn instrument(&self, on: bool) -> anyhow::Result<()> {
+        self.control(if on { "--instr=on" } else { "--instr=off" })
+    }
+
+    /// The instructions of all threads so far. Each call ends one profile and starts the next.
+    pub fn instructions(&mut self) -> anyhow::Result<f64> {
+        self.control("--dump")?;
+        self.dumps += 1;
+        let profile = fs::read_to_string(self.profile(self.dumps));
+        let profile = profile.context("callgrind has written no profile")?;
+        self.instructions += value(&profile, "totals:").context("a profile has no totals")?;
+        Ok(self.instructions)
+    }
+
+    /// The profile that this call of [`Node::instructions`] has ended, from 1.
+    pub fn profile(&self, number: u32) -> PathBuf {
+        self.folder.join(format!("profile.{number}"))
+    }
+
+    /// How often the node's threads have gone to sleep, and so had to be woken.
+    pub fn wakeups(&self) -> anyhow::Result<f64> {
+        let process = procfs::process::Process::new(self.child.id().try_into()?)?;
+        let threads = process.tasks()?.flatten();
+        let sleeps = threads.filter_map(|thread| thread.status().ok()?.voluntary_ctxt_switches);
+        Ok(sleeps.sum::<u64>() as f64)
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let (pid, asked) = (Pid::from_child(&self.child), Instant::now());
+        let mut runs = || matches!(self.child.try_wait(), Ok(None));
+        if runs() {
+            let _ = kill_process(pid, Signal::TERM);
+        }
+        while runs() && asked.elapsed() < STOP_TIMEOUT {
+            std::thread::sleep(POLL);
+        }
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,170 @@
+//! The operations whose costs are counted, and their regression bounds.
+
+use anyhow::ensure;
+use bench::messages::{self, Shape};
+use bench::{Kind, queues};
+
+use crate::figures::runs;
+use crate::systems::Durability::{self, Fsync, Memory};
+
+const BATCH: u32 = 20;
+const RECEIVERS: u32 = 40;
+
+pub enum Work {
+    Bench {
+        kind: Kind,
+        in_flight: u32,
+    },
+    /// One client runs pgbench's built-in transaction with this protocol.
+    Pgbench(&'static str),
+}
+
+pub struct Row {
+    pub name: &'static str,
+    /// What one unit is, for the output.
+    pub unit: &'static str,
+    pub work: Work,
+    pub durability: Durability,
+    /// Operations of the long series, which should take a few seconds under callgrind.
+    pub operations: u64,
+    /// An earlier row whose operation is subtracted from this one's.
+    pub baseline: Option<&'static str>,
+    /// The units in what remains of one operation.
+    pub units: u32,
+    /// A release build that needs more per unit has regressed.
+    pub instructions_max: u64,
+}
+
+impl Row {
+    fn new(name: &'static str, unit: &'static str, work: Work, operations: u64) -> Self {
+        Self {
+            name,
+            unit,
+            work,
+            durability: Memory,
+            operations,
+            baseline: None,
+            units: 1,
+            instructions_max: 0,
+        }
+    }
+}
+
+fn alone(kind: Kind) -> Work {
+    Work::Bench { kind, in_flight: 1 }
+}
+
+fn rounds(shape: Shape) -> Work {
+    alone(Kind::Ipc(messages::Spec {
+        shape,
+        size: 64,
+        outstanding: BATCH,
+        pairs: 1,
+        receivers: RECEIVERS,
+    }))
+}
+
+fn fifo(in_flight: u32) -> Work {
+    let kind = runs::fifo();
+    Work::Bench { kind, in_flight }
+}
+
+pub fn all() -> Vec<Row> {
+    let queue = alone(Kind::Queue(queues::Spec {
+        shape: queues::Shape::Batch,
+        size: 256,
+        stored: 0,
+        consumers: 0,
+    }));
+    let pgbench = |name, protocol| Row {
+        durability: Fsync,
+        ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
+    };
+    vec![
+        Row {
+            instructions_max: 330_000,
+            ..Row::new("ping-pong", "round", rounds(Shape::PingPong), 400)
+        },
+        Row {
+            baseline: Some("ping-pong"),
+            units: 2 * (BATCH - 1),
+            instructions_max: 21_000,
+            ..Row::new("batch", "further message", rounds(Shape::Batch), 200)
+        },
+        Row {
+            units: 2 * RECEIVERS,
+            instructions_max: 85_000,
+            ..Row::new("fan-out", "message", rounds(Shape::FanOut), 30)
+        },
+        Row {
+            instructions_max: 105_000,
+            ..Row::new("fifo-1", "call", fifo(1), 1000)
+        },
+        Row {
+            instructions_max: 60_000,
+            ..Row::new("fifo-64", "call", fifo(64), 3000)
+        },
+        Row {
+            durability: Fsync,
+            units: queues::BATCH as u32,
+            instructions_max: 135_000,
+            ..Row::new("queue", "message", queue, 20)
+        },
+        Row {
+            instructions_max: 1_400_000,
+            ..pgbench("pgbench-prepared", "prepared")
+        },
+        Row {
+            instructions_max: 2_200_000,
+            ..pgbench("pgbench-simple", "simple")
+        },
+    ]
+}
+
+/// The rows whose names contain a text of `filter`, or all rows if it is empty.
+pub fn select<'a>(all: &'a [Row], filter: &[String]) -> anyhow::Result<Vec<&'a Row>> {
+    let names: Vec<&str> = all.iter().map(|row| row.name).collect();
+    for text in filter {
+        let is_known = names.iter().any(|name| name.contains(text));
+        ensure!(
+            is_known,
+            "no row {text:?}; choose from {}",
+            names.join(", ")
+        );
+    }
+    let is_selected = |row: &&Row| filter.iter().any(|text| row.name.contains(text));
+    let selected = all
+        .iter()
+        .filter(|row| filter.is_empty() || is_selected(row));
+    Ok(selected.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_selects_by_a_part_of_the_name() {
+        let all = all();
+        let names = |filter: &[&str]| {
+            let filter: Vec<String> = filter.iter().map(ToString::to_string).collect();
+            let selected = select(&all, &filter)?;
+            anyhow::Ok(selected.iter().map(|row| row.name).collect::<Vec<_>>())
+        };
+        assert_eq!(names(&[]).unwrap().len(), all.len());
+        assert_eq!(
+            names(&["queue", "fifo"]).unwrap(),
+            ["fifo-1", "fifo-64", "queue"]
+        );
+        let error = names(&["fifo", "lifo"]).unwrap_err().to_string();
+        assert!(error.starts_with("no row \"lifo\""), "{error}");
+    }
+
+    #[test]
+    fn the_manual_lists_every_row() {
+        let manual = include_str!("../../../docs/performance/budgets.md");
+        for row in all() {
+            assert!(manual.contains(&format!("`{}`", row.name)), "{}", row.name);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Runs PostgreSQL's benchmark program against any database.
+
+use std::process::Command;
+
+use anyhow::Context;
+use bench::peers::NotInstalled;
+use dbos_client::local_postgres;
+
+use crate::figures::runs;
+use crate::programs;
+use crate::systems::System;
+
+pub fn command() -> anyhow::Result<Command> {
+    let program = programs::find("pgbench", local_postgres::find_bin().ok());
+    let program = program.ok_or_else(|| NotInstalled("no program pgbench".into()))?;
+    Ok(Command::new(program))
+}
+
+/// Creates the tables of the built-in workload, with one further flag of pgbench.
+pub fn initialise(url: &str, flag: &str) -> anyhow::Result<()> {
+    runs::output(command()?.args(["--initialize", "--quiet", flag, url])).map(drop)
+}
+
+/// Runs the built-in workload with `protocol` (simple or prepared), and returns pgbench's output.
+pub fn built_in(url: &str, protocol: &str, flags: &[String]) -> anyhow::Result<String> {
+    let mut command = command()?;
+    command.args(["--no-vacuum", "--protocol", protocol]);
+    runs::output(command.args(flags).arg(url))
+}
+
+/// The number that follows `label` in pgbench's output.
+pub fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
+    let number = output
+        .split_once(label)
+        .and_then(|(_, rest)| rest.split_whitespace().next());
+    let number = number.and_then(|number| number.parse().ok());
+    number.with_context(|| format!("pgbench did not report {label:?}: {output}"))
+}
+
+/// The URL of a local server's Unix socket. A node's is in the abstract folder @dbos, and the URL
+/// of a private PostgreSQL names its socket already.
+pub fn socket_url(system: &System, url: &str) -> String {
+    if *system == System::Postgres {
+        url.into()
+    } else {
+        url.replace("@127.0.0.1:", "@%40dbos:")
+    }
+}
