@@ -23,6 +23,18 @@ const POLL: Duration = Duration::from_millis(20);
 /// `dbos cluster up` serves metrics this many ports above SQL.
 const METRICS_PORT_OFFSET: u16 = 150;
 const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count ";
+/// Polling would add instructions for as long as the client takes. A timed flush would fall into
+/// one window or another by chance.
+const SETTINGS: [(&str, u32); 2] = [("busy_poll_us", 0), ("flush_interval_s", 86_400)];
+
+/// A node's configuration with [`SETTINGS`] in place of its own values.
+fn with_settings(config: &str) -> String {
+    let is_set = |line: &str| SETTINGS.iter().any(|(name, _)| line.starts_with(name));
+    let others = config.lines().filter(|line| !is_set(line));
+    let settings = SETTINGS.map(|(name, value)| format!("{name} = {value}"));
+    let lines: Vec<&str> = settings.iter().map(String::as_str).chain(others).collect();
+    lines.join("\n") + "\n"
+}
 
 pub fn require_valgrind() -> anyhow::Result<()> {
     for program in ["valgrind", "callgrind_control"] {
@@ -68,17 +80,8 @@ impl Home {
         ];
         let port = launcher.up(&flags, (port..u16::MAX - 200).step_by(10).take(40))?;
         launcher.run(&["cluster", "down"])?;
-        // Polling would add instructions for as long as the client takes.
         let config = folder.path().join("dbos/default/node-1/config.toml");
-        let text = fs::read_to_string(&config)?;
-        let others = text
-            .lines()
-            .filter(|line| !line.starts_with("busy_poll_us"));
-        let others: Vec<&str> = others.collect();
-        fs::write(
-            &config,
-            format!("busy_poll_us = 0\n{}\n", others.join("\n")),
-        )?;
+        fs::write(&config, with_settings(&fs::read_to_string(&config)?))?;
         Ok(Self {
             dbos: dbos.into(),
             folder,
