@@ -2,16 +2,19 @@
 //!
 //! * `ping-pong`: a message and its answer. `batch`: n messages, then n answers (the papers' ping^n-pong^n).
 //! * `fan-out`: a message to each of R receivers, and an answer from each.
+//!   In `fan-out-shared` the receivers of a cluster share one connection. Other targets run `fan-out`.
 //! * `all-to-all`: each of R participants sends to every other and has all of theirs.
 //! * `send-receive`: one message is sent and received by the same client.
 //!
 //! Receivers of mailboxes (rows, Redis streams, NATS subjects) are on a thread of their own with connections of their own.
-//! Those of rows wait in the server, or ask again and again where it can only sleep. On gRPC and TCP a message is a request to the receiver.
+//! On a cluster each is a standing call with its own connection, and on PostgreSQL it polls.
+//! On gRPC and TCP a message is a request to the receiver.
 //!
 //! Nobody waits for what he need not wait for: on every system of mailboxes each side asks for the next messages while its own are
 //! on their way, not when they have been acknowledged. gRPC and TCP have no such acknowledgement; their requests of one round
 //! are all sent before the first answer is awaited.
 
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -19,7 +22,8 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use dbos_client::{Client, ServerKind, Transport};
 use futures::future::{try_join, try_join_all};
-use ipc::{BATCH_MAX, Exchanged, Messages};
+use ipc::{BATCH_MAX, Exchanged, Inbox, Messages};
+use tokio::sync::Mutex;
 
 use crate::peers::nats::NatsPost;
 use crate::peers::redis::RedisPost;
@@ -34,8 +38,7 @@ const MAILBOXES_MAX: i64 = 700;
 const RECEIVERS: i64 = 256;
 /// Messages taken in one call.
 const RECEIVE_MAX: i32 = 1000;
-/// A receive waits so long at its partition. On PostgreSQL it would sleep between two looks: there the receiver asks again
-/// at once, which is quicker.
+/// An inbox waits so long for a message before its caller asks again.
 const RECEIVE_WAIT: Duration = Duration::from_secs(5);
 /// A round that takes longer has failed: somebody does not answer.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,15 +50,17 @@ pub enum Shape {
     PingPong,
     Batch,
     FanOut,
+    FanOutShared,
     AllToAll,
     SendReceive,
 }
 
 impl Shape {
-    pub const ALL: [(&str, Self); 5] = [
+    pub const ALL: [(&str, Self); 6] = [
         ("ping-pong", Self::PingPong),
         ("batch", Self::Batch),
         ("fan-out", Self::FanOut),
+        ("fan-out-shared", Self::FanOutShared),
         ("all-to-all", Self::AllToAll),
         ("send-receive", Self::SendReceive),
     ];
@@ -93,7 +98,7 @@ impl Spec {
 
     fn mailboxes(&self) -> i64 {
         match self.shape {
-            Shape::FanOut => i64::from(self.receivers) + 1,
+            Shape::FanOut | Shape::FanOutShared => i64::from(self.receivers) + 1,
             Shape::AllToAll => i64::from(self.receivers),
             _ => 2,
         }
@@ -107,7 +112,7 @@ impl Spec {
     /// Connections of a group where a message is a request.
     fn links(&self) -> u32 {
         match self.shape {
-            Shape::FanOut => self.receivers,
+            Shape::FanOut | Shape::FanOutShared => self.receivers,
             Shape::AllToAll => self.receivers * (self.receivers - 1),
             _ => 1,
         }
@@ -136,8 +141,9 @@ pub(crate) trait Post {
 struct SqlPost {
     messages: Messages,
     data: Vec<u8>,
-    /// A receive waits so long in the server.
-    wait: Duration,
+    /// Empty on PostgreSQL, where a waiting receive would sleep between two looks. There a receiver
+    /// asks again at once, which is quicker.
+    inboxes: HashMap<i64, Mutex<Inbox>>,
 }
 
 #[async_trait::async_trait(?Send)]
@@ -166,8 +172,10 @@ impl Post for SqlPost {
     }
 
     async fn receive(&self, mailbox: i64) -> anyhow::Result<usize> {
-        let received = self.messages.receive(mailbox, RECEIVE_MAX, self.wait);
-        Ok(received.await?.len())
+        Ok(match self.inboxes.get(&mailbox) {
+            Some(inbox) => inbox.lock().await.receive(RECEIVE_WAIT).await?.len(),
+            None => take(&self.messages, mailbox).await?,
+        })
     }
 
     async fn exchange(&self, own: i64, to: &[i64], count: usize) -> anyhow::Result<()> {
@@ -175,8 +183,14 @@ impl Post for SqlPost {
             return Box::pin(side_by_side(self, own, to, count)).await;
         };
         let batch = vec![self.data.as_slice(); count];
-        let exchange = (self.messages).exchange(to, own, &batch, RECEIVE_MAX, self.wait);
-        let Exchanged { sent, received } = exchange.await;
+        let Exchanged { sent, received } = match self.inboxes.get(&own) {
+            Some(inbox) => inbox.lock().await.exchange(to, &batch, RECEIVE_WAIT).await,
+            None => {
+                let exchange =
+                    (self.messages).exchange(to, own, &batch, RECEIVE_MAX, Duration::ZERO);
+                exchange.await
+            }
+        };
         sent?;
         collect(self, own, received?.len(), count).await
     }
@@ -200,7 +214,13 @@ pub(crate) enum Office {
 }
 
 impl Office {
-    async fn connect(&self, mailboxes: &[i64], size: usize) -> anyhow::Result<Rc<dyn Post>> {
+    /// With `shared`, the mailboxes of a cluster are received over one connection.
+    async fn connect(
+        &self,
+        mailboxes: &[i64],
+        size: usize,
+        shared: bool,
+    ) -> anyhow::Result<Rc<dyn Post>> {
         Ok(match self {
             Self::Sql { urls, connections } => {
                 let options = dbos_client::Options {
@@ -210,14 +230,19 @@ impl Office {
                     ..dbos_client::Options::default()
                 };
                 let client = Client::connect_with(&urls.parse()?, options).await?;
-                let wait = match client.kind() {
-                    ServerKind::KernelDb => RECEIVE_WAIT,
-                    ServerKind::PostgreSql => Duration::ZERO,
+                let stands = client.kind() == ServerKind::KernelDb;
+                let messages = Messages::new(client);
+                let open = if shared {
+                    Messages::inbox
+                } else {
+                    Messages::inbox_alone
                 };
+                let inbox = |own: &i64| (*own, Mutex::new(open(&messages, *own, RECEIVE_MAX)));
+                let inboxes = mailboxes.iter().filter(|_| stands).map(inbox).collect();
                 Rc::new(SqlPost {
-                    messages: Messages::new(client),
+                    messages,
                     data: vec![7; size],
-                    wait,
+                    inboxes,
                 })
             }
             Self::Redis { url, run } => Rc::new(RedisPost::connect(url, *run, size).await?),
@@ -294,7 +319,7 @@ async fn rounds(office: Office, spec: Spec) -> anyhow::Result<(Operation, Option
         Shape::AllToAll => groups.concat(),
         _ => groups.iter().map(|group| group[0]).collect(),
     };
-    let post = office.connect(&mine, spec.size).await?;
+    let post = office.connect(&mine, spec.size, false).await?;
     let responders = match spec.shape {
         Shape::AllToAll => None,
         _ => Some(start_responders(office, spec, groups.clone())?),
@@ -362,7 +387,8 @@ fn start_responders(
     let count = spec.per_link() as usize;
     let background = Background::start("responders", move || async move {
         let receivers: Vec<i64> = groups.iter().flat_map(|g| g[1..].to_vec()).collect();
-        let post = match office.connect(&receivers, spec.size).await {
+        let shared = spec.shape == Shape::FanOutShared;
+        let post = match office.connect(&receivers, spec.size, shared).await {
             Ok(post) => post,
             Err(error) => {
                 let _ = ready.send(Err(error));

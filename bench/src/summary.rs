@@ -11,7 +11,10 @@ fn sizes(kind: &Kind) -> (Option<usize>, Option<u32>, Option<u32>) {
         Kind::Ipc(spec) => {
             let (batch, many) = (
                 spec.shape == Shape::Batch,
-                matches!(spec.shape, Shape::FanOut | Shape::AllToAll),
+                matches!(
+                    spec.shape,
+                    Shape::FanOut | Shape::FanOutShared | Shape::AllToAll
+                ),
             );
             (
                 Some(spec.size),

@@ -97,6 +97,11 @@ pub fn all() -> Vec<Row> {
             ..Row::new("fan-out", "message", rounds(Shape::FanOut), 30)
         },
         Row {
+            units: 2 * RECEIVERS,
+            instructions_max: 85_000,
+            ..Row::new("fan-out-shared", "message", rounds(Shape::FanOutShared), 30)
+        },
+        Row {
             instructions_max: 105_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },

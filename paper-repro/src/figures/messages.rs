@@ -21,6 +21,8 @@ use crate::systems::System;
 pub const DBOS: &str = "DBOS, TCP";
 const DBOS_UNIX: &str = "DBOS, Unix socket";
 const DBOS_SHARED: &str = "DBOS, shared memory";
+/// Only in Figure 8.
+pub const DBOS_ONE_CONNECTION: &str = "DBOS, TCP, one connection for all receivers";
 const GRPC: &str = "gRPC, TCP";
 const GRPC_UNIX: &str = "gRPC, Unix socket";
 /// The paper's kind of stream.
@@ -85,8 +87,9 @@ pub const FAN_OUT: Figure = Figure {
     claim: "2.3 × gRPC's throughput with 40 receivers, at 0.36 × its median latency.",
     papers: "One sender sends 64 B to 1, 10 and 40 receivers, which reply. gRPC uses unary calls.",
     differ: "In DBOS's favour, a fan-out is one transaction per partition, where the paper has one \
-             per receiver, and receivers do not poll. All sides share the cores. The receivers of \
-             NATS share one connection.",
+             per receiver, and receivers do not poll. All sides share the cores. The checks give \
+             each receiver its own connection, as gRPC's have. A second series shares one \
+             connection among them, as the receivers of NATS do.",
     profiled: Some((DBOS_UNIX, FORTY)),
     plan: |scale| plan(scale, Shape::FanOut, FORTY),
     view: fan_out,
@@ -120,6 +123,9 @@ fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
     let dbos = |series, transport| (series, System::one(Memory), transport);
     let tcp = |series, peer| (series, System::TcpPeer(peer), Transport::Tcp);
     let mut sides = vec![dbos(DBOS, Transport::Tcp)];
+    if shape == Shape::FanOut {
+        sides.push(dbos(DBOS_ONE_CONNECTION, Transport::Tcp));
+    }
     if is_compared {
         sides.push(dbos(DBOS_UNIX, Transport::Unix));
         sides.push(dbos(DBOS_SHARED, Transport::SharedMemory));
@@ -145,16 +151,24 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     for (x, spec) in (0..).map(f64::from).zip(specs(shape)) {
         let label = format!("{} B, {} to {}", spec.size, spec.pairs, spec.receivers);
         for (series, system, transport) in sides(shape, x == compared) {
-            let load = runs::load(system, Kind::Ipc(spec), spec.pairs, duration);
+            let shares = series == DBOS_ONE_CONNECTION;
+            let shape = if shares { Shape::FanOutShared } else { shape };
+            let load = runs::load(
+                system,
+                Kind::Ipc(Spec { shape, ..spec }),
+                spec.pairs,
+                duration,
+            );
             let point = runs::point(series, x, load, 0).labelled(&label);
             points.push(runs::alone(runs::over(transport, point)));
         }
     }
     let ours = format!(
         "The paper's cases, on one node with memory durability. A round ends when all replies have \
-         arrived, and a run lasts {} s. The node is paused while a peer runs. gRPC is tonic, with \
-         unary calls unless a series names a stream. NATS core shows what a broker reaches that \
-         stores nothing. The checks use TCP on both sides, as the paper does.",
+         arrived, and a run lasts {} s. Each receiver is a standing call. The node is paused \
+         while a peer runs. gRPC is tonic, with unary calls unless a series names a stream. NATS \
+         core shows what a broker reaches that stores nothing. The checks use TCP on both sides, \
+         as the paper does.",
         duration.as_secs_f64()
     );
     Plan::new(ours, points, 2)
@@ -290,13 +304,27 @@ fn batch(data: &Data<'_>) -> View {
 fn fan_out(data: &Data<'_>) -> View {
     let [rate, p50] =
         [Metric::Value, Metric::P50].map(|of| data.ratio_of(of, (DBOS, FORTY), (GRPC, FORTY)));
+    let shared = data.paired((DBOS_ONE_CONNECTION, FORTY), (GRPC, FORTY));
+    let summary = || {
+        Some(format!(
+            "{} gRPC's throughput with 40 receivers, at {} its median latency; {} its throughput \
+             if they share one connection. In DBOS's favour, a fan-out is one transaction per \
+             partition, not 40.",
+            times(rate)?,
+            times(p50)?,
+            times(Some(shared?.ratio))?,
+        ))
+    };
+    let mut rows = comparisons(data, ("Fan-out to 40", FORTY), &[GRPC, NATS]);
+    rows.push(Comparison {
+        topic: Topic::Messages,
+        load: "Fan-out to 40, 64 B, TCP, one connection for all receivers".into(),
+        against: GRPC.into(),
+        unit: "rounds/s",
+        paired: shared,
+    });
     View {
-        summary: times(rate).zip(times(p50)).map(|(rate, p50)| {
-            format!(
-                "{rate} gRPC's throughput with 40 receivers, at {p50} its median latency. In \
-                 DBOS's favour, a fan-out is one transaction per partition, not 40."
-            )
-        }),
+        summary: summary(),
         panels: panels(
             data,
             Shape::FanOut,
@@ -317,7 +345,7 @@ fn fan_out(data: &Data<'_>) -> View {
                 p50,
             ),
         ],
-        comparisons: comparisons(data, ("Fan-out to 40", FORTY), &[GRPC, NATS]),
+        comparisons: rows,
         ..View::default()
     }
 }

@@ -228,6 +228,17 @@ fn batches_are_judged_against_the_papers_stream_and_no_other_peer() {
 }
 
 #[test]
+fn a_shared_connection_is_shown_but_not_judged() {
+    let rate = |series: &str| match series {
+        messages::DBOS_ONE_CONNECTION => 900.0,
+        _ => 100.0,
+    };
+    let view = view(&messages::FAN_OUT, |series, _| (rate(series), 1));
+    assert_eq!(view.verdict(), Verdict::Not);
+    assert!(view.summary().contains("9 × its throughput if they share"));
+}
+
+#[test]
 fn messages_run_alone_for_two_seconds_and_stand_on_linear_axes() {
     for figure in [&messages::PING_PONG, &messages::BATCH, &messages::FAN_OUT] {
         for point in (figure.plan)(Scale::Default).points {

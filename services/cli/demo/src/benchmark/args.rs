@@ -65,7 +65,8 @@ pub struct BenchArgs {
     pub record_calls: bool,
     /// For ipc, fs, workflow and queue, the access pattern; --help lists them
     ///
-    /// For ipc: ping-pong (default), batch, fan-out, all-to-all, send-receive.
+    /// For ipc: ping-pong (default), batch, fan-out, fan-out-shared (a cluster's receivers share
+    /// one connection), all-to-all, send-receive.
     ///
     /// For fs: create (default), delete; write, read (one random block); write-1x20, write-20x1,
     /// read-1x20, read-20x1 (files x random blocks); seq-write, seq-read (parallel files);

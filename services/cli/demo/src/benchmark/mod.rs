@@ -246,20 +246,15 @@ fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
 
 /// Who gives an option expects something of it: one that would change nothing is an error.
 fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
-    use files::Shape as File;
     use messages::Shape;
     let round = match kind {
         Some(Kind::Ipc(spec)) => Some(spec.shape),
         _ => None,
     };
+    let many = [Shape::FanOut, Shape::FanOutShared, Shape::AllToAll];
+    let has_receivers = round.is_some_and(|shape| many.contains(&shape));
     let blocks = matches!(kind, Some(Kind::Fs { shape, .. }) if shape.has_blocks());
-    let reads = matches!(
-        kind,
-        Some(Kind::Fs {
-            shape: File::Read | File::Read1x20 | File::Read20x1 | File::SeqRead,
-            ..
-        })
-    );
+    let reads = kind.is_some_and(reads_files);
     let (ipc, fs) = (round.is_some(), args.kind == BenchKind::Fs);
     let txn = args.kind == BenchKind::Txn;
     let workflow = args.kind == BenchKind::Workflow;
@@ -278,7 +273,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
         "pairs" => ipc && round != Some(Shape::SendReceive),
-        "receivers" => idle || matches!(round, Some(Shape::FanOut | Shape::AllToAll)),
+        "receivers" => idle || has_receivers,
         "steps" => args.kind == BenchKind::Compute,
         "accounts" => txn || args.kind == BenchKind::Read,
         "connections" => !workflow && peer.is_none_or(|name| name.starts_with("etcd")),
@@ -312,6 +307,17 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn reads_files(kind: &Kind) -> bool {
+    use files::Shape::{Read, Read1x20, Read20x1, SeqRead};
+    matches!(
+        kind,
+        Kind::Fs {
+            shape: Read | Read1x20 | Read20x1 | SeqRead,
+            ..
+        }
+    )
 }
 
 fn without_effect(flag: &str) -> Failure {
