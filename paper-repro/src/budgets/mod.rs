@@ -148,6 +148,9 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
             // The tables and procedures are installed at full speed too.
             drop(installed(&home, rows).await?);
             let mut node = home.start_under_callgrind().await?;
+            if has_pgbench(rows) {
+                node.await_first_scan().await?;
+            }
             for (row, [wakeups, syncs]) in rows.iter().zip(others) {
                 let counted = instructions(&home, &mut node, row, args).await;
                 report(row, [counted.context(row.name)?, wakeups, syncs])?;
@@ -158,10 +161,14 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
     Ok(within_bounds)
 }
 
+fn has_pgbench(rows: &[&Row]) -> bool {
+    rows.iter().any(|row| matches!(row.work, Work::Pgbench(_)))
+}
+
 /// Starts the node, and creates the tables and procedures that `rows` need.
 async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Node> {
     let node = home.start().await?;
-    if rows.iter().any(|row| matches!(row.work, Work::Pgbench(_))) {
+    if has_pgbench(rows) {
         // Keys that are added afterwards would leave old tables for the node to reclaim.
         pgbench::initialise(&home.url, "--init-steps=dtpG")?;
     }

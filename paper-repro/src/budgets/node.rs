@@ -19,6 +19,11 @@ use crate::systems::Durability;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// So long after its start, a node scans its stores for garbage once.
+const FIRST_SCAN: Duration = Duration::from_secs(10);
+const SCAN_SECONDS_MAX: u32 = 30;
+/// An idle node uses less of a core, also under callgrind.
+const IDLE_SHARE_MAX: f64 = 0.15;
 const POLL: Duration = Duration::from_millis(20);
 /// `dbos cluster up` serves metrics this many ports above SQL.
 const METRICS_PORT_OFFSET: u16 = 150;
@@ -175,6 +180,23 @@ impl Node {
     /// The profile that this call of [`Node::instructions`] has ended, from 1.
     pub fn profile(&self, number: u32) -> PathBuf {
         self.folder.join(format!("profile.{number}"))
+    }
+
+    /// Waits until a node that has just started has scanned its stores. With large tables, that scan
+    /// takes more instructions than a whole series.
+    pub async fn await_first_scan(&self) -> anyhow::Result<()> {
+        let process = procfs::process::Process::new(self.child.id().try_into()?)?;
+        let ticks = || process.stat().map(|stat| stat.utime + stat.stime);
+        tokio::time::sleep(FIRST_SCAN).await;
+        for _ in 0..SCAN_SECONDS_MAX {
+            let before = ticks()?;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let share = (ticks()? - before) as f64 / procfs::ticks_per_second() as f64;
+            if share < IDLE_SHARE_MAX {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// How often the node's threads have gone to sleep, and so had to be woken.
