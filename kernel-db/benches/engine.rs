@@ -178,6 +178,7 @@ impl Engine {
         let id = self.next_id;
         self.step(Input::Request(Request {
             id,
+            awaits_from: 0,
             task: Task::Run(txn),
             session,
             seen: 0,

@@ -20,7 +20,7 @@
 //!    for the partition's leader. If that is on another node, `Peers::call_leader` (`peers/mod.rs`)
 //!    sends the statement there. That node's `Parts::call` (`parts/peer_calls.rs`) passes it to
 //!    `Gateway::run_forwarded`, which plans it again.
-//! 6. On the leader's node, `EventLoop::submit_placed` (`event_loop/mod.rs`) puts the request into
+//! 6. On the leader's node, `EventLoop::request` (`event_loop/mod.rs`) puts the request into
 //!    the inbox of the loop that owns the partition.
 //! 7. `EventLoop::turn` (`event_loop/turn.rs`) passes each input to `Replica::step` of
 //!    `kernel-replication`. The replica runs the statement on its overlay and holds the response.

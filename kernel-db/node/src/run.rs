@@ -90,7 +90,7 @@ async fn node<F, L>(
     preflight: Option<Preflight>,
 ) -> Result<Stopped>
 where
-    F: Future<Output = ()>,
+    F: Future<Output = ()> + 'static,
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 {
     let own = config.own()?.clone();
@@ -138,10 +138,7 @@ where
     }
     let cores = loops.count();
     tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, cores, "node started");
-    let stopped = tokio::select! {
-        () = shutdown => Stopped::Shutdown,
-        () = loops.restart.due.cancelled() => Stopped::Restart,
-    };
+    let stopped = until_stopped(shutdown, loops.restart.due.clone()).await?;
     tracing::info!("stopping");
     stop.cancel();
     recorder.stop().await;
@@ -151,6 +148,20 @@ where
     drop(threads);
     tracing::info!("stopped");
     Ok(stopped)
+}
+
+/// Waits in a task of its own, because the runtime polls the main future at every wake-up.
+async fn until_stopped(
+    shutdown: impl Future<Output = ()> + 'static,
+    restart: CancellationToken,
+) -> Result<Stopped> {
+    let waiting = tokio::task::spawn_local(async move {
+        tokio::select! {
+            () = shutdown => Stopped::Shutdown,
+            () = restart.cancelled() => Stopped::Restart,
+        }
+    });
+    (waiting.await).map_err(|e| Error::internal(format!("cannot wait for a shutdown: {e}")))
 }
 
 /// On a secure node, requires logins of the clients and starts to watch the certificates.

@@ -61,5 +61,5 @@ pub use local_users::check_local_user;
 pub use login::Security;
 pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};
-pub use settings::SERVER_VERSION;
+pub use settings::{SERVER_VERSION, WINDOW};
 pub use standing::{Registration, StandingCall, StandingStart, cannot_stand, has_rows};

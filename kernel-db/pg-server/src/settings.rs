@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel_base::error::Result;
+use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::{
     Definition, IS_SUPERUSER, LISTENING, ROLE, SESSION_AUTHORIZATION, SETTINGS_MAX, TEMPORARY,
     check, definition, definitions, is_custom, too_many, unrecognized,
@@ -21,6 +22,10 @@ pub const REQUEST: &str = "dbos.request";
 pub const NEW_REQUEST: &str = "dbos.new_request";
 /// Setting that shows the client's session (I11); given by startup options only.
 pub const SESSION: &str = "dbos.session";
+
+/// A client that sets this to W awaits no id below N - W + 1 when it sends request N. It is a custom
+/// setting, which older nodes accept and ignore.
+pub const WINDOW: &str = "dbos_client.window";
 
 /// By lower-case name.
 type Values = BTreeMap<String, String>;
@@ -81,6 +86,11 @@ impl Settings {
         local: bool,
     ) -> Result<Option<Changed>> {
         let key = name.to_lowercase();
+        if let Some(value) = value.as_deref().filter(|_| key == WINDOW)
+            && !matches!(value.parse::<u64>(), Ok(1..=1024))
+        {
+            return Err(invalid_setting(WINDOW, value).hint("use an integer from 1 to 1024"));
+        }
         let before = self.values.get(&key).cloned();
         if before.is_none() && self.values.len() >= SETTINGS_MAX {
             return Err(too_many());

@@ -24,13 +24,13 @@ use self::shrink::Shrink;
 use super::files::{remove_file, sync_dir};
 use super::filled::{self, FilledFiles, Filler};
 use super::format::{Identity, io_error, open_directory, storage_error};
-use super::log::{LogStore, LogWrite, check_contiguous};
+use super::log::{Appended, LogStore, LogWrite, check_contiguous};
 use super::log_file::{self, QUEUES};
 use super::memory_log::missing_entries;
 use super::recovery::recover;
 use super::spare_files;
 use super::synced::{self, Synced, SyncedFiles};
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 const HARD_STATE: &[u8] = b"hard_state";
 /// Big endian, eight bytes.
@@ -65,7 +65,8 @@ impl Default for EngineLogOptions {
 /// See the module's description. `F` is how files are reached: tests break it.
 pub struct EngineLog<F: FileSystem = FilledFiles> {
     engine: Engine<SyncedFiles<F>, FilePipeLog<SyncedFiles<F>>>,
-    synced: Arc<Synced>,
+    files: Arc<SyncedFiles<F>>,
+    file_bytes: u64,
     /// Files that raft-engine ignored when it opened the log: see `find_orphans`.
     orphans: Vec<PathBuf>,
     /// Told what is appended.
@@ -109,12 +110,6 @@ impl EngineLog {
     pub fn is_next_ready(&self) -> bool {
         self.filler.as_ref().is_some_and(|filler| filler.is_ready())
     }
-
-    /// Of the newest file.
-    #[cfg(test)]
-    pub fn synced_bytes(&self) -> usize {
-        self.synced.bytes()
-    }
 }
 
 impl<F: FileSystem> EngineLog<F> {
@@ -140,13 +135,11 @@ impl<F: FileSystem> EngineLog<F> {
             ..Config::default()
         };
         let synced = Arc::new(Synced::open(&dir.join("synced"), identity)?);
-        let files = Arc::new(SyncedFiles {
-            files,
-            synced: Arc::clone(&synced),
-        });
+        let files = Arc::new(SyncedFiles::new(files, synced));
         recover(&files, &files_dir)?;
         spare_files::recover(&files_dir)?;
-        let engine = Engine::open_with_file_system(config, files).map_err(engine_error)?;
+        let engine =
+            Engine::open_with_file_system(config, Arc::clone(&files)).map_err(engine_error)?;
         // raft-engine does not sync the name of the first file of a queue.
         sync_dir(&files_dir)?;
         sync_dir(dir)?;
@@ -156,12 +149,19 @@ impl<F: FileSystem> EngineLog<F> {
         let orphans = find_orphans(&files_dir, QUEUES.map(|queue| engine.file_span(queue).0))?;
         Ok(Self {
             engine,
-            synced,
+            files,
+            file_bytes: options.file_bytes,
             orphans,
             filler: None,
             batch: AtomicCell::default(),
             shrink: Shrink::new(files_dir, options),
         })
+    }
+
+    /// Of the newest file.
+    #[cfg(test)]
+    pub fn synced_bytes(&self) -> usize {
+        self.files.synced.bytes()
     }
 
     /// The sequence number of the oldest file of each queue. Only a purge changes it.
@@ -238,7 +238,7 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         }
         // raft-engine skips empty batches, their fdatasync included.
         let empty = (sync && batch.is_empty()).then(Vec::new);
-        if let Some(place) = self.synced.news().or(empty) {
+        if let Some(place) = self.files.synced.news().or(empty) {
             batch
                 .put(NODE_REGION, synced::KEY.to_vec(), place)
                 .map_err(engine_error)?;
@@ -247,6 +247,23 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         self.batch.store(Some(batch));
         self.note_appended(bytes);
         Ok(())
+    }
+
+    fn try_append(&self, writes: &mut Vec<LogWrite>) -> Result<Appended> {
+        // raft-engine would begin the next file first, with three syncs under its lock.
+        if self.files.newest_bytes() >= self.file_bytes {
+            return Ok(Appended::Refused);
+        }
+        self.append(std::mem::take(writes), false)?;
+        Ok(Appended::Done)
+    }
+
+    /// raft-engine's own sync holds the lock of its appends, so this one bypasses it. Older files
+    /// were synced when they were closed.
+    fn sync(&self) -> Result<()> {
+        self.files.sync_newest().map_err(|error| {
+            Error::new(sqlstate::IO_ERROR, format!("cannot sync the log: {error}"))
+        })
     }
 
     fn load(&self, group: u32) -> Result<(u64, u64, HardState)> {
@@ -367,6 +384,6 @@ fn fill_files(dir: &Path, file_bytes: u64) -> Result<()> {
     }
 }
 
-fn engine_error(error: raft_engine::Error) -> kernel_base::error::Error {
+fn engine_error(error: raft_engine::Error) -> Error {
     storage_error(&format!("log store: {error}"))
 }

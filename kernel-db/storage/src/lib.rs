@@ -17,6 +17,9 @@ mod log_tests;
 pub mod memory;
 mod memory_image;
 mod memory_log;
+pub mod overflow;
+#[cfg(test)]
+mod overflow_tests;
 mod padded;
 #[cfg(test)]
 mod purge_tests;
@@ -37,7 +40,7 @@ mod synced;
 mod synced_tests;
 pub mod transfer;
 
-pub use log::{LogStore, LogWrite};
+pub use log::{Appended, LogStore, LogWrite};
 pub use state::{
     AppliedEntry, Checkpoint, Ended, Op, PURGE_KEY, SESSION_RING, Section, SessionRecord,
     StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,

@@ -17,11 +17,35 @@ pub struct LogWrite {
     pub member: Option<u64>,
 }
 
+/// The result of [`LogStore::try_append`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Appended {
+    Done,
+    /// As durable as `Done`. Another thread must call [`LogStore::catch_up`] soon.
+    Deferred,
+    /// Nothing was written, because the append would have had to wait.
+    Refused,
+}
+
 /// The log of every group of one node. A group's writes come one after another, from the log writer
 /// or from the event loop.
 pub trait LogStore: Send + Sync + 'static {
     /// Appends all of `writes` atomically per group; returns after write(2), and after fdatasync if `sync`.
     fn append(&self, writes: Vec<LogWrite>, sync: bool) -> Result<()>;
+    /// As `append` without a sync, but it never waits for a sync either. It empties `writes` unless
+    /// it refuses them.
+    fn try_append(&self, writes: &mut Vec<LogWrite>) -> Result<Appended> {
+        self.append(std::mem::take(writes), false)?;
+        Ok(Appended::Done)
+    }
+    /// Completes the appends that were deferred. It may wait for a sync.
+    fn catch_up(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Makes all earlier appends durable. `try_append` continues meanwhile.
+    fn sync(&self) -> Result<()> {
+        self.append(Vec::new(), true)
+    }
     /// First and last index held ((1, 0) when nothing was ever appended) and the last hard state.
     fn load(&self, group: u32) -> Result<(u64, u64, HardState)>;
     /// The newest `LogWrite::member` of the group, if there was any; no reset forgets it.

@@ -105,6 +105,14 @@ impl Image {
             self.sessions
                 .insert(place, (record.number, record.reply.clone()));
         }
+        for &(session, below) in &entry.released {
+            let ring = self
+                .sessions
+                .range_mut((session, 0)..(session, SESSION_RING));
+            for (_, (_, reply)) in ring.filter(|(_, (number, _))| *number < below) {
+                *reply = Bytes::new();
+            }
+        }
         for session in &entry.evicted {
             self.sessions.retain(|(of, _), _| of != session);
             self.evicted.insert(*session, ());

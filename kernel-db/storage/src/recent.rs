@@ -7,11 +7,11 @@
 //! What holds: `absent` rows are not in RocksDB; the history is in order of its ends: nearly as it comes, since entries
 //! are, and only changes of settled transactions are older than the entries that carry them.
 
-use std::collections::HashMap;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use foldhash::HashMap;
 
 use super::gaps::Gaps;
 use super::rocks::sizes::Growth;
@@ -87,6 +87,8 @@ pub(super) struct Recent {
     history: Vec<Past>,
     /// By session and place in its ring.
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
+    /// By session, the lowest id in `sessions` that may still have its response.
+    unreleased: HashMap<u128, u64>,
     bytes: usize,
     superseded: Superseded,
     growth: Growth,
@@ -205,7 +207,37 @@ impl Recent {
         true
     }
 
+    /// Takes RocksDB's version of a row that is about to be written, unless a newer one is here.
+    pub(super) fn learn(&mut self, key: &Bytes, row: &Versioned) {
+        if let Entry::Vacant(slot) = self.current.entry(SortKey::new(key.clone())) {
+            slot.insert(Slot {
+                row: Some(row.clone()),
+                absent: false,
+            });
+            self.superseded.add(key, row, true);
+            self.bytes += ROW_OVERHEAD + row.value.len();
+        }
+    }
+
+    /// Erases the responses of ids below `below`, so that only their ids reach RocksDB. They still
+    /// count in `bytes`, because rows may share the memory of their log entry.
+    pub(super) fn release(&mut self, session: u128, below: u64) {
+        let Some(lowest) = self.unreleased.get_mut(&session) else {
+            return;
+        };
+        for number in below.saturating_sub(SESSION_RING).max(*lowest)..below {
+            if let Some((held, reply)) = self.sessions.get_mut(&(session, number % SESSION_RING))
+                && *held < below
+            {
+                *reply = Bytes::new();
+            }
+        }
+        *lowest = below.max(*lowest);
+    }
+
     pub(super) fn keep_reply(&mut self, record: &SessionRecord) {
+        let lowest = self.unreleased.entry(record.session).or_insert(u64::MAX);
+        *lowest = record.number.min(*lowest);
         self.bytes += record.reply.len();
         let place = (record.session, record.number % SESSION_RING);
         let kept = (record.number, record.reply.clone());
@@ -352,6 +384,42 @@ mod tests {
         write(&mut recent, b"k", Some(b"new"), 6);
         write(&mut recent, b"k", None, 7);
         assert_eq!(recent.get(b"k"), Some(&None));
+    }
+
+    #[test]
+    fn i11_a_released_response_leaves_only_its_id() {
+        let mut recent = Recent::default();
+        for (session, number) in [(7, 1), (7, 2), (7, 900), (8, 1), (7, 1500)] {
+            let reply = Bytes::from_static(b"rows");
+            recent.keep_reply(&SessionRecord {
+                session,
+                number,
+                reply,
+            });
+        }
+        recent.release(7, 2);
+        let held = |recent: &Recent, session, number| {
+            let (held, reply) = recent.reply(session, number).unwrap();
+            (*held, reply.len())
+        };
+        assert_eq!((held(&recent, 7, 1), held(&recent, 7, 2)), ((1, 0), (2, 4)));
+        recent.release(7, 1500);
+        assert_eq!(held(&recent, 7, 2), (2, 0));
+        assert_eq!(held(&recent, 7, 900), (900, 0));
+        assert_eq!(held(&recent, 7, 1500), (1500, 4));
+        assert_eq!(held(&recent, 8, 1), (1, 4));
+    }
+
+    #[test]
+    fn an_old_version_from_the_entry_needs_no_lookup_and_hides_no_newer_one() {
+        let mut recent = Recent::default();
+        let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"old"));
+        let old = Versioned { ts: 1, value };
+        recent.learn(&key, &old);
+        assert!(recent.write(&key, None, (5, true), None));
+        recent.learn(&key, &old);
+        assert_eq!(recent.get(b"k"), Some(&None));
+        assert_eq!(recent.ended_after(0)[0].row, old);
     }
 
     #[test]

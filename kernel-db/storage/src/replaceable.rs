@@ -406,6 +406,10 @@ impl StateStore for ReplaceableState {
         self.held().state.durable_index()
     }
 
+    fn cold_ts(&self) -> u64 {
+        self.held().state.cold_ts()
+    }
+
     fn flush(&self) -> Result<()> {
         self.held().state.flush()
     }

@@ -89,6 +89,11 @@ pub struct AppliedEntry {
     /// Changes with timestamps of their own; no key is in two of them, or in `ops` too.
     pub sections: Vec<Section>,
     pub sessions: Vec<SessionRecord>,
+    /// Sessions, each with the oldest request id that its client still awaits. The store may erase
+    /// the responses of older ids. It keeps the ids, so those requests never run again (I11).
+    pub released: Vec<(u128, u64)>,
+    /// Some of the versions that the entry overwrites or deletes. They spare the store a lookup.
+    pub replaced: Vec<(Bytes, Versioned)>,
     /// Sessions forgotten by this entry; a later request under one is an error, never a second execution.
     pub evicted: Vec<u128>,
     /// The group's members from this entry on, as raft-rs encodes its `ConfState`.
@@ -257,11 +262,16 @@ pub trait StateStore: StateSnapshot + 'static {
     fn meta(&self) -> StateMeta;
     /// Applied index that survives a crash: what was flushed.
     fn durable_index(&self) -> u64;
+    /// `apply` would have to read a version up to this timestamp from the disk, to keep it as
+    /// history. 0 if it reads none.
+    fn cold_ts(&self) -> u64 {
+        0
+    }
     /// Makes everything applied durable.
     fn flush(&self) -> Result<()>;
     /// Each session and the highest number of its applied requests, in order of sessions.
     fn newest_requests(&self) -> Result<Vec<(u128, u64)>>;
-    /// What is kept of one request; none if that is not applied.
+    /// What is kept of one request; none if that is not applied. It is empty if it was erased.
     fn reply(&self, session: u128, number: u64) -> Result<Option<Bytes>>;
     /// All session records, in no particular order.
     fn replies(&self) -> Result<Vec<SessionRecord>>;

@@ -17,8 +17,8 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 use raft_engine::internals::{FileId, FileNameExt, LogQueue};
@@ -65,7 +65,8 @@ impl Place {
 
 /// What fdatasync has reached, for both queues of a log: records as they are appended, and old ones that were written anew.
 pub struct Synced {
-    file: File,
+    /// Locked before `places`, which appends need and which is therefore never held during I/O.
+    file: Mutex<File>,
     /// Of the checksums: a copy of another log's records says nothing.
     seed: u64,
     places: Mutex<Places>,
@@ -96,7 +97,7 @@ impl Synced {
             *place = Place::decode(bytes, seed).unwrap_or_default();
         }
         Ok(Self {
-            file,
+            file: Mutex::new(file),
             seed,
             places: Mutex::new(places),
         })
@@ -159,13 +160,17 @@ impl Synced {
             file: id.seq,
             offset,
         };
+        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        // A background sync of the previous file may return after the switch to the next.
+        let place = place.max(places.reached[id.queue as usize]);
         places.reached[id.queue as usize] = place;
+        drop(places);
         let at = id.queue as u64 * PLACE_BYTES as u64;
-        self.file.write_all_at(&place.encode(self.seed), at)?;
+        file.write_all_at(&place.encode(self.seed), at)?;
         // No later record tells of these; the files that they were taken from go next.
         if id.queue == LogQueue::Rewrite {
-            self.file.sync_data()?;
+            file.sync_data()?;
         }
         Ok(())
     }
@@ -190,9 +195,11 @@ fn lost(path: &Path, offset: u64) -> io::Error {
 }
 
 /// `files`, with what fdatasync reaches noted in `synced`, and nothing cut off that it had reached.
-pub struct SyncedFiles<F> {
-    pub files: Arc<F>,
+pub struct SyncedFiles<F: FileSystem> {
+    files: Arc<F>,
     pub synced: Arc<Synced>,
+    /// The file that appends go to.
+    newest: Mutex<Option<Arc<SyncedHandle<F>>>>,
 }
 
 pub struct SyncedHandle<F: FileSystem> {
@@ -205,8 +212,9 @@ pub struct SyncedHandle<F: FileSystem> {
     finished: bool,
     /// Where the writer is.
     written: AtomicU64,
-    /// An fdatasync has failed. A later one could succeed without writing the same pages.
-    sync_failed: AtomicBool,
+    /// An fdatasync has failed. A later one could succeed without writing the same pages. It is
+    /// locked during a sync, because Linux reports a failure to only one of two concurrent calls.
+    sync_failed: Mutex<bool>,
 }
 
 impl<F: FileSystem> Handle for SyncedHandle<F> {
@@ -238,13 +246,13 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let written = self.written.load(Ordering::Acquire);
-        if self.sync_failed.load(Ordering::Acquire) {
+        let mut failed = (self.sync_failed.lock()).unwrap_or_else(PoisonError::into_inner);
+        if *failed {
             return Err(io::Error::other("an earlier fdatasync of this file failed"));
         }
-        self.real
-            .sync()
-            .inspect_err(|_| self.sync_failed.store(true, Ordering::Release))?;
+        // Before the sync, which may not cover what is appended meanwhile.
+        let written = self.written.load(Ordering::Acquire);
+        self.real.sync().inspect_err(|_| *failed = true)?;
         if let Some(id) = self.id
             && let Err(error) = self.synced.reach(id, written)
         {
@@ -256,6 +264,30 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
 }
 
 impl<F: FileSystem> SyncedFiles<F> {
+    pub fn new(files: Arc<F>, synced: Arc<Synced>) -> Self {
+        Self {
+            files,
+            synced,
+            newest: Mutex::new(None),
+        }
+    }
+
+    /// The bytes written to the file that appends go to.
+    pub fn newest_bytes(&self) -> u64 {
+        let newest = self.lock_newest();
+        (newest.as_ref()).map_or(0, |handle| handle.written.load(Ordering::Acquire))
+    }
+
+    /// Syncs the file that appends go to, while they continue.
+    pub fn sync_newest(&self) -> io::Result<()> {
+        let newest = self.lock_newest().clone();
+        newest.map_or(Ok(()), |handle| handle.sync())
+    }
+
+    fn lock_newest(&self) -> MutexGuard<'_, Option<Arc<SyncedHandle<F>>>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn handle(&self, real: F::Handle, path: &Path, finished: bool) -> SyncedHandle<F> {
         let name = path.file_name().and_then(|name| name.to_str());
         SyncedHandle {
@@ -265,7 +297,7 @@ impl<F: FileSystem> SyncedFiles<F> {
             id: name.and_then(FileId::parse_file_name),
             finished,
             written: AtomicU64::new(0),
-            sync_failed: AtomicBool::new(false),
+            sync_failed: Mutex::new(false),
         }
     }
 }
@@ -318,10 +350,11 @@ impl<F: FileSystem> FileSystem for SyncedFiles<F> {
     }
 
     fn new_writer(&self, handle: Arc<Self::Handle>) -> io::Result<Self::Writer> {
-        Ok(SyncedWriter {
-            real: self.files.new_writer(Arc::clone(&handle.real))?,
-            handle,
-        })
+        let real = self.files.new_writer(Arc::clone(&handle.real))?;
+        if handle.id.is_some_and(|id| id.queue == LogQueue::Append) {
+            *self.lock_newest() = Some(Arc::clone(&handle));
+        }
+        Ok(SyncedWriter { real, handle })
     }
 }
 

@@ -13,7 +13,8 @@ use crate::free_ports;
 /// A temporary directory with `ID.toml` for each node. A node keeps its data in `ID/` and its trace
 /// in `ID.log`. The directory is removed on drop, unless the test has failed.
 ///
-/// Nodes have the default settings, except that they do not preallocate log files.
+/// Nodes have the default settings, except that they do not preallocate log files. A single
+/// node has two event loops, so that tests cover several loops on any machine.
 pub struct Configs {
     dir: TempDir,
     nodes: u64,
@@ -40,6 +41,9 @@ impl Configs {
             );
             fs::write(configs.path(id), text).expect("a configuration file");
             configs.route(id, |peer| configs.peer(peer));
+        }
+        if nodes == 1 {
+            configs.set(1, "cores = 2");
         }
         configs
     }

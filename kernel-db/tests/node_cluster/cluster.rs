@@ -23,6 +23,8 @@ const STEADY_TICKS: u64 = 60;
 
 /// A file beside the configuration: while it is there, fdatasync of the node's log fails.
 pub const SYNC_FAILS: &str = "sync-fails";
+/// While this file is there, fdatasync of the node's log does not return.
+pub const SYNC_HANGS: &str = "sync-hangs";
 /// With a node's number behind it: while it is there, whoever reads that node's log panics.
 pub const READ_PANICS: &str = "read-panics-";
 
@@ -35,6 +37,7 @@ fn node_process() {
     let config = NodeConfig::load(&path).unwrap();
     let disk = Arc::new(BreakableDisk {
         broken: path.with_file_name(SYNC_FAILS),
+        hangs: path.with_file_name(SYNC_HANGS),
         panics: path.with_file_name(format!("{READ_PANICS}{}", config.node_id)),
     });
     let open_log = move |dir: &Path, identity| -> kernel_db::Result<Arc<dyn LogStore>> {

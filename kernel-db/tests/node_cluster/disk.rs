@@ -1,4 +1,4 @@
-//! A disk whose fdatasync fails, or whose reader panics, while a file is there; all else is the real thing.
+//! A disk whose fdatasync fails or hangs, or whose reader panics, while a file is there; all else is the real thing.
 
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
@@ -10,12 +10,14 @@ type RealHandle = <DefaultFileSystem as FileSystem>::Handle;
 
 pub struct BreakableDisk {
     pub broken: PathBuf,
+    pub hangs: PathBuf,
     pub panics: PathBuf,
 }
 
 pub struct BreakableHandle {
     real: Arc<RealHandle>,
     broken: PathBuf,
+    hangs: PathBuf,
 }
 
 impl Handle for BreakableHandle {
@@ -31,6 +33,9 @@ impl Handle for BreakableHandle {
         if self.broken.exists() {
             return Err(Error::other("injected: fdatasync failed"));
         }
+        while self.hangs.exists() {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
         self.real.sync()
     }
 }
@@ -40,6 +45,7 @@ impl BreakableDisk {
         BreakableHandle {
             real: Arc::new(real),
             broken: self.broken.clone(),
+            hangs: self.hangs.clone(),
         }
     }
 }

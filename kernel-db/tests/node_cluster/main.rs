@@ -7,6 +7,7 @@ mod blocks;
 mod cancel;
 mod clocks;
 mod cluster;
+mod commit_path;
 mod connections;
 mod cores;
 mod databases;

@@ -25,6 +25,7 @@ use crate::error::{Class, Error};
 use crate::retry::{Failure, classify};
 use crate::target::Endpoint;
 use crate::transport::{Connected, Transport};
+use crate::window::{self, Window};
 
 /// Prepared statements kept by a connection; a program with more texts than this prepares them again.
 const STATEMENTS_MAX: usize = 1024;
@@ -63,6 +64,8 @@ pub struct Connection {
     statements: Mutex<HashMap<Box<str>, Arc<Prepared>>>,
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
+    /// Locked after `next`. `None` if the server does not know the setting.
+    window: Mutex<Option<Window>>,
     retired: AtomicBool,
     flushes_last: AtomicBool,
     driver: tokio::task::AbortHandle,
@@ -110,6 +113,7 @@ impl Connection {
             session: session.map(|s| s.id),
             statements: Mutex::default(),
             next: Mutex::new(session.map(|s| s.next)),
+            window: Mutex::new(Some(Window::new())),
             retired: AtomicBool::new(false),
             flushes_last: AtomicBool::new(false),
             driver: driver.abort_handle(),
@@ -238,15 +242,17 @@ impl Connection {
     }
 
     /// Runs a statement as request `number` of this connection's session; `again` if it may have been sent before.
+    /// The session awaits no request before `oldest`.
     pub async fn call(
         &self,
         (number, again): (u64, bool),
+        oldest: u64,
         prepared: &Prepared,
         params: Params<'_>,
         sent: &AtomicBool,
     ) -> Result<Vec<Row>, Failure> {
         let mut query = pin!(self.client.query(&prepared.statement, params));
-        let (mut set, mut show) = (None, None);
+        let (mut resize, mut set, mut show) = (None, None, None);
         let mut polls = 0_u64;
         let result = poll_fn(|cx| {
             polls += 1;
@@ -254,6 +260,8 @@ impl Connection {
                 return query.as_mut().poll(cx);
             }
             let mut next = lock(&self.next);
+            let size = (lock(&self.window).as_mut()).and_then(|w| w.admit(number, oldest));
+            resize = size.and_then(|size| begin(self.set(window::SETTING, size), cx));
             // I11: the number and the request go onto the wire in one step, or the server would count differently.
             if again {
                 set = begin(self.set("dbos.request", number), cx);
@@ -272,6 +280,11 @@ impl Connection {
             first
         })
         .await;
+        if let Some(resize) = resize
+            && let Err(error) = resize.await
+        {
+            self.give_up_window(&error);
+        }
         // The answer to the SET came before the query's. A server that refuses it is not to be given numbers.
         if let Some(set) = set
             && set.await.is_err()
@@ -287,7 +300,17 @@ impl Connection {
         result.map_err(|error| self.failure(&error, polls == 1))
     }
 
-    /// Tells the server the number of the next request.
+    /// Release 46ffae7 does not know the setting. After any other error the server's window may be
+    /// too narrow, so the connection takes no further calls.
+    fn give_up_window(&self, error: &tokio_postgres::Error) {
+        if error.code().map(|state| state.code()) == Some(sqlstate::UNDEFINED_OBJECT) {
+            *lock(&self.window) = None;
+        } else {
+            self.retire();
+        }
+    }
+
+    /// Sets the number of the next request, or the window.
     async fn set(&self, setting: &'static str, number: u64) -> Result<(), tokio_postgres::Error> {
         let set = format!("SET {setting} TO {number}");
         self.client.batch_execute(&set).await

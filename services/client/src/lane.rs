@@ -220,7 +220,8 @@ impl Lane {
         sent: &AtomicBool,
     ) -> Result<Vec<Row>, Failure> {
         let again = std::mem::replace(&mut ticket.used, true);
-        let call = connection.call((ticket.number, again), prepared, params, sent);
+        let oldest = lock(&ticket.session.numbers).oldest();
+        let call = connection.call((ticket.number, again), oldest, prepared, params, sent);
         match call.await {
             // I11: only a request that was never sent before may move to another session.
             Err(Failure::Answered(error)) if !again && is_about_session(&error) => {

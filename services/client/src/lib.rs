@@ -45,6 +45,7 @@ mod target;
 #[doc(hidden)]
 pub mod testing;
 mod transport;
+mod window;
 
 pub use answer::Rows;
 pub use cache::{CacheStats, Kept};

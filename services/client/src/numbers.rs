@@ -43,11 +43,16 @@ impl Numbers {
 
     /// The outcome of a number in flight is known, or nobody waits for it any more.
     pub fn done(&mut self, number: u64) {
-        let oldest = self.next - self.known.len() as u64;
+        let oldest = self.oldest();
         self.known[(number - oldest) as usize] = true;
         while self.known.front() == Some(&true) {
             self.known.pop_front();
         }
+    }
+
+    /// The oldest number in flight, or the next one if there is none.
+    pub fn oldest(&self) -> u64 {
+        self.next - self.known.len() as u64
     }
 
     /// The number that will be given out next.

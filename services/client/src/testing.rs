@@ -152,6 +152,11 @@ impl LocalCluster {
         let nodes = nodes
             .and_then(|at| flags.get(at + 1)?.parse().ok())
             .unwrap_or(3);
+        // So that tests cover several event loops on any machine.
+        let mut flags = flags.to_vec();
+        if nodes == 1 && !flags.contains(&"--cores") {
+            flags.extend(["--cores", "2"]);
+        }
         // Tests run side by side, each in a home and on ports of its own.
         let port = crate::ports::free(PORTS);
         let name = format!("dbos-test-{}", uuid::Uuid::new_v4().simple());
@@ -165,7 +170,7 @@ impl LocalCluster {
         // Another process may take a port before the nodes bind it.
         let others = std::iter::repeat_with(|| crate::ports::free(PORTS));
         let ports = std::iter::once(port).chain(others.take(4));
-        cluster.port = cluster.launcher.up(flags, ports)?;
+        cluster.port = cluster.launcher.up(&flags, ports)?;
         Ok(cluster)
     }
 

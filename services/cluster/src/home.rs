@@ -445,7 +445,8 @@ impl ClusterSpec {
         }
         if self.machine.is_some() {
             // The default would divide this machine's cores among the nodes of all machines.
-            config.cores = (dbos_operation::machine::cpus() as u32).min(NodeConfig::CORES_MAX);
+            let cores = NodeConfig::default_cores(dbos_operation::machine::cpus() as u32);
+            config.cores = cores.min(NodeConfig::CORES_MAX);
         }
         config
     }

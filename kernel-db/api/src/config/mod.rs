@@ -46,6 +46,14 @@ impl NodeConfig {
     /// clients' Unix user.
     pub const OWNER_CHECK: &str = "owner-check 1";
 
+    /// How many of a machine's cores its nodes use by default. On a small machine, event loops on
+    /// all cores would compete with the clients, and add hand-overs between threads to their calls.
+    pub fn default_cores(machine: u32) -> u32 {
+        const SMALL_MACHINE_MAX: u32 = 8;
+        let spared = u32::from((2..=SMALL_MACHINE_MAX).contains(&machine));
+        machine - spared
+    }
+
     /// Whether the node encrypts and authenticates its connections, which `tls_dir` turns on.
     pub fn is_secure(&self) -> bool {
         !self.tls_dir.as_os_str().is_empty()
@@ -139,7 +147,8 @@ settings! {
     partitions: u32 = 4;
     /// Event loops of this node, up to 128. Each is a thread that runs its own share of the
     /// partitions, so there are never more loops than partitions. 0: the machine's processor cores,
-    /// divided by the number of nodes on it. The value may change between starts.
+    /// less one if it has at most 8, divided by the number of nodes on it. The value may change
+    /// between starts.
     cores: u32 = 0;
     /// Replicas of each partition: 1, 3 or 5, and at most the number of nodes. A partition is
     /// available while a majority of its replicas is running.

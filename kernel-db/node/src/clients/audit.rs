@@ -114,7 +114,7 @@ impl AuditLog {
                 }
                 expiry_due = Instant::now() + EXPIRY_INTERVAL;
             }
-            tokio::time::sleep(PAUSE).await;
+            crate::event_loop::pause(PAUSE).await;
         }
     }
 }

@@ -74,7 +74,7 @@ impl DataDir {
     /// and not synced is lost. Marks the directory as open until `stopped_cleanly`, if that is the durability now.
     pub fn system_went_down(&self, memory: bool) -> Result<bool> {
         let mark = self.path.join(OPEN_MARK);
-        let boot = std::fs::read_to_string(BOOT_ID).unwrap_or_default();
+        let boot = boot_id();
         let before = match std::fs::read_to_string(&mark) {
             Ok(before) => before,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
@@ -163,7 +163,7 @@ pub fn keep_topology(data_dir: &Path, topology: &Topology) -> Result<()> {
 /// is none.
 pub fn recovered(data_dir: &Path, memory: bool) -> Result<()> {
     let mark = data_dir.join(OPEN_MARK);
-    let boot = std::fs::read_to_string(BOOT_ID).unwrap_or_default();
+    let boot = boot_id();
     match std::fs::read_to_string(&mark) {
         Ok(before) if before == boot => Ok(()),
         Ok(_) if memory => write_durably(&mark, &boot),
@@ -309,6 +309,11 @@ pub fn io_error(what: &str, path: &Path, error: &std::io::Error) -> Error {
         _ => sqlstate::IO_ERROR,
     };
     Error::new(code, format!("cannot {what} {}: {error}", path.display()))
+}
+
+/// Identifies this boot of the operating system.
+pub fn boot_id() -> String {
+    std::fs::read_to_string(BOOT_ID).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
@@ -20,6 +21,7 @@ use kernel_replication::partition::{self, Replica, ReplicaConfig};
 use kernel_replication::raft::member_id;
 use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
+use kernel_storage::overflow::OverflowLog;
 use kernel_storage::rocks::RocksShared;
 use kernel_storage::{LogStore, LogWrite};
 
@@ -69,6 +71,7 @@ pub fn open(
     let number = u32::try_from(config.node_id)
         .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
+    let log = with_overflow(log, dir, &versions)?;
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
     let founds = known.is_none();
@@ -230,6 +233,7 @@ impl Storage {
         store.found(&voters)?;
         let replica_config = ReplicaConfig {
             unsent: Arc::clone(&self.loops.unsent),
+            protocol: self.loops.versions.shared_active(),
             ..replica_config(config, group, voters, self.tail_lost)
         };
         Replica::new(replica_config, Arc::clone(store), Arc::clone(log))
@@ -285,6 +289,18 @@ fn founders(config: &NodeConfig, group: u32) -> Vec<u64> {
 const LOG_BYTES_MIN: u64 = 128 << 20;
 /// More than that only as far as it is needed.
 const LOG_BYTES_MAX: u64 = 1 << 30;
+
+/// Adds the overflow file, which a program before protocol 14 would not replay.
+fn with_overflow(
+    log: Arc<dyn LogStore>,
+    dir: &DataDir,
+    versions: &StoredVersions,
+) -> Result<Arc<dyn LogStore>> {
+    let (path, active) = (dir.log().join("overflow"), versions.shared_active());
+    let is_allowed = move || active.load(Ordering::Acquire) >= 14;
+    let log = OverflowLog::open(log, &path, &super::datadir::boot_id(), is_allowed)?;
+    Ok(Arc::new(log))
+}
 
 /// The log store of a real node.
 pub fn open_log(config: &NodeConfig, dir: &Path, identity: Identity) -> Result<Arc<dyn LogStore>> {

@@ -193,8 +193,9 @@ fn loop_count(config: &NodeConfig, nodes: usize, machine: usize) -> usize {
         Ok(ip) if !ip.is_loopback() => config.nodes.iter().filter(|n| n.peer.ip() == ip).count(),
         _ => nodes,
     };
+    let shared = NodeConfig::default_cores(machine as u32) as usize;
     let wanted = match config.cores {
-        0 => (machine / nodes.max(1)).min(NodeConfig::CORES_MAX as usize),
+        0 => (shared / nodes.max(1)).min(NodeConfig::CORES_MAX as usize),
         cores => cores as usize,
     };
     wanted.clamp(1, config.partitions as usize)
@@ -226,7 +227,13 @@ mod tests {
             };
             loop_count(&config, nodes, machine)
         };
-        assert_eq!(count(0, 16, 1, 8), 8);
+        assert_eq!(count(0, 16, 1, 16), 16);
+        // A small machine keeps a core for the clients.
+        assert_eq!(count(0, 16, 1, 8), 7);
+        assert_eq!(count(0, 16, 1, 2), 1);
+        assert_eq!(count(0, 16, 1, 1), 1);
+        assert_eq!(count(0, 16, 3, 6), 1);
+        assert_eq!(count(2, 16, 1, 2), 2);
         assert_eq!(count(0, 16, 3, 8), 2);
         assert_eq!(count(0, 16, 3, 2), 1);
         assert_eq!(count(0, 4, 1, 8), 4);
@@ -236,10 +243,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_an_address_of_its_own_has_all_cores() {
+    fn a_node_with_an_address_of_its_own_does_not_share_the_machine() {
         let mut config = NodeConfig::default();
         config.nodes[0].peer = ([192, 0, 2, 1], 5540).into();
-        assert_eq!(loop_count(&config, 3, 4), 4);
+        assert_eq!(loop_count(&config, 3, 4), 3);
     }
 
     #[test]

@@ -11,15 +11,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::EventLoop;
 use super::handback::Handback;
+use super::metronome::{Metronome, pause};
 use crate::clock::wall_us;
 use crate::disk::datadir;
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::{Durability, NodeConfig};
+use kernel_base::error::Error;
 use kernel_replication::partition::apply::AppliedReport;
 use kernel_replication::partition::{Input, ReplicaStatus, Role};
 use kernel_storage::StateStore;
@@ -69,11 +71,15 @@ impl Maintenance {
 
     /// Ticks all groups, for ever; missed ticks are skipped.
     pub async fn tick(self: Rc<Self>) {
-        let mut interval = tokio::time::interval(Duration::from_millis(self.config.tick_ms));
-        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let Err(error) = self.send_ticks().await;
+        let message = format!("the timer of the event loop failed: {error}");
+        super::fatal(&Error::new(sqlstate::SYSTEM_ERROR, message));
+    }
+
+    async fn send_ticks(&self) -> std::io::Result<std::convert::Infallible> {
+        let metronome = Metronome::start(Duration::from_millis(self.config.tick_ms))?;
         let mut previous = thread_cpu_time();
         loop {
-            interval.tick().await;
             let now = thread_cpu_time();
             let longest = &self.event_loop.counters().tick_cpu_max;
             longest.set(longest.get().max(now.saturating_sub(previous)));
@@ -81,6 +87,7 @@ impl Maintenance {
             for &group in self.event_loop.groups().keys() {
                 self.event_loop.send(group, Input::Tick);
             }
+            metronome.tick().await?;
         }
     }
 
@@ -116,12 +123,9 @@ impl Maintenance {
     }
 
     async fn look(&self) {
-        let mut interval = tokio::time::interval(LOOK);
-        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let history_every = self.config.history_kept() / HISTORY_STEPS;
         let mut history_at = Instant::now() + history_every;
         loop {
-            interval.tick().await;
             self.drift();
             self.retire_damaged();
             self.withdraw();
@@ -132,6 +136,7 @@ impl Maintenance {
                 history_at = Instant::now() + history_every;
                 self.forget();
             }
+            pause(LOOK).await;
         }
     }
 
@@ -205,7 +210,7 @@ impl Maintenance {
     /// from the clients.
     async fn flush(&self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            pause(LOOK).await;
             for number in self.due() {
                 let started = Instant::now();
                 self.flush_group(number).await;

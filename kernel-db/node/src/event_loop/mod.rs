@@ -9,6 +9,7 @@ mod handback;
 pub mod loops;
 pub mod maintenance;
 mod members;
+mod metronome;
 mod quarantine;
 mod shrink;
 mod siblings;
@@ -20,6 +21,7 @@ mod turn;
 mod waiters;
 
 use members::Leaving;
+pub use metronome::pause;
 pub use quarantine::Quarantined;
 pub use siblings::Siblings;
 pub use waiters::ReplySink;
@@ -50,8 +52,7 @@ use crate::protocol::GroupMessage;
 use busy_poll::Activity;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{
-    Input, Now, Output, Place, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
-    Waited,
+    Input, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction, Waited,
 };
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::messages::Work;
@@ -250,27 +251,15 @@ impl EventLoop {
         session: Option<(u128, u64)>,
         cancel: Option<Arc<AtomicBool>>,
     ) -> oneshot::Receiver<Result<Bytes>> {
-        self.submit_placed(group, txn, session, cancel, Waited::default(), None)
-    }
-
-    /// As `submit`, of a request that may have waited for a change already, and may have a place in a pipeline.
-    pub fn submit_placed(
-        &self,
-        group: u32,
-        txn: Arc<dyn Transaction>,
-        session: Option<(u128, u64)>,
-        cancel: Option<Arc<AtomicBool>>,
-        waited: Waited,
-        place: Option<Place>,
-    ) -> oneshot::Receiver<Result<Bytes>> {
         self.request(group, |id| Request {
             id,
+            awaits_from: 0,
             task: Task::Run(txn),
             session,
             seen: self.clock.seen(),
             cancel,
-            waited,
-            place,
+            waited: Waited::default(),
+            place: None,
         })
     }
 
@@ -283,6 +272,7 @@ impl EventLoop {
     ) -> oneshot::Receiver<Result<Bytes>> {
         self.request(group, |id| Request {
             id,
+            awaits_from: 0,
             task: Task::Txn(Arc::new(work)),
             session: None,
             seen: self.clock.seen(),
@@ -339,6 +329,7 @@ impl EventLoop {
         let mut batch = Vec::new();
         loop {
             tokio::select! {
+                biased;
                 _ = self.wake.notified() => {}
                 n = reports.recv_many(&mut batch, 1024) => {
                     if n == 0 {
@@ -346,7 +337,8 @@ impl EventLoop {
                     }
                 }
             }
-            if self.waiting() > 1 || !self.late.borrow().is_empty() {
+            let is_routine = self.is_routine(&batch);
+            if !is_routine && (self.waiting() > 1 || !self.late.borrow().is_empty()) {
                 // Whoever is ready goes first: what he asks for shares this turn's batches.
                 tokio::task::yield_now().await;
             }
@@ -355,13 +347,16 @@ impl EventLoop {
             }
             batch.drain(..).for_each(|report| self.report(report));
             self.turn();
+            if !is_routine {
+                self.activity.note();
+            }
         }
     }
 
     /// Takes what a thread has told.
     fn report(&self, report: Report) {
         if let Report::Persisted(jobs) = &report {
-            self.threads.borrow().written(jobs.len());
+            self.threads.borrow().written(jobs);
         }
         self.put(report);
     }
@@ -521,11 +516,7 @@ impl EventLoop {
     /// Off the event loop: the log engine may rewrite files. I10 was the replica's to keep.
     fn truncate(&self, group: u32, index: u64) {
         let log = Arc::clone(&self.log);
-        let busy = self.threads.borrow().log_busy();
-        let work = tokio::task::spawn_blocking(move || {
-            let _busy = busy;
-            log.truncate(group, index)
-        });
+        let work = tokio::task::spawn_blocking(move || log.truncate(group, index));
         tokio::task::spawn_local(async move {
             match work.await {
                 Ok(Ok(())) => {}

@@ -41,12 +41,7 @@ impl EventLoop {
         let others = self.ask_others(|other| std::future::ready(other.event_loop.live_log_bytes()));
         let live_bytes = others.await.into_iter().sum::<u64>() + self.live_log_bytes();
         let log = Arc::clone(&self.log);
-        // Appends may have to wait, so the log writer must take them over from the event loop.
-        let busy = self.threads.borrow().log_busy();
-        let work = tokio::task::spawn_blocking(move || {
-            let _busy = busy;
-            rewrite(&*log, live_bytes)
-        });
+        let work = tokio::task::spawn_blocking(move || rewrite(&*log, live_bytes));
         match work.await {
             Ok(result) => result,
             // The log engine panics when it cannot sync, and the log's contents are then unknown.

@@ -2,7 +2,9 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{EventLoop, Input, Output, TURN, fatal, panicked};
+use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
+
+use super::{EventLoop, Input, Output, Report, TURN, fatal, panicked};
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]
@@ -13,6 +15,21 @@ pub(super) struct Buffers {
 }
 
 impl EventLoop {
+    /// True if only ticks, heartbeats and reports of apply wait. No request follows from those, so
+    /// the loop neither looks for more work before the turn nor polls after it.
+    pub(super) fn is_routine(&self, reports: &[Report]) -> bool {
+        let is_beat = |(_, input): &(u32, Input)| match input {
+            Input::Tick => true,
+            Input::Message(message) => {
+                matches!(message.get_msg_type(), MsgHeartbeat | MsgHeartbeatResponse)
+            }
+            _ => false,
+        };
+        self.inbox.borrow().iter().all(is_beat)
+            && reports.iter().all(|r| matches!(r, Report::Applied { .. }))
+            && self.late.borrow().is_empty()
+    }
+
     /// A panic ends the process. A loop that stopped half-way would lead and never commit.
     pub(super) fn turn(&self) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {
@@ -50,7 +67,6 @@ impl EventLoop {
             self.wake.notify_one();
         }
         self.forget_left();
-        self.activity.note();
     }
 
     fn step_all(&self, buffers: &mut Buffers, end_us: u64) {
@@ -75,7 +91,9 @@ impl EventLoop {
             self.step(number, &group, now, input, outputs);
         }
         for number in touched.drain(..) {
-            if let Some(group) = self.group(number) {
+            if let Some(group) = self.group(number)
+                && group.replica.borrow().needs_flush()
+            {
                 self.step(number, &group, self.now(), Input::Flush, outputs);
             }
         }

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::counting::latency_us;
-use super::forward::Attempt;
+use super::forward::{Attempt, awaits_from};
 use super::late_requests::LateRequests;
 use super::order::{Order, Ticket};
 use super::plans::{CachedPlan, work_of};
@@ -236,6 +236,7 @@ impl Calls {
                 id,
                 task: Task::Run(Arc::clone(&call.work.txn) as _),
                 session,
+                awaits_from: awaits_from(&call.work.txn, session),
                 seen,
                 cancel: Some(Arc::clone(&call.work.cancel)),
                 waited: Waited {

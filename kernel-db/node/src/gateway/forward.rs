@@ -18,10 +18,10 @@ use crate::cluster::{CATCH_UP, Leader, failed, no_leader, reply, reply_of};
 use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, answer, call, decode_values, encode_values};
 use kernel_base::error::{Error, Result};
-use kernel_pg_server::Outcome;
-use kernel_replication::partition::{Place, Request, Transaction, Waited};
+use kernel_pg_server::{Outcome, WINDOW};
+use kernel_replication::partition::{Place, Request, Task, Transaction, Waited};
 use kernel_replication::txn_manager::gone;
-use kernel_sql::transaction::schema_changed;
+use kernel_sql::transaction::{SqlTransaction, schema_changed};
 
 /// One attempt at a transaction, on its way.
 pub(super) enum Attempt {
@@ -37,24 +37,20 @@ impl Gateway {
     /// One attempt; submitted when this returns.
     pub(super) fn attempt_group(&self, group: u32, txn: &Rc<Txn>, place: Option<Place>) -> Attempt {
         let reply = match self.cluster.leader_of(group) {
-            Leader::Here => {
-                let work = Arc::clone(&txn.work) as Arc<dyn Transaction>;
-                let cancel = Some(Arc::clone(&txn.cancel));
-                let waited = Waited {
+            Leader::Here => Either::Left(self.event_loop.request(group, |id| Request {
+                id,
+                task: Task::Run(Arc::clone(&txn.work) as _),
+                session: txn.session,
+                awaits_from: awaits_from(&txn.work, txn.session),
+                seen: self.event_loop.clock().seen(),
+                cancel: Some(Arc::clone(&txn.cancel)),
+                waited: Waited {
                     us: txn.waited_us(),
                     parked: false,
                     gone: Some(Arc::clone(&txn.info.hung_up)),
-                };
-                let event_loop = &self.event_loop;
-                Either::Left(event_loop.submit_placed(
-                    group,
-                    work,
-                    txn.session,
-                    cancel,
-                    waited,
-                    place,
-                ))
-            }
+                },
+                place,
+            })),
             Leader::Node(node) => Either::Right(self.remote_sql(group, node, txn, place)),
             Leader::Unknown => Either::Right(no_leader(group)),
         };
@@ -153,28 +149,41 @@ impl Gateway {
                 id,
                 task: super::standing::forwarded(txn, session, standing),
                 session: None,
+                awaits_from: 0,
                 seen: self.event_loop.clock().seen(),
                 cancel: Some(cancel),
                 waited: Waited::default(),
                 place: None,
             }));
         }
-        Ok(self.event_loop.submit_placed(
-            execute.group,
-            txn,
+        Ok(self.event_loop.request(execute.group, |id| Request {
+            id,
+            awaits_from: awaits_from(&txn, session),
+            task: Task::Run(txn),
             session,
-            Some(cancel),
-            Waited {
+            seen: self.event_loop.clock().seen(),
+            cancel: Some(cancel),
+            waited: Waited {
                 us: execute.waited_us,
                 ..Waited::default()
             },
-            execute.place.map(|place| Place {
+            place: execute.place.map(|place| Place {
                 pipeline: place.pipeline,
                 number: place.number,
                 follows: place.follows,
             }),
-        ))
+        }))
     }
+}
+
+/// The oldest id of the session that the client of `txn` still awaits, or 0. The window is a setting
+/// in the transaction's context, so it also comes through the gateways of other nodes.
+pub(super) fn awaits_from(txn: &SqlTransaction, session: Option<(u128, u64)>) -> u64 {
+    let oldest = session.and_then(|(_, number)| {
+        let window: u64 = txn.context.as_ref()?.setting(WINDOW)?.parse().ok()?;
+        number.checked_sub(window.checked_sub(1)?)
+    });
+    oldest.unwrap_or(0)
 }
 
 fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {

@@ -318,6 +318,7 @@ impl Call {
                 id,
                 task: Task::Stand(Arc::new(standing)),
                 session: None,
+                awaits_from: 0,
                 seen,
                 cancel: Some(cancel),
                 waited: Waited {

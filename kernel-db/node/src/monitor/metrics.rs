@@ -252,7 +252,7 @@ impl Metrics {
         let sample = |running: &RunningLoop| std::future::ready(Sample::of(running));
         let samples = self.loops.ask_each(0..self.loops.count(), sample).await;
         let registry = Registry::new();
-        Self::counts(&registry, &samples)?;
+        self.counts(&registry, &samples)?;
         self.sizes(&registry, &samples)?;
         Self::groups(&registry, &samples)?;
         Self::links(&registry, &samples)?;
@@ -266,7 +266,12 @@ impl Metrics {
         String::from_utf8(out).map_err(broken)
     }
 
-    fn counts(registry: &Registry, samples: &[Sample]) -> Result<()> {
+    fn counts(&self, registry: &Registry, samples: &[Sample]) -> Result<()> {
+        let help = "Lookups of current rows and ranges in RocksDB, by transactions and by apply";
+        let lookups = prometheus::IntCounter::with_opts(options("state_lookups_total", help));
+        let lookups = lookups.map_err(broken)?;
+        lookups.inc_by(self.shared.lookups());
+        register(registry, lookups)?;
         for (name, help, count) in COUNTERS {
             let counter = prometheus::IntCounter::with_opts(options(name, help)).map_err(broken)?;
             counter.inc_by(samples.iter().map(|s| count(&s.counters).get()).sum());

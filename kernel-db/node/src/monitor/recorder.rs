@@ -94,7 +94,7 @@ async fn watch_and_save(node: u64, first: Rc<RunningLoop>, saver: Rc<Saver>) {
             // A slow disk must not delay the next check.
             spawn_local(Rc::clone(&saver).save());
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        crate::event_loop::pause(CHECK_INTERVAL).await;
     }
 }
 
@@ -112,7 +112,7 @@ async fn sample_and_pull(node: u64, first: Rc<RunningLoop>) {
         let sample = take_sample(node, (now / SECOND_US - 1) * SECOND_US, &first).await;
         history.samples().add(sample);
         history.samples().expire(now);
-        tokio::time::sleep(PULL_DELAY).await;
+        crate::event_loop::pause(PULL_DELAY).await;
         puller.pull(&first.peers, history);
     }
 }

@@ -460,7 +460,7 @@ impl Link {
     /// Ends when the peer has been silent for too long.
     async fn watch(&self) -> Result<()> {
         loop {
-            tokio::time::sleep(WATCH).await;
+            crate::event_loop::pause(WATCH).await;
             let silence = self.heard.get().elapsed();
             if silence > SILENCE_MAX {
                 return Err(Error::retry(

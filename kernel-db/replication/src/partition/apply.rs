@@ -3,12 +3,11 @@
 //! I7: apply sees bytes only; no SQL, clock or randomness, so that all replicas end with the same state. An error here
 //! must stop the node: a replica that skips an entry is no replica.
 
-use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 
 use super::named::{Named, NamedValues};
 use kernel_base::error::{Error, Result};
-use kernel_storage::{AppliedEntry, Checkpoint, Op, Section, SessionRecord, StateStore};
+use kernel_storage::{AppliedEntry, Checkpoint, Op, Section, SessionRecord, StateStore, Versioned};
 
 /// A write ends with the entry that brings it to this many changes. The store keeps a whole write
 /// in memory, and a follower that has fallen behind gets jobs of any size.
@@ -40,6 +39,33 @@ impl ApplyJob {
         }
         self.entries.extend(later.entries);
         self.members.extend(later.members);
+    }
+
+    /// Splits the job into at least one step. Each ends with the entry that brings it to `bytes`.
+    pub fn into_steps(self, bytes: usize) -> impl Iterator<Item = Self> {
+        let (group, mut install, mut is_first) = (self.group, self.install, true);
+        let mut entries = self.entries.into_iter();
+        let mut members = self.members.into_iter().peekable();
+        std::iter::from_fn(move || {
+            if !std::mem::take(&mut is_first) && entries.len() == 0 {
+                return None;
+            }
+            let mut step = Self {
+                group,
+                install: install.take(),
+                ..Self::default()
+            };
+            let mut taken = 0;
+            while taken < bytes
+                && let Some(entry) = entries.next()
+            {
+                taken += entry.data.len();
+                let changed = members.next_if(|(index, _)| *index == entry.index);
+                step.members.extend(changed);
+                step.entries.push(entry);
+            }
+            Some(step)
+        })
     }
 }
 
@@ -113,7 +139,7 @@ fn decode<S: StateStore>(
     if !normal || entry.data.is_empty() {
         return Ok((applied, 0));
     }
-    let payload = payload::LogPayload::decode(entry.data).map_err(|error| {
+    let (ops, payload) = super::decode::payload(&entry.data).map_err(|error| {
         Error::internal(format!(
             "log entry {} does not decode: {error}",
             entry.index
@@ -121,7 +147,13 @@ fn decode<S: StateStore>(
     })?;
     applied.ts = payload.ts;
     applied.ceiling = payload.ceiling;
-    applied.ops = payload.ops.into_iter().map(op).collect::<Result<_>>()?;
+    applied.ops = ops;
+    for other in payload.ops {
+        applied.ops.push(op(other)?);
+    }
+    for payload::Replaced { key, value, ts } in payload.replaced {
+        applied.replaced.push((key, Versioned { ts, value }));
+    }
     if let Some(values) = values {
         for section in payload.sections {
             let settled = section.ops.into_iter().map(|op| settled_op(op, values));
@@ -131,17 +163,18 @@ fn decode<S: StateStore>(
             });
         }
     }
-    applied.sessions = payload
-        .sessions
-        .into_iter()
-        .map(|record| {
-            Ok(SessionRecord {
-                session: session_id(&record.session)?,
-                number: record.number,
-                reply: record.reply,
-            })
-        })
-        .collect::<Result<_>>()?;
+    applied.sessions.reserve_exact(payload.sessions.len());
+    for record in payload.sessions {
+        let session = session_id(&record.session)?;
+        if record.awaits_from > 0 {
+            applied.released.push((session, record.awaits_from));
+        }
+        applied.sessions.push(SessionRecord {
+            session,
+            number: record.number,
+            reply: record.reply,
+        });
+    }
     applied.evicted = payload
         .evicted
         .iter()
@@ -191,6 +224,7 @@ fn session_id(bytes: &[u8]) -> Result<u128> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use prost::Message as _;
 
     use super::*;
     use crate::partition::records::{PreparedRecord, prepared_key};
@@ -220,6 +254,7 @@ mod tests {
                 session: vec![1; 16].into(),
                 number: 3,
                 reply: Bytes::from_static(b"r"),
+                awaits_from: 0,
             }],
             floor: 5,
             ..payload::LogPayload::default()
@@ -241,6 +276,20 @@ mod tests {
             assert_eq!(store.replies().unwrap().len(), 1);
             assert_eq!((store.meta().applied_index, store.meta().ceiling), (2, 9));
         }
+    }
+
+    #[test]
+    fn steps_keep_the_checkpoint_first_and_members_with_their_entry() {
+        let job = ApplyJob {
+            install: Some(Checkpoint::default()),
+            entries: (1..=5).map(|index| entry(index, vec![0; 60])).collect(),
+            members: vec![(3, Bytes::new())],
+            ..ApplyJob::default()
+        };
+        let shape = |s: ApplyJob| (s.install.is_some(), s.entries.len(), s.members.len());
+        let steps: Vec<_> = job.into_steps(100).map(shape).collect();
+        assert_eq!(steps, [(true, 2, 0), (false, 2, 1), (false, 1, 0)]);
+        assert_eq!(ApplyJob::default().into_steps(100).count(), 1);
     }
 
     #[test]

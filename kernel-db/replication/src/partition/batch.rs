@@ -6,14 +6,15 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::apply::payload::{
-    LogPayload, Op as LogOp, Put, PutPrepared, Range, Section as LogSection, op::Kind as OpKind,
+    LogPayload, Op as LogOp, Put, PutPrepared, Range, Replaced, Section as LogSection,
+    op::Kind as OpKind,
 };
-use super::encode;
+use super::encode::{self, SessionReply};
 use super::named::Named;
 use super::sessions::StoredResponse;
 use crate::txn::messages::{Answer, Write};
 use kernel_base::error::Result;
-use kernel_storage::{Op, Section};
+use kernel_storage::{Op, Section, Versioned};
 
 /// What a held reply rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +51,9 @@ impl Held {
 #[derive(Default)]
 pub struct Batch {
     pub held: Vec<Held>,
-    /// `LogPayload.sessions`, encoded.
-    pub sessions: Vec<u8>,
+    pub sessions: Vec<SessionReply>,
+    /// Old versions of the rows that the batch changes. Set when it is closed.
+    pub replaced: Vec<(Bytes, Versioned)>,
     pub evicted: Vec<Bytes>,
     /// The writes of each prepared record of this batch, by the record's key.
     prepared: HashMap<Bytes, Vec<Write>>,
@@ -77,27 +79,36 @@ pub struct Stamp {
     pub floor: u64,
 }
 
-/// The most replies, and bytes of them, that a new batch reserves room for.
+/// The most replies that a new batch reserves room for.
 const HELD_RESERVED_MAX: usize = 256;
-const SESSIONS_RESERVED_BYTES_MAX: usize = 16 << 10;
 
 impl Batch {
     /// Leaves an empty batch with room for twice as much as this one has.
     pub fn take(&mut self) -> Self {
         let next = Self {
             held: Vec::with_capacity((2 * self.held.len()).min(HELD_RESERVED_MAX)),
-            sessions: Vec::with_capacity(
-                (2 * self.sessions.len()).min(SESSIONS_RESERVED_BYTES_MAX),
-            ),
+            sessions: Vec::with_capacity((2 * self.sessions.len()).min(HELD_RESERVED_MAX)),
             ..Self::default()
         };
         std::mem::replace(self, next)
     }
 
     pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &StoredResponse) {
-        let (tag, reply) = outcome.parts();
-        self.bytes += reply.len() + 32;
-        encode::session_reply(&mut self.sessions, session, number, tag, reply);
+        self.bytes += outcome.parts().1.len() + 32;
+        self.sessions.push(SessionReply {
+            session,
+            number,
+            response: outcome.clone(),
+            awaits_from: 0,
+        });
+    }
+
+    /// Adds a release to the outcome that was added last, if that is of `session`. Returns the id
+    /// below which it releases. The outcome itself stays: it tells who owns the session.
+    pub fn add_release(&mut self, session: u128, awaits_from: u64) -> Option<u64> {
+        let last = self.sessions.last_mut().filter(|r| r.session == session)?;
+        last.awaits_from = awaits_from.min(last.number);
+        Some(last.awaits_from)
     }
 
     /// The entry will have `writes` in the prepared record that the overlay has under `key`.
@@ -131,7 +142,10 @@ impl Batch {
                 .map(|op| log_op(op, named))
                 .collect(),
         };
+        let replaced =
+            |(key, Versioned { ts, value }): (Bytes, Versioned)| Replaced { key, value, ts };
         let rare = LogPayload {
+            replaced: self.replaced.drain(..).map(replaced).collect(),
             ts: stamp.ts,
             ceiling: stamp.ceiling,
             evicted: std::mem::take(&mut self.evicted),
@@ -145,13 +159,16 @@ impl Batch {
             _ => &[],
         };
         let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
-        let length = rare.encoded_len() + changes + self.sessions.len();
+        let replies: usize = self.sessions.iter().map(SessionReply::encoded_len).sum();
+        let length = rare.encoded_len() + changes + replies;
         let mut data = Vec::with_capacity(length);
         rare.encode_raw(&mut data);
         for op in &ops {
             encode::op(&mut data, op, writes(op));
         }
-        data.append(&mut self.sessions);
+        for reply in self.sessions.drain(..) {
+            reply.encode(&mut data);
+        }
         data
     }
 }

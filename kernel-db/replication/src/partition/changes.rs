@@ -308,6 +308,7 @@ mod tests {
         let record = |key: &'static str| Record {
             key: Bytes::from_static(key.as_bytes()),
             base: Base::Unknown,
+            base_ts: 0,
             value: None,
         };
         let records = [record("a"), record("t")];

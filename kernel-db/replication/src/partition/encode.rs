@@ -5,6 +5,7 @@
 
 use prost::encoding::{encode_varint, encoded_len_varint, message};
 
+use super::sessions::StoredResponse;
 use crate::txn::messages::Write;
 use kernel_storage::Op;
 
@@ -18,19 +19,20 @@ const fn number_field(number: u8) -> u8 {
     number << 3
 }
 
-const PAYLOAD_OP: u8 = bytes_field(3);
+pub const PAYLOAD_OP: u8 = bytes_field(3);
 const PAYLOAD_SESSION: u8 = bytes_field(4);
-const OP_PUT: u8 = bytes_field(1);
-const OP_DELETE: u8 = bytes_field(2);
+pub const OP_PUT: u8 = bytes_field(1);
+pub const OP_DELETE: u8 = bytes_field(2);
 const OP_DELETE_RANGE: u8 = bytes_field(3);
-const PUT_KEY: u8 = bytes_field(1);
-const PUT_VALUE: u8 = bytes_field(2);
-const PUT_FRESH: u8 = number_field(3);
+pub const PUT_KEY: u8 = bytes_field(1);
+pub const PUT_VALUE: u8 = bytes_field(2);
+pub const PUT_FRESH: u8 = number_field(3);
 const RANGE_FROM: u8 = bytes_field(1);
 const RANGE_TO: u8 = bytes_field(2);
 const SESSION_ID: u8 = bytes_field(1);
 const SESSION_NUMBER: u8 = number_field(2);
 const SESSION_REPLY: u8 = bytes_field(3);
+const SESSION_AWAITS_FROM: u8 = number_field(4);
 /// The field number of `PreparedRecord::writes`.
 const RECORD_WRITES: u32 = 3;
 
@@ -44,7 +46,11 @@ fn put_field(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+#[inline]
 fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
+    if length < 0x80 {
+        return out.extend_from_slice(&[field, length as u8]);
+    }
     out.push(field);
     encode_varint(length as u64, out);
 }
@@ -99,18 +105,42 @@ pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
     }
 }
 
-/// Appends one of `LogPayload.sessions`, whose reply is `tag` and then `reply`.
-pub fn session_reply(out: &mut Vec<u8>, session: u128, number: u64, tag: u8, reply: &[u8]) {
-    let kept = reply.len() + 1;
-    let length = field_len(16) + 1 + encoded_len_varint(number) + field_len(kept);
-    out.reserve(field_len(length));
-    put_head(out, PAYLOAD_SESSION, length);
-    put_field(out, SESSION_ID, &session.to_be_bytes());
-    out.push(SESSION_NUMBER);
-    encode_varint(number, out);
-    put_head(out, SESSION_REPLY, kept);
-    out.push(tag);
-    out.extend_from_slice(reply);
+/// One of `LogPayload.sessions`. It shares the response's bytes until the entry is encoded.
+pub struct SessionReply {
+    pub session: u128,
+    pub number: u64,
+    pub response: StoredResponse,
+    /// 0 if it releases nothing.
+    pub awaits_from: u64,
+}
+
+impl SessionReply {
+    fn body_len(&self) -> usize {
+        let number_len = |number| 1 + encoded_len_varint(number);
+        let release = usize::from(self.awaits_from > 0) * number_len(self.awaits_from);
+        let kept = self.response.parts().1.len() + 1;
+        field_len(16) + number_len(self.number) + field_len(kept) + release
+    }
+
+    /// Bytes that `encode` appends.
+    pub fn encoded_len(&self) -> usize {
+        field_len(self.body_len())
+    }
+
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let (tag, reply) = self.response.parts();
+        put_head(out, PAYLOAD_SESSION, self.body_len());
+        put_field(out, SESSION_ID, &self.session.to_be_bytes());
+        out.push(SESSION_NUMBER);
+        encode_varint(self.number, out);
+        put_head(out, SESSION_REPLY, reply.len() + 1);
+        out.push(tag);
+        out.extend_from_slice(reply);
+        if self.awaits_from > 0 {
+            out.push(SESSION_AWAITS_FROM);
+            encode_varint(self.awaits_from, out);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -160,7 +190,7 @@ mod tests {
         #[test]
         fn what_is_written_decodes(
             ops in proptest::collection::vec(any_op(), 0..20),
-            replies in proptest::collection::vec((any::<u128>(), any::<u64>(), any::<u8>(), bytes()), 0..20),
+            replies in proptest::collection::vec((any::<u128>(), any::<u64>(), 0..300_u64, bytes()), 0..20),
         ) {
             let mut data = Vec::new();
             for op in &ops {
@@ -168,17 +198,25 @@ mod tests {
                 super::op(&mut data, op, &[]);
                 prop_assert_eq!(data.len() - before, op_len(op, &[]));
             }
-            for (session, number, tag, reply) in &replies {
-                session_reply(&mut data, *session, *number, *tag, reply);
+            for (session, number, awaits_from, reply) in replies.iter().cloned() {
+                let (before, response) = (data.len(), StoredResponse::Reply(reply));
+                let record = SessionReply { session, number, response, awaits_from };
+                record.encode(&mut data);
+                prop_assert_eq!(data.len() - before, record.encoded_len());
             }
+            let (mut fast, rest) = super::super::decode::payload(&data.clone().into()).unwrap();
+            fast.extend(rest.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()));
+            prop_assert_eq!(&fast, &ops);
+            prop_assert_eq!(rest.sessions.len(), replies.len());
             let read = payload::LogPayload::decode(Bytes::from(data)).unwrap();
             let back: Vec<Op> = read.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()).collect();
             prop_assert_eq!(back, ops);
             prop_assert_eq!(read.sessions.len(), replies.len());
-            for (read, (session, number, tag, reply)) in read.sessions.iter().zip(&replies) {
+            for (read, (session, number, awaits_from, reply)) in read.sessions.iter().zip(&replies) {
                 prop_assert_eq!(&read.session[..], &session.to_be_bytes()[..]);
                 prop_assert_eq!(read.number, *number);
-                prop_assert_eq!(&read.reply[..], &[&[*tag][..], &reply[..]].concat()[..]);
+                prop_assert_eq!(read.awaits_from, *awaits_from);
+                prop_assert_eq!(&read.reply[..], &[&[0][..], &reply[..]].concat()[..]);
             }
         }
     }

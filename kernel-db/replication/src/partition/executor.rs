@@ -392,12 +392,13 @@ impl<S: StateStore> Executor<S> {
         };
         let mut rests = if wrote { Rests::Effect } else { Rests::Overlay };
         if let Some((session, number)) = session
-            && let Some(outcome) = StoredResponse::of(&result).map(|outcome| outcome.with(asker))
+            && let Some(outcome) = StoredResponse::of_request(&result, asker)
         {
             if config.injected.is(InjectedBug::ForgottenSessionWrite) {
                 self.sessions.record(session, number, outcome);
             } else {
                 self.record_outcome(session, number, outcome);
+                (self.sessions).release(session, request.awaits_from, &mut self.batch);
             }
             rests = Rests::Effect;
         }
@@ -453,14 +454,15 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Closes the open batch, to be proposed as entry `index`. The caller has made sure that it can be.
-    pub fn seal(&mut self, now: Now, index: u64, floor: u64) -> Vec<u8> {
+    /// The entry carries the small versions up to `cold_ts` that it replaces.
+    pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: u64) -> Vec<u8> {
         let ts = self.clock.next(now.wall_us);
         let wall_us = u64::try_from(now.wall_us).unwrap_or(0);
         // I13: an entry raises the ceiling over its own timestamp, which is above every promise that waits for it.
         let ceiling = (wall_us + CEILING_AHEAD_US).max(ts);
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
-        let mut ops = self.overlay.close_batch(index);
+        let mut ops = (self.overlay).close_at(index, (ts, cold_ts), &mut self.batch.replaced);
         self.overlay.journal.seal(ts, &mut ops);
         self.change_log
             .extend(index, &mut ops, &self.overlay.stamped);

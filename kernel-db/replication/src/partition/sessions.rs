@@ -9,6 +9,9 @@
 //! other owner's requests are stored under a key that is derived from the id and that owner. The
 //! first owner keeps the plain id, so that its retry finds a response that an older node has stored.
 //!
+//! A request may name the oldest id that its client still awaits. Its entry then releases the older
+//! outcomes: their bytes are dropped, and their ids stay, so that they never run again.
+//!
 //! Outcomes take a bounded part of memory; past it those of the longest unused sessions are read from the state store.
 //!
 //! This is the leader's copy. At each opening it has of every session the newest number only, so that a new leader serves at once;
@@ -24,6 +27,7 @@ use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::apply::payload::{self, ErrorReply};
+use super::batch::Batch;
 use kernel_base::error::{Class, Error, Result, Subject};
 use kernel_base::fingerprint::{self, Fingerprint};
 use kernel_base::unsent::Unsent;
@@ -61,6 +65,8 @@ struct Session {
     owner: Option<u64>,
     /// The newest at the opening: of requests up to it the state store knows which were executed.
     opened_at: u64,
+    /// The outcomes of ids below it have left memory.
+    released: u64,
     /// By number modulo the window; grows to what the session uses. An outcome that is not here is in the state store.
     ring: Vec<Option<(u64, Option<StoredResponse>)>>,
     /// Of the outcomes that are here.
@@ -225,7 +231,8 @@ impl<S: StateStore> Sessions<S> {
         };
         let record = self.store.reply(id, number).transpose()?;
         if record.as_ref().is_ok_and(Bytes::is_empty) {
-            let message = "this request has already run, and its stored response was purged";
+            let message =
+                "this request has already run, and its stored response was purged or released";
             return Some(Seen::Refused(Error::unknown(message)));
         }
         let outcome = record.and_then(|record| StoredResponse::from_record(&record));
@@ -247,6 +254,19 @@ impl<S: StateStore> Sessions<S> {
         }
         self.keep(id, number, outcome);
         gone
+    }
+
+    /// Releases the outcomes of ids below `awaits_from`, together with the outcome of this session
+    /// that `batch` has just got.
+    pub fn release(&mut self, id: u128, awaits_from: u64, batch: &mut Batch) {
+        if awaits_from > 0
+            && let Some(below) = batch.add_release(id, awaits_from)
+            && let Some(session) = self.live.peek_mut(&id)
+        {
+            self.bytes -= session.bytes;
+            session.release(below);
+            self.bytes += session.bytes;
+        }
     }
 
     fn keep(&mut self, id: u128, number: u64, outcome: StoredResponse) {
@@ -304,6 +324,18 @@ impl Session {
         }
     }
 
+    /// I11: the ring keeps the ids.
+    fn release(&mut self, below: u64) {
+        for number in below.saturating_sub(WINDOW).max(self.released)..below {
+            if let Some(Some((held, outcome))) = self.ring.get_mut((number % WINDOW) as usize)
+                && *held < below
+            {
+                self.bytes -= outcome.take().map_or(0, |gone| gone.len());
+            }
+        }
+        self.released = self.released.max(below);
+    }
+
     /// Lets go of outcomes with so many bytes or more, the oldest first.
     fn forget(&mut self, excess: usize) {
         let enough = self.bytes.saturating_sub(excess);
@@ -345,6 +377,14 @@ impl StoredResponse {
                 Some(Self::Failed(reply.encode_to_vec().into()))
             }
             Err(_) => None,
+        }
+    }
+
+    /// As `of` and then `with`, but a large reply is copied only once.
+    pub fn of_request(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Self> {
+        match result {
+            Ok(reply) if asker.is_some() => Some(Self::Reply(reply.clone()).with(asker)),
+            _ => Self::of(result).map(|outcome| outcome.with(asker)),
         }
     }
 
@@ -424,7 +464,7 @@ pub fn encode_outcome(result: &Result<Bytes>) -> Option<Bytes> {
 
 /// As [`encode_outcome`], with the request's fingerprint.
 pub fn encode_outcome_for(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Bytes> {
-    StoredResponse::of(result).map(|outcome| outcome.with(asker).record())
+    StoredResponse::of_request(result, asker).map(|outcome| outcome.record())
 }
 
 /// The reverse of `encode_outcome`.
@@ -477,6 +517,41 @@ mod tests {
             assert_eq!(told(&mut opened, number), Some(outcome(number)));
         }
         assert!(matches!(opened.look_up(7, 41), Seen::New));
+    }
+
+    #[test]
+    fn i11_a_released_id_never_runs_again_under_any_leader() {
+        let store = Arc::new(MemState::default());
+        let mut sessions = Sessions::load(&store, 8, 1 << 20).unwrap();
+        let (mut batch, outcome) = (Batch::default(), StoredResponse::Reply("rows".into()));
+        for number in 1..=5 {
+            batch.add_outcome(7, number, &outcome);
+            sessions.record(7, number, outcome.clone());
+            // The last request tries to release more than it may.
+            sessions.release(7, if number == 5 { 9 } else { number - 1 }, &mut batch);
+        }
+        assert_eq!(sessions.bytes(), outcome.len());
+        assert!(matches!(sessions.look_up(7, 4), Seen::Refused(_)));
+        let stamp = super::super::batch::Stamp {
+            ts: 1,
+            ceiling: 1,
+            floor: 0,
+        };
+        let data = batch.encode(&stamp, Vec::new(), Vec::new(), &Default::default());
+        let mut entry = raft::eraftpb::Entry::default();
+        (entry.index, entry.data) = (1, data.into());
+        let job = super::super::apply::ApplyJob {
+            entries: vec![entry],
+            ..Default::default()
+        };
+        super::super::apply::run(&*store, job).unwrap();
+        for mut leader in [sessions, Sessions::load(&store, 8, 1 << 20).unwrap()] {
+            for number in 1..5 {
+                let seen = leader.look_up(7, number);
+                assert!(matches!(seen, Seen::Refused(e) if e.class() == Class::Unknown));
+            }
+            assert!(matches!(leader.look_up(7, 5), Seen::Done(told) if told == outcome));
+        }
     }
 
     #[test]

@@ -74,6 +74,7 @@ impl Told {
         self.ids.push(*id);
         let request = Request {
             id: *id,
+            awaits_from: 0,
             task: Task::Run(Arc::new(work)),
             session: None,
             seen: 0,

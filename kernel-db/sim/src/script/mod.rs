@@ -257,6 +257,7 @@ impl Script {
         };
         let request = Request {
             id: arg(numbers, 1, command)?,
+            awaits_from: 0,
             task: Task::Run(work),
             session,
             seen: self.seen,
@@ -278,6 +279,7 @@ impl Script {
         };
         let request = Request {
             id,
+            awaits_from: 0,
             task: Task::Run(Arc::new(work)),
             session: match numbers.get(4..6) {
                 Some([session, number]) => Some((u128::from(*session), *number)),
@@ -320,6 +322,7 @@ impl Script {
             node,
             Input::Request(Request {
                 id,
+                awaits_from: 0,
                 task,
                 session,
                 seen: self.seen,

@@ -213,31 +213,25 @@ impl World {
             // A call within a process does not outlive it.
             return Ok(());
         }
-        let plain = |task, waited| {
+        let request = |task, session, waited| {
             Input::Request(Request {
                 id: question,
+                awaits_from: 0,
                 task,
-                session: None,
+                session,
                 seen,
                 cancel: None,
                 waited,
                 place: None,
             })
         };
+        let plain = |task, waited| request(task, None, waited);
         let input = match what {
             What::Run {
                 task,
                 session,
                 waited,
-            } => Input::Request(Request {
-                id: question,
-                task: Task::Run(Arc::new(task)),
-                session,
-                seen,
-                cancel: None,
-                waited,
-                place: None,
-            }),
+            } => request(Task::Run(Arc::new(task)), session, waited),
             What::Work(work) => plain(Task::Txn(Arc::new(work)), Waited::default()),
             What::Fence(fence) => plain(Task::Run(Arc::new(fence)), Waited::default()),
             What::Recalls(recalls) => {

@@ -269,6 +269,7 @@ impl World {
             id: u64::MAX - self.sequence,
             task,
             session: None,
+            awaits_from: 0,
             seen: 0,
             cancel: None,
             waited: Waited::default(),

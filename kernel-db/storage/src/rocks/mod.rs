@@ -231,6 +231,12 @@ impl RocksState {
     }
 
     fn apply_entry(&self, entry: &AppliedEntry) -> Result<()> {
+        for versions in entry.replaced.chunks(LOCK_OPS) {
+            let mut recent = self.write_recent();
+            for (key, row) in versions {
+                recent.learn(key, row);
+            }
+        }
         let own = std::iter::once((entry.ts, &entry.ops));
         let settled = entry
             .sections
@@ -274,6 +280,7 @@ impl RocksState {
             if unread.is_empty() {
                 continue;
             }
+            self.shared.count_lookups(unread.len());
             // Without the lock: readers on the event loop would wait for the disk.
             let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
             let mut recent = self.write_recent();
@@ -284,6 +291,9 @@ impl RocksState {
         let mut recent = self.write_recent();
         for record in &entry.sessions {
             recent.keep_reply(record);
+        }
+        for &(session, below) in &entry.released {
+            recent.release(session, below);
         }
         Ok(())
     }
@@ -311,6 +321,7 @@ impl StateSnapshot for RocksState {
         if let Some(row) = self.read_recent().get(key) {
             return Ok(row.clone());
         }
+        self.shared.count_lookups(1);
         read_row(&self.db, key)
     }
 
@@ -325,6 +336,7 @@ impl StateSnapshot for RocksState {
         if from >= to || limit == 0 {
             return Ok(());
         }
+        self.shared.count_lookups(1);
         // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
         let recent = self.read_recent();
         scan(&self.db, &recent, (from, to), reverse, limit, out)
@@ -337,6 +349,7 @@ impl StateSnapshot for RocksState {
         rows_max: usize,
         bytes_max: usize,
     ) -> Result<Option<Vec<(Bytes, Versioned)>>> {
+        self.shared.count_lookups(1);
         let bounds = current_bounds(from, to);
         let recent = self.read_recent();
         let stored = self.db.raw_iterator_opt(bounds);
@@ -473,6 +486,11 @@ impl StateStore for RocksState {
             .map_or(0, |meta| meta.applied_index);
         self.durable.fetch_max(durable, Ordering::SeqCst);
         durable
+    }
+
+    fn cold_ts(&self) -> u64 {
+        let keeps_history = !self.forgetful.load(Ordering::SeqCst);
+        u64::from(keeps_history) * self.stored_ts.load(Ordering::SeqCst)
     }
 
     fn flush(&self) -> Result<()> {

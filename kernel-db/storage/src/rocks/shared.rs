@@ -44,6 +44,7 @@ pub struct RocksShared {
     pub(crate) buffer_bytes: usize,
     /// Recent changes of all partitions.
     pub(crate) recent_bytes: Arc<AtomicUsize>,
+    lookups: Arc<AtomicUsize>,
     /// Databases opened.
     opened: Arc<AtomicUsize>,
     pub(crate) file_bytes_min: usize,
@@ -64,6 +65,7 @@ impl RocksShared {
             buffers,
             buffer_bytes,
             recent_bytes: Arc::default(),
+            lookups: Arc::default(),
             opened: Arc::default(),
             file_bytes_min: FILE_BYTES_MIN,
         }
@@ -79,6 +81,16 @@ impl RocksShared {
     /// Of changes that RocksDB was not given yet.
     pub fn recent_bytes(&self) -> usize {
         self.recent_bytes.load(Ordering::Relaxed)
+    }
+
+    /// How often a current row or a range of them was looked up in RocksDB, by a transaction or by
+    /// apply. Snapshot reads do not count.
+    pub fn lookups(&self) -> u64 {
+        self.lookups.load(Ordering::Relaxed) as u64
+    }
+
+    pub(crate) fn count_lookups(&self, count: usize) {
+        self.lookups.fetch_add(count, Ordering::Relaxed);
     }
 
     /// Of blocks, indexes, filters and memtables.

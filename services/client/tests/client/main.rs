@@ -3,3 +3,4 @@
 mod at_most_once;
 mod fake_kernel;
 mod read_cache;
+mod release;

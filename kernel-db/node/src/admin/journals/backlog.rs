@@ -11,28 +11,20 @@ use kernel_replication::partition::AppliedRows;
 pub(super) type Warnings = HashMap<u32, u8>;
 
 impl Journals {
-    /// Checks the partitions that this event loop leads.
-    pub(super) async fn report_backlogs(&self, warnings: &mut Warnings) {
-        for group in self.cluster.placement.partition_groups() {
-            let Some(state) = self
-                .cluster
-                .event_loop
-                .store(group)
-                .filter(|_| self.cluster.event_loop.leads(group))
-            else {
-                warnings.remove(&group);
-                continue;
+    /// `reported` is the level that was last reported for `group`.
+    pub(super) async fn check_backlogs(&self, group: u32, reported: &mut u8) {
+        let Some(state) = self.cluster.event_loop.store(group) else {
+            return;
+        };
+        let read = move || {
+            let mut reader = Reader {
+                store: &mut AppliedRows(&*state),
+                partition: group - 1,
             };
-            let read = move || {
-                let mut reader = Reader {
-                    store: &mut AppliedRows(&*state),
-                    partition: group - 1,
-                };
-                reader.backlogs()
-            };
-            if let Ok(Ok(backlogs)) = tokio::task::spawn_blocking(read).await {
-                self.report_backlog(group - 1, &backlogs, warnings.entry(group).or_default());
-            }
+            reader.backlogs()
+        };
+        if let Ok(Ok(backlogs)) = tokio::task::spawn_blocking(read).await {
+            self.report_backlog(group - 1, &backlogs, reported);
         }
     }
 

@@ -2,7 +2,7 @@
 
 mod backlog;
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -26,6 +26,8 @@ const QUEUED_PAGES_MAX: usize = 64;
 /// Lets the events of several reads share a log entry.
 const GATHER_PAUSE: Duration = Duration::from_millis(20);
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+/// The journal of a partition without new entries is checked only for expired events.
+const IDLE_TRIM_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Events of reads on their way to a partition. The queue outlasts a time without a leader, but not
@@ -119,14 +121,33 @@ impl Journals {
     /// Applies the limits to the journals of the partitions that this event loop leads.
     pub async fn trim_all(self: Rc<Self>) {
         let mut warnings = backlog::Warnings::default();
+        let retention = Duration::from_secs(self.cluster.config.provenance_retention_s);
+        let idle_interval = (retention / 100).min(IDLE_TRIM_INTERVAL_MAX);
+        // By group, the applied index and the time of the last check.
+        let mut checked: HashMap<u32, (u64, Instant)> = HashMap::new();
+        let event_loop = &self.cluster.event_loop;
         loop {
-            sleep(TRIM_INTERVAL).await;
-            self.report_backlogs(&mut warnings).await;
+            crate::event_loop::pause(TRIM_INTERVAL).await;
             for group in self.cluster.placement.partition_groups() {
-                if self.cluster.event_loop.leads(group)
-                    && let Err(error) = self.trim_journal(group).await
-                {
-                    tracing::debug!(group, "cannot remove old provenance events: {error}");
+                let Some(status) = event_loop.status(group).filter(|_| event_loop.leads(group))
+                else {
+                    warnings.remove(&group);
+                    checked.remove(&group);
+                    continue;
+                };
+                let is_current = |(applied, at): &(u64, Instant)| {
+                    *applied == status.applied && at.elapsed() < idle_interval
+                };
+                if checked.get(&group).is_some_and(is_current) {
+                    continue;
+                }
+                self.check_backlogs(group, warnings.entry(group).or_default())
+                    .await;
+                match self.trim_journal(group).await {
+                    Ok(()) => _ = checked.insert(group, (status.applied, Instant::now())),
+                    Err(error) => {
+                        tracing::debug!(group, "cannot remove old provenance events: {error}");
+                    }
                 }
             }
         }

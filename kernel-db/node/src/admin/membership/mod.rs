@@ -238,7 +238,7 @@ impl Membership {
                     }
                 }
             }
-            tokio::time::sleep(KEEP_INTERVAL).await;
+            crate::event_loop::pause(KEEP_INTERVAL).await;
         }
     }
 

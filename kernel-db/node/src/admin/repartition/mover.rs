@@ -52,7 +52,7 @@ impl Repartitioning {
     /// Runs the mover whenever the catalogue has a goal, until the node stops.
     pub async fn run(self: Rc<Self>) {
         loop {
-            sleep(IDLE).await;
+            crate::event_loop::pause(IDLE).await;
             let layout = self.layout();
             if let Some(growth) = layout.growth {
                 let mover = Mover {

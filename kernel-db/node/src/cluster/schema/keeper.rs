@@ -30,7 +30,7 @@ impl Schema {
             if let Err(error) = self.refresh(Instant::now() + MAINTENANCE_TIMEOUT).await {
                 tracing::debug!("could not read the catalogue: {error}");
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            crate::event_loop::pause(POLL_INTERVAL).await;
             if !self.cluster.event_loop.leads(SYSTEM) {
                 unfinished.clear();
                 continue;

@@ -4,13 +4,13 @@
 //! never waits for them: the job queues are bounded well above what replicas may have in flight,
 //! and reports go through a channel that cannot be full, since each report answers a job.
 //!
-//! What need not be synced is appended in place, on the event loop, while nobody else is at the
-//! log: two wake-ups cost more than the write. The log writer then syncs it in the background. An
-//! error here must stop the process: a failed fsync may have lost what it was asked to keep, and a
-//! replica that skips an entry is no replica (I7).
+//! What need not be synced is appended in place, on the event loop: two wake-ups cost more than the
+//! write. Such an append never waits for a sync (`kernel_storage::overflow`). The log writer syncs
+//! it in the background. An error here must stop the process: a failed fsync may have lost what it
+//! was asked to keep, and a replica that skips an entry is no replica (I7).
 
 use std::any::Any;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::State;
 use crate::run::shorten_slices;
 use kernel_base::error::{Error, Result, panic_text};
 use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
-use kernel_storage::{LogStore, LogWrite};
+use kernel_storage::{Appended, LogStore, LogWrite};
 
 /// Jobs waiting for one thread. Replicas bound what they have in flight far below it.
 const JOBS_MAX: usize = 65_536;
@@ -37,6 +37,11 @@ const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
 /// Apply begins a round once in so long, unless somebody waits for it: with more entries at a time, more of its rows are in the
 /// processor's caches.
 const APPLY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Apply yields the processor after this time, so that it delays a commit by no more.
+const APPLY_SLICE: Duration = Duration::from_micros(100);
+/// Apply looks at the clock after this many bytes of entries. It does not split an entry.
+const APPLY_STEP_BYTES: usize = 2 << 10;
 
 /// What the threads tell the event loop.
 pub enum Report {
@@ -58,31 +63,20 @@ pub struct WriteJob {
     pub sync: bool,
 }
 
+impl WriteJob {
+    /// False for votes and for a new leader's empty entry.
+    fn has_data(&self) -> bool {
+        self.write.entries.iter().any(|e| !e.data.is_empty())
+    }
+}
+
 /// What the event loop and the log writer tell each other beside the queue.
 #[derive(Default)]
 struct LogState {
     /// Something is appended and not synced.
     unsynced: AtomicBool,
-    /// Work under way at the log, beside queued jobs, for which an append in place would have to wait.
-    busy: AtomicUsize,
-    /// Queued jobs of all loops that are not appended yet.
+    /// Queued jobs with data, of all loops, that are not appended yet.
     unwritten: AtomicUsize,
-}
-
-/// While it lives nothing is appended in place.
-pub struct LogBusy(Arc<LogState>);
-
-impl LogBusy {
-    fn new(state: &Arc<LogState>) -> Self {
-        state.busy.fetch_add(1, Ordering::AcqRel);
-        Self(Arc::clone(state))
-    }
-}
-
-impl Drop for LogBusy {
-    fn drop(&mut self) {
-        self.0.busy.fetch_sub(1, Ordering::AcqRel);
-    }
 }
 
 /// The log writer and its queue. Dropping it lets the thread finish what waits, and joins it.
@@ -115,8 +109,8 @@ pub struct Threads {
     index: usize,
     log: Arc<dyn LogStore>,
     state: Arc<LogState>,
-    /// Jobs of the log writer whose reports the event loop has not taken.
-    queued: Cell<usize>,
+    /// By group, the jobs of the log writer whose reports the event loop has not taken.
+    queued: RefCell<BTreeMap<u32, usize>>,
     /// Apply is not to wait for more entries. A flag: a wake-up alone may be taken for that of its queue.
     hurried: Arc<AtomicBool>,
     writer: Option<Arc<LogWriter>>,
@@ -163,7 +157,7 @@ impl Threads {
                 index,
                 log: Arc::clone(log),
                 state: Arc::clone(&state),
-                queued: Cell::new(0),
+                queued: RefCell::default(),
                 hurried,
                 writer: Some(Arc::clone(&writer)),
                 applies: Some(applies),
@@ -175,48 +169,76 @@ impl Threads {
 
     /// Writes all of `jobs`, in place or by the log writer, whose reports come through the channel. Returns the report of
     /// what is done already.
-    pub fn write(&self, jobs: Vec<WriteJob>) -> Option<Report> {
-        // Behind what is queued, so that a group's writes keep their order. I12: a decision must
-        // also stay behind a prepare that another loop has queued.
+    pub fn write(&self, mut jobs: Vec<WriteJob>) -> Option<Report> {
         let writer = self.writer.as_ref()?;
-        let in_place = self.queued.get() == 0
-            && self.state.unwritten.load(Ordering::Acquire) == 0
-            && self.state.busy.load(Ordering::Acquire) == 0
-            && jobs.iter().all(|job| !job.sync);
-        if !in_place {
-            self.queued.set(self.queued.get() + jobs.len());
-            self.state.unwritten.fetch_add(jobs.len(), Ordering::AcqRel);
+        // A group's writes keep their order. I12: a decision must also stay behind a prepare that
+        // any loop has queued for another group.
+        let mut is_behind_data = self.state.unwritten.load(Ordering::Acquire) > 0;
+        let mut queued = self.queued.borrow_mut();
+        let mut must_wait = |job: &mut WriteJob| {
+            let of_group = queued.entry(job.group).or_default();
+            let waits = job.sync || is_behind_data || *of_group > 0;
+            is_behind_data |= waits && job.has_data();
+            *of_group += usize::from(waits);
+            waits
+        };
+        let waiting: Vec<WriteJob> = jobs.extract_if(.., &mut must_wait).collect();
+        let report = self.write_in_place(writer, &mut jobs);
+        for job in &jobs {
+            *queued.entry(job.group).or_default() += 1;
+        }
+        if !jobs.is_empty() || !waiting.is_empty() {
             let queue = writer.queue.as_ref()?;
-            for job in jobs {
+            for job in jobs.into_iter().chain(waiting) {
+                (self.state.unwritten).fetch_add(job.has_data().into(), Ordering::AcqRel);
                 // The receiver goes away only after it has reported a fatal error, which ends the process.
                 let _ = queue.send((self.index, job));
             }
             writer.wake();
+        }
+        report
+    }
+
+    /// Leaves the jobs in `jobs` if the log refuses them.
+    fn write_in_place(&self, writer: &LogWriter, jobs: &mut Vec<WriteJob>) -> Option<Report> {
+        if jobs.is_empty() {
             return None;
         }
-        let (writes, report) = split(jobs);
-        let append = || self.log.append(writes, false);
-        let error = match std::panic::catch_unwind(AssertUnwindSafe(append)) {
-            Ok(Ok(())) => {
-                if !self.state.unsynced.swap(true, Ordering::AcqRel) {
+        let taken = jobs.iter_mut().map(|job| std::mem::take(&mut job.write));
+        let mut writes: Vec<LogWrite> = taken.collect();
+        let append = || self.log.try_append(&mut writes);
+        let appended = std::panic::catch_unwind(AssertUnwindSafe(append))
+            .unwrap_or_else(|panic| Err(panicked("core", &*panic)));
+        match appended {
+            Ok(Appended::Refused) => {
+                for (job, write) in jobs.iter_mut().zip(writes) {
+                    job.write = write;
+                }
+                None
+            }
+            Ok(appended) => {
+                let was_unsynced = self.state.unsynced.swap(true, Ordering::AcqRel);
+                if !was_unsynced || appended == Appended::Deferred {
                     writer.wake();
                 }
-                return Some(report);
+                let done = jobs.drain(..).map(|job| (job.group, job.token));
+                Some(Report::Persisted(done.collect()))
             }
-            Ok(Err(error)) => error,
-            Err(panic) => panicked("core", &*panic),
-        };
-        Some(Report::Fatal(error))
+            Err(error) => {
+                jobs.clear();
+                Some(Report::Fatal(error))
+            }
+        }
     }
 
-    /// The log writer's report of so many jobs was taken.
-    pub fn written(&self, jobs: usize) {
-        self.queued.set(self.queued.get().saturating_sub(jobs));
-    }
-
-    /// For work at the log that may take long.
-    pub fn log_busy(&self) -> LogBusy {
-        LogBusy::new(&self.state)
+    /// The log writer's report of these jobs was taken.
+    pub fn written(&self, jobs: &[(u32, u64)]) {
+        let mut queued = self.queued.borrow_mut();
+        for (group, _) in jobs {
+            if let Some(count) = queued.get_mut(group) {
+                *count = count.saturating_sub(1);
+            }
+        }
     }
 
     /// `store` is the job's group's.
@@ -281,13 +303,6 @@ pub fn panicked(name: &str, panic: &(dyn Any + Send)) -> Error {
     )
 }
 
-/// What is to be appended, and the report that it is.
-fn split(jobs: Vec<WriteJob>) -> (Vec<LogWrite>, Report) {
-    let parts = |job: WriteJob| (job.write, (job.group, job.token));
-    let (writes, done) = jobs.into_iter().map(parts).unzip();
-    (writes, Report::Persisted(done))
-}
-
 /// Appends the jobs in their order, and reports to each loop which of its jobs are done.
 fn append(
     log: &dyn LogStore,
@@ -295,7 +310,8 @@ fn append(
     (jobs, sync): (Vec<(usize, WriteJob)>, bool),
     reports: &[UnboundedSender<Report>],
 ) -> Result<()> {
-    let (count, mut done) = (jobs.len(), vec![Vec::new(); reports.len()]);
+    let count = jobs.iter().filter(|(_, job)| job.has_data()).count();
+    let mut done = vec![Vec::new(); reports.len()];
     let writes = jobs.into_iter().map(|(index, job)| {
         done[index].push((job.group, job.token));
         job.write
@@ -311,7 +327,7 @@ fn append(
 /// One append and one fdatasync for everything that waits, of all groups.
 fn write_loop(
     log: &dyn LogStore,
-    state: &Arc<LogState>,
+    state: &LogState,
     mut commit: GroupCommit,
     jobs: &Receiver<(usize, WriteJob)>,
     reports: &[UnboundedSender<Report>],
@@ -339,6 +355,7 @@ fn write_loop(
             },
             Err(TryRecvError::Disconnected) => break,
         }
+        written = written.and_then(|()| log.catch_up());
         // Under steady load nothing times out: the background sync is due all the same, behind the reports.
         let unsynced = state.unsynced.load(Ordering::Acquire);
         if written.is_ok() && unsynced && synced.elapsed() >= BACKGROUND_SYNC {
@@ -362,11 +379,10 @@ fn report_fatal(reports: &[UnboundedSender<Report>], error: &Error) {
 }
 
 /// Syncs what is appended, if that was not done.
-fn sync_now(log: &dyn LogStore, state: &Arc<LogState>) -> Result<()> {
-    let _busy = LogBusy::new(state);
+fn sync_now(log: &dyn LogStore, state: &LogState) -> Result<()> {
     // Before the sync: what is appended in place meanwhile may not be covered, and sets it again.
     if state.unsynced.swap(false, Ordering::AcqRel) {
-        log.append(Vec::new(), true)?;
+        log.sync()?;
     }
     Ok(())
 }
@@ -379,8 +395,9 @@ fn apply_loop(
 ) {
     let mut next = Instant::now();
     while let Ok(first) = jobs.recv() {
-        rest_until(next, hurried);
-        next = Instant::now() + APPLY_PAUSE;
+        let is_awaited = rest_until(next, hurried);
+        let began = Instant::now();
+        next = began + APPLY_PAUSE;
         let mut merged: BTreeMap<u32, (Arc<State>, ApplyJob)> = BTreeMap::new();
         for (store, job) in std::iter::once(first).chain(jobs.try_iter()) {
             match merged.get_mut(&job.group) {
@@ -390,8 +407,9 @@ fn apply_loop(
                 }
             }
         }
+        let mut slice = Slice::new(if is_awaited { began } else { next }, hurried);
         for (group, (store, job)) in merged {
-            let report = match apply::run(&*store, job) {
+            let report = match apply_in_steps(&store, job, || _ = slice.end_if_due()) {
                 Ok(report) => Report::Applied { group, report },
                 // A replica that was dropped meanwhile is to go.
                 Err(_) if store.is_doomed() => continue,
@@ -406,13 +424,62 @@ fn apply_loop(
     }
 }
 
-/// Ends early by `Threads::hurry`, also by one that came before.
-fn rest_until(end: Instant, hurried: &AtomicBool) {
-    while !hurried.swap(false, Ordering::AcqRel)
-        && let Some(rest) = end.checked_duration_since(Instant::now())
-    {
+/// Calls `between` after each step, and returns one report for the whole job.
+fn apply_in_steps(
+    store: &State,
+    job: ApplyJob,
+    mut between: impl FnMut(),
+) -> Result<AppliedReport> {
+    let mut all = AppliedReport::default();
+    for step in job.into_steps(APPLY_STEP_BYTES) {
+        let report = apply::run(store, step)?;
+        let floor = all.floor.max(report.floor);
+        all = AppliedReport { floor, ..report };
+        between();
+    }
+    Ok(all)
+}
+
+/// The time for which apply has held the processor.
+struct Slice<'a> {
+    began: Instant,
+    /// When the next round is due. A round that lasts beyond it lets the backlog grow.
+    round_end: Instant,
+    hurried: &'a AtomicBool,
+}
+
+impl<'a> Slice<'a> {
+    fn new(round_end: Instant, hurried: &'a AtomicBool) -> Self {
+        Self {
+            began: Instant::now(),
+            round_end,
+            hurried,
+        }
+    }
+
+    /// Yields the processor, unless apply is falling behind or a reader waits for it. Returns true
+    /// if it has yielded.
+    fn end_if_due(&mut self) -> bool {
+        let now = Instant::now();
+        let is_urgent = now >= self.round_end || self.hurried.load(Ordering::Acquire);
+        if is_urgent || now < self.began + APPLY_SLICE {
+            return false;
+        }
+        std::thread::yield_now();
+        self.began = Instant::now();
+        true
+    }
+}
+
+/// Ends early by `Threads::hurry`, also by one that came before. Returns true in that case.
+fn rest_until(end: Instant, hurried: &AtomicBool) -> bool {
+    while !hurried.swap(false, Ordering::AcqRel) {
+        let Some(rest) = end.checked_duration_since(Instant::now()) else {
+            return false;
+        };
         std::thread::park_timeout(rest);
     }
+    true
 }
 
 #[cfg(test)]

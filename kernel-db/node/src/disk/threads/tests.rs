@@ -9,11 +9,12 @@ use super::*;
 use kernel_storage::StateStore;
 use kernel_storage::format::Identity;
 use kernel_storage::memory::MemLog;
+use kernel_storage::overflow::OverflowLog;
 use kernel_storage::rocks::RocksShared;
 
 fn job(token: u64, sync: bool) -> WriteJob {
     let mut entry = Entry::default();
-    (entry.index, entry.term) = (token, 1);
+    (entry.index, entry.term, entry.data) = (token, 1, "data".into());
     let write = LogWrite {
         group: 1,
         entries: vec![entry],
@@ -72,19 +73,18 @@ fn behind_a_queued_write_all_are_queued_and_keep_their_order() {
         written.extend(tokens(reports.blocking_recv()));
     }
     assert_eq!(written, [1, 2]);
-    threads.written(2);
+    threads.written(&[(1, 1), (1, 2)]);
     assert_eq!(log.term_of(1, 1, true), Some(1));
     assert_eq!(tokens(threads.write(vec![job(3, false)])), [3]);
 }
 
-/// Its appends wait until the test drops the sender.
+/// Its synced appends wait until the test drops the sender.
 struct Gated(MemLog, Receiver<()>);
 
 impl LogStore for Gated {
     fn append(&self, writes: Vec<LogWrite>, sync: bool) -> Result<()> {
-        if sync {
-            let _ = self.1.recv();
-        }
+        // A message tells the test that the sync has begun.
+        while sync && self.1.recv().is_ok() {}
         self.0.append(writes, sync)
     }
     fn load(&self, group: u32) -> Result<(u64, u64, HardState)> {
@@ -118,21 +118,65 @@ fn i12_a_write_does_not_overtake_one_that_another_loop_has_queued() {
     assert_eq!(tokens(reports[1].blocking_recv()), [2]);
 }
 
+/// Threads whose log writer is stuck in the sync of a vote of group 2, until the sender is dropped.
+fn stuck_in_a_vote(
+    dir: &Path,
+    may_defer: bool,
+) -> (Threads, UnboundedReceiver<Report>, Sender<()>) {
+    let (gate, gated) = bounded(0);
+    let inner = Arc::new(Gated(MemLog::new(), gated));
+    let log = OverflowLog::open(inner, &dir.join("overflow"), "boot", move || may_defer);
+    let (sender, reports) = unbounded_channel();
+    let threads = Threads::start(Arc::new(log.unwrap()), Duration::ZERO, sender).unwrap();
+    let mut vote = job(9, true);
+    (vote.group, vote.write.group, vote.write.entries) = (2, 2, Vec::new());
+    assert!(threads.write(vec![vote]).is_none());
+    gate.send(()).unwrap();
+    (threads, reports, gate)
+}
+
 #[test]
-fn nothing_is_appended_in_place_while_the_log_is_busy() {
-    let (_log, threads, mut reports) = start();
-    let busy = threads.log_busy();
-    assert!(threads.write(vec![job(1, false)]).is_none());
+fn a_write_does_not_wait_for_the_vote_of_another_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let (threads, mut reports, gate) = stuck_in_a_vote(dir.path(), true);
+    let done = threads.write(vec![job(1, false)]);
+    drop(gate);
+    assert_eq!(tokens(done), [1]);
+    assert_eq!(tokens(reports.blocking_recv()), [9]);
+}
+
+#[test]
+fn what_the_busy_log_refuses_in_place_goes_to_the_log_writer() {
+    let dir = tempfile::tempdir().unwrap();
+    let (threads, mut reports, gate) = stuck_in_a_vote(dir.path(), false);
+    let done = threads.write(vec![job(1, false)]);
+    drop(gate);
+    assert!(done.is_none());
+    assert_eq!(tokens(reports.blocking_recv()), [9]);
     assert_eq!(tokens(reports.blocking_recv()), [1]);
-    threads.written(1);
-    drop(busy);
+    threads.written(&[(2, 9), (1, 1)]);
     assert_eq!(tokens(threads.write(vec![job(2, false)])), [2]);
+}
+
+#[test]
+fn apply_yields_after_a_slice_unless_it_is_behind_or_awaited() {
+    let later = Instant::now() + Duration::from_secs(60);
+    for (round_end, hurried, yields) in [
+        (later, false, true),
+        (later, true, false),
+        (Instant::now(), false, false),
+    ] {
+        let hurried = AtomicBool::new(hurried);
+        let mut slice = Slice::new(round_end, &hurried);
+        std::thread::sleep(APPLY_SLICE);
+        assert_eq!(slice.end_if_due(), yields);
+    }
 }
 
 #[test]
 fn jobs_that_wait_share_a_sync_and_the_next_one_comes_a_round_later() {
     const ROUND: Duration = Duration::from_millis(100);
-    let (log, state) = (MemLog::new(), Arc::default());
+    let (log, state) = (MemLog::new(), LogState::default());
     let (sender, mut reports) = unbounded_channel();
     let ((queue, jobs), sender) = (bounded(2), [sender]);
     queue.send((0, job(1, true))).unwrap();
@@ -158,7 +202,7 @@ fn apply_is_hurried_though_the_wake_up_was_used_up() {
         AtomicBool::new(true),
         Instant::now() + Duration::from_secs(60),
     );
-    rest_until(end, &hurried);
+    assert!(rest_until(end, &hurried));
     assert!(Instant::now() < end);
     assert!(!hurried.into_inner(), "once");
 }

@@ -5,7 +5,8 @@
 //! nodes have raised their floors. Only then may it write the new formats.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::disk::datadir::{io_error, write_durably};
 use crate::protocol::{PROTOCOL, PROTOCOL_OLDEST};
@@ -52,6 +53,8 @@ impl Versions {
 pub struct StoredVersions {
     path: PathBuf,
     current: Mutex<Versions>,
+    /// A copy of `current.active`.
+    active: Arc<AtomicU32>,
     /// The directory had no file `PROTOCOL` when this program opened it.
     pub is_new: bool,
 }
@@ -69,6 +72,7 @@ impl StoredVersions {
         let stored = Self {
             path,
             current,
+            active: Arc::new(AtomicU32::new(active)),
             is_new: floor == 0,
         };
         stored.raise(PROTOCOL_OLDEST, PROTOCOL_OLDEST)?;
@@ -79,6 +83,11 @@ impl StoredVersions {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The active version, for the layers below the node.
+    pub fn shared_active(&self) -> Arc<AtomicU32> {
+        Arc::clone(&self.active)
+    }
+
     /// Neither value decreases. They are durable before `get` returns them.
     pub fn raise(&self, floor: u32, active: u32) -> Result<()> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
@@ -86,6 +95,7 @@ impl StoredVersions {
         if (floor, active) != (current.floor, current.active) {
             write_durably(&self.path, &format!("floor {floor}\nactive {active}\n"))?;
             (current.floor, current.active) = (floor, active);
+            self.active.store(active, Ordering::Release);
         }
         Ok(())
     }

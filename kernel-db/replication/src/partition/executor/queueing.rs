@@ -46,6 +46,11 @@ impl Patience {
 }
 
 impl<S: StateStore> Executor<S> {
+    /// True if requests are ready to run.
+    pub fn has_queue(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
     /// True if a request with this policy waits for the conflicting lock.
     pub(super) fn waits_for(&self, asker: &Asker, policy: WaitPolicy, lock: &Conflict) -> bool {
         let patient = asker.patience.0.is_some();

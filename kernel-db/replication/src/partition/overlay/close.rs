@@ -1,15 +1,20 @@
 //! Closing the open batch: its net effect as the changes of one log entry.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
 use super::table::Base;
-use super::{InFlight, Overlay, Record};
-use kernel_storage::{Op, Section, StateStore};
+use super::{InFlight, Overlay, Record, table_of};
+use kernel_storage::{Op, Section, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 
 /// A batch reuses the memory of the last one's records, up to this number of them.
 const RECORDS_RESERVED_MAX: usize = 1024;
+/// A longer old version costs more in the log than its lookup costs in apply.
+const REPLACED_VALUE_BYTES_MAX: usize = 256;
+/// The most old versions in one entry.
+const REPLACED_MAX: usize = 2048;
 
 impl<S: StateStore> Overlay<S> {
     /// Takes the changes that have timestamps of their own out of a closed batch's.
@@ -36,6 +41,18 @@ impl<S: StateStore> Overlay<S> {
     /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
     /// is as before yields nothing. Empty if the batch changed nothing.
     pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
+        self.close_at(index, (0, 0), &mut Vec::new())
+    }
+
+    /// As `close_batch`, for an entry with the timestamp `ts`. `replaced` gets the small versions up
+    /// to `cold_ts` that the entry overwrites or deletes.
+    pub(crate) fn close_at(
+        &mut self,
+        index: u64,
+        (ts, cold_ts): (u64, u64),
+        replaced: &mut Vec<(Bytes, Versioned)>,
+    ) -> Vec<Op> {
+        std::mem::take(&mut self.batch_ts).store(ts, Ordering::Relaxed);
         let mut records = std::mem::take(&mut self.records);
         if std::mem::take(&mut self.removed) {
             records = one_per_key(records);
@@ -50,7 +67,14 @@ impl<S: StateStore> Overlay<S> {
         }
         let mut deleted = Vec::new();
         self.rewritten.clear();
-        for Record { key, base, value } in records.drain(..) {
+        for record in records.drain(..) {
+            let cold = record.cold_version(cold_ts);
+            let Record {
+                key,
+                base,
+                base_ts,
+                value,
+            } = record;
             let in_range = |(from, to): &(Bytes, Bytes)| *from <= key && *to > key;
             if value.is_none() {
                 deleted.push(key.clone());
@@ -58,9 +82,16 @@ impl<S: StateStore> Overlay<S> {
             let dropped = ranges.iter().any(in_range);
             let same = matches!(&base, Base::Known(before) if *before == value);
             if same && !dropped && value.is_some() {
+                self.set_version(&key, base_ts);
                 let ts = self.stamped.get(&key).copied();
                 self.rewritten.push((key, ts));
                 continue;
+            }
+            if let Some(own_ts) = self.stamped.get(&key).copied() {
+                self.set_version(&key, own_ts);
+            }
+            if let Some(row) = cold.filter(|_| !dropped && replaced.len() < REPLACED_MAX) {
+                replaced.push((key.clone(), row));
             }
             ops.extend(net_effect(key, value, &base, dropped));
         }
@@ -76,6 +107,28 @@ impl<S: StateStore> Overlay<S> {
         self.batch += 1;
         self.batch_bytes = 0;
         ops
+    }
+
+    fn set_version(&mut self, key: &[u8], ts: u64) {
+        if let Some(table) = table_of(key).ok().and_then(|id| self.tables.get_mut(&id)) {
+            table.set_version(key, ts);
+        }
+    }
+}
+
+impl Record {
+    /// The version before the batch, if it is small and apply would have to look it up.
+    fn cold_version(&self, cold_ts: u64) -> Option<Versioned> {
+        let Base::Known(Some(value)) = &self.base else {
+            return None;
+        };
+        let is_wanted = (1..=cold_ts).contains(&self.base_ts)
+            && value.len() <= REPLACED_VALUE_BYTES_MAX
+            && !self.key.starts_with(&UNVERSIONED_TABLE_ID.to_be_bytes());
+        is_wanted.then(|| Versioned {
+            ts: self.base_ts,
+            value: value.clone(),
+        })
     }
 }
 

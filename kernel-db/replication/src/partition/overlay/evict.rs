@@ -102,7 +102,7 @@ impl<S: StateStore> Overlay<S> {
             return;
         };
         if table.residency == Residency::Whole {
-            table.make_partial();
+            table.make_partial(id);
             let of_table = |key: &&Bytes| table_of(key).is_ok_and(|table| table == id);
             for batch in &self.inflight {
                 for key in batch.deleted.iter().filter(of_table) {

@@ -3,18 +3,19 @@
 //! Transactions run here one after another; what they write is in memory only (I5), first in the open batch, then in
 //! batches in flight, until the entry that carries it is applied to the state store. `close_batch` gives the net effect of
 //! the open batch as physical changes. Rows that are clean stay as a cache: small tables whole, so that neither look-ups
-//! (found or not) nor scans touch RocksDB; tables too large for that row by row.
+//! (found or not) nor scans touch RocksDB; tables too large for that in parts (`partial`).
 //!
 //! What holds: a row not yet applied is never evicted; a reader sees the newest write of every key whatever is resident;
 //! memory is bounded by `overlay_bytes_max` plus what is in flight (which the replica bounds).
 //!
-//! Left out on purpose: ranges over several tables (no access path needs them), and caching of rows met by scans of tables
-//! that are not resident.
+//! Left out on purpose: ranges over several tables, which no access path needs.
 
 mod close;
+mod complete;
 mod evict;
 mod filter;
 mod keys;
+mod partial;
 mod row_key;
 pub(super) mod table;
 #[cfg(test)]
@@ -23,13 +24,14 @@ pub(super) mod view;
 
 use std::collections::{BTreeMap, HashMap, VecDeque, btree_map};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 
 use self::evict::Eviction;
 use self::keys::KeyBuffer;
 use self::table::{
-    Base, Cut, Dropped, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Writer, index_of,
+    Base, Cut, Dropped, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Version, Writer, index_of,
 };
 use self::view::TxnView;
 use super::journal::Journal;
@@ -82,6 +84,8 @@ pub(crate) struct Record {
     pub(crate) key: Bytes,
     /// Before the batch (or, of a later record of the same key, before that).
     pub(crate) base: Base,
+    /// The commit timestamp of that version, or 0 if it is unknown.
+    pub(crate) base_ts: u64,
     /// Now; `None` if deleted.
     pub(crate) value: Option<Bytes>,
 }
@@ -127,6 +131,8 @@ pub struct Overlay<S> {
     pub(crate) tables: BTreeMap<u32, Table>,
     /// Number of the open batch; counts from 1 (0 means read from the state store).
     pub(crate) batch: u64,
+    /// Gets the open batch's commit timestamp when it is closed. The slots that it writes share it.
+    batch_ts: Arc<AtomicU64>,
     /// Every batch up to this one is applied to the state store.
     pub(crate) batch_applied: u64,
     /// Keys of the open batch in order of first write. A key removed from a whole table and written again has one more.
@@ -173,6 +179,7 @@ impl<S: StateStore> Overlay<S> {
             limits,
             tables: BTreeMap::new(),
             batch: 1,
+            batch_ts: Arc::default(),
             batch_applied: 0,
             records: Vec::new(),
             removed: false,
@@ -345,27 +352,12 @@ impl<S: StateStore> Overlay<S> {
         let table = self.tables.entry(id).or_insert_with(Table::new);
         (table.store_reads, self.bytes_bound) = (0, usize::MAX);
         if let Some(stored) = stored {
-            table.load(stored.into_iter().map(|(key, row)| (key, row.value)));
+            table.load(stored);
             // Of a whole table no row may go: a key without a slot is absent there.
             self.eviction.take_if(|pass| pass.table == id);
         } else {
             table.residency = Residency::Partial;
         }
-        Ok(())
-    }
-
-    /// Keeps a row that was read from the state store, unless memory is full: reads may be quicker than eviction, or be taken back.
-    /// It is as old as what is applied by now: the next pass leaves it.
-    pub(crate) fn cache(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
-        if self.is_over_bound() {
-            return Ok(());
-        }
-        self.note_growth(SLOT_OVERHEAD + key.len() + value.len());
-        let slot = Slot {
-            batch: self.batch_applied,
-            ..Slot::stored(value)
-        };
-        self.table(table_of(key)?)?.set(key, Some(slot));
         Ok(())
     }
 
@@ -396,6 +388,8 @@ impl<S: StateStore> Overlay<S> {
                         continue;
                     };
                     let key = record.key.clone();
+                    // A blind write may have hidden a stored row from a scan.
+                    let uncovers = before.is_none() && record.base == Base::Unknown;
                     if recorded {
                         // Records are made and taken back in one order: it is the last.
                         self.records.truncate(number);
@@ -405,6 +399,9 @@ impl<S: StateStore> Overlay<S> {
                     if let Some(table) = table_of(&key).ok().and_then(|id| self.tables.get_mut(&id))
                     {
                         table.set(&key, before);
+                        if uncovers {
+                            table.complete.remove(&key, &key);
+                        }
                     }
                 }
                 Some(Undo::Range { table, cut }) => {
@@ -419,6 +416,7 @@ impl<S: StateStore> Overlay<S> {
                     }
                     if let Some(table) = self.tables.get_mut(&table) {
                         table.dropped.pop();
+                        table.complete.clear();
                         table.paste(cut);
                     }
                 }
@@ -495,6 +493,7 @@ impl<S: StateStore> Overlay<S> {
             mark: self.mark,
             batch: self.batch,
             record: self.records.len(),
+            version: Version::OfBatch(Arc::clone(&self.batch_ts)),
         }
     }
 

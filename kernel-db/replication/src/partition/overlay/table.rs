@@ -11,12 +11,16 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
+use super::complete::Complete;
 use super::filter::Filter;
 pub(crate) use super::row_key::RowKey;
 use kernel_base::shared;
+use kernel_storage::Versioned;
 
 /// `Slot::batch` of a row that came from the state store.
 pub(crate) const STORED: u64 = 0;
@@ -56,13 +60,32 @@ pub(crate) struct Slot {
     pub(crate) stamp: u64,
     /// While its batch is open: the key's record there.
     pub(crate) record: usize,
+    pub(crate) version: Version,
+}
+
+/// The commit timestamp that the state store has, or will have, for a slot's row. 0 if it is unknown.
+#[derive(Clone, Debug)]
+pub(crate) enum Version {
+    At(u64),
+    /// That of the batch which wrote the row. It is set when the batch is closed.
+    OfBatch(Arc<AtomicU64>),
+}
+
+impl Version {
+    pub(crate) fn ts(&self) -> u64 {
+        match self {
+            Self::At(ts) => *ts,
+            Self::OfBatch(ts) => ts.load(Ordering::Relaxed),
+        }
+    }
 }
 
 impl Slot {
     /// A copy: what the state store gives may be a small piece of a large log entry, which would stay in memory as a whole.
-    pub(crate) fn stored(value: &[u8]) -> Self {
+    pub(crate) fn stored(row: &Versioned) -> Self {
         Self {
-            value: Some(shared::copy(value)),
+            value: Some(shared::copy(&row.value)),
+            version: Version::At(row.ts),
             batch: STORED,
             stamp: 0,
             record: 0,
@@ -71,8 +94,9 @@ impl Slot {
 }
 
 /// The open batch as a write to a table needs it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Writer {
+    pub(crate) version: Version,
     pub(crate) mark: u64,
     pub(crate) batch: u64,
     /// Where a new record would go.
@@ -95,6 +119,17 @@ pub(crate) enum Base {
     Known(Option<Bytes>),
     /// Blind write to a `Partial` table.
     Unknown,
+}
+
+impl Base {
+    /// Of a key without a slot.
+    fn of_vacant(is_absent: bool) -> Self {
+        if is_absent {
+            Self::Known(None)
+        } else {
+            Self::Unknown
+        }
+    }
 }
 
 /// A dropped range that the state store may still hold.
@@ -140,6 +175,8 @@ pub(crate) struct Table {
     pub(crate) dropped: Vec<Dropped>,
     /// In a `Partial` table that was `Whole`: the keys that the state store may hold without a slot here.
     evicted: Option<Filter>,
+    /// In a `Partial` table: the ranges in which a key without a slot is absent.
+    pub(crate) complete: Complete,
     /// Eviction counts ages from this batch on: all rows that are older go at the next pass.
     pub(crate) evicted_upto: u64,
     /// Rows read from the state store since the last attempt to load the table.
@@ -153,13 +190,16 @@ impl Table {
             residency: Residency::Untried,
             dropped: Vec::new(),
             evicted: None,
+            complete: Complete::default(),
             evicted_upto: STORED,
             store_reads: 0,
         }
     }
 
     /// From now on rows may be in the state store alone.
-    pub(crate) fn make_partial(&mut self) {
+    pub(crate) fn make_partial(&mut self, id: u32) {
+        let (from, to) = (id.to_be_bytes().to_vec(), super::table_end(id));
+        self.complete.add(from, to, 0);
         self.residency = Residency::Partial;
         self.evicted = Some(Filter::default());
     }
@@ -172,6 +212,7 @@ impl Table {
                 .as_ref()
                 .is_some_and(|keys| !keys.may_have(key))
             || self.is_dropped(key)
+            || self.complete.contains(key)
     }
 
     /// Memory held by the slots, roughly.
@@ -223,6 +264,7 @@ impl Table {
             batch: writer.batch,
             stamp: writer.mark,
             record: writer.record,
+            version: writer.version,
         };
         let map = self.maps.entry(index_of(key)).or_default();
         match map.rows.entry(RowKey::new(key)) {
@@ -261,7 +303,8 @@ impl Table {
                 let absent = presence != Presence::Unknown
                     || whole
                     || self.evicted.as_ref().is_some_and(|keys| !stored(keys))
-                    || self.dropped.iter().any(dropped);
+                    || self.dropped.iter().any(dropped)
+                    || self.complete.contains(key);
                 if absent && new.value.is_none() {
                     return Written::Nothing;
                 }
@@ -270,13 +313,17 @@ impl Table {
                 Written::Logged {
                     before: None,
                     record: writer.record,
-                    base: Some(if absent {
-                        Base::Known(None)
-                    } else {
-                        Base::Unknown
-                    }),
+                    base: Some(Base::of_vacant(absent)),
                 }
             }
+        }
+    }
+
+    /// The row of `key` does not get the timestamp of the batch that wrote it, but `ts`.
+    pub(crate) fn set_version(&mut self, key: &[u8], ts: u64) {
+        let map = self.maps.get_mut(&index_of(key));
+        if let Some(slot) = map.and_then(|map| map.rows.get_mut(&RowKey::new(key))) {
+            slot.version = Version::At(ts);
         }
     }
 
@@ -366,16 +413,17 @@ impl Table {
                 batch,
                 stamp: 0,
                 record,
+                version: Version::At(0),
             };
             self.set(key, Some(slot));
         }
     }
 
     /// Takes in what the state store holds; slots and dropped ranges win over it. The map is the table from then on.
-    pub(crate) fn load(&mut self, stored: impl Iterator<Item = (Bytes, Bytes)>) {
-        for (key, value) in stored {
+    pub(crate) fn load(&mut self, stored: Vec<(Bytes, Versioned)>) {
+        for (key, row) in stored {
             if !self.is_dropped(&key) && self.slot(&key).is_none() {
-                self.set(&key, Some(Slot::stored(&value)));
+                self.set(&key, Some(Slot::stored(&row)));
             }
         }
         for map in self.maps.values_mut() {
@@ -384,6 +432,7 @@ impl Table {
         }
         self.residency = Residency::Whole;
         self.evicted = None;
+        self.complete.clear();
     }
 
     /// Looks at up to `count` slots from `cursor` on, and drops up to `dropped_max` of them: those
@@ -421,6 +470,9 @@ impl Table {
                 // Freed together: they are in no cache, and are fetched side by side.
                 values.push(value);
             }
+        }
+        if let (Some(first), Some(last)) = (places.first(), places.last()) {
+            (self.complete).remove(&keys[first.clone()], &keys[last.clone()]);
         }
         if let Some(evicted) = &mut self.evicted {
             evicted.add_all(places.into_iter().map(|place| &keys[place]));

@@ -249,7 +249,18 @@ impl<S: StateStore> Bench<S> {
 
     fn close(&mut self) {
         self.index += 1;
-        let ops = self.overlay.close_batch(self.index);
+        let (ts, mut replaced) = (self.index * 10, Vec::new());
+        // Some rows are of a resolved transaction, which has a timestamp of its own.
+        let first = self
+            .overlay
+            .records
+            .first()
+            .map(|record| record.key.clone());
+        let resolved = first.filter(|_| self.index.is_multiple_of(3));
+        self.overlay
+            .stamped
+            .extend(resolved.map(|key| (key, ts - 5)));
+        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced);
         assert!(self.overlay.batch_is_empty());
         let mut base = self.closed.clone();
         let mut seen = std::collections::BTreeSet::new();
@@ -277,11 +288,19 @@ impl<S: StateStore> Bench<S> {
                 }
             }
         }
+        let old_rows = seen.iter().filter(|key| base.contains_key(*key)).count();
+        assert!(
+            !self.exact || replaced.len() == old_rows,
+            "apply must look up a cached row"
+        );
+        let sections = self.overlay.take_sections(&mut ops);
         let entry = AppliedEntry {
             index: self.index,
             term: 1,
-            ts: self.index * 10,
+            ts,
             ops,
+            sections,
+            replaced,
             ..AppliedEntry::default()
         };
         self.closed = self.now.clone();
@@ -291,6 +310,9 @@ impl<S: StateStore> Bench<S> {
     fn apply(&mut self, count: usize) {
         for _ in 0..count.min(self.pending.len()) {
             let (entry, rows) = self.pending.pop_front().unwrap();
+            for (key, row) in &entry.replaced {
+                assert_eq!(self.store.get(key).unwrap().as_ref(), Some(row));
+            }
             self.store.apply(&[entry]).unwrap();
             self.applied = rows;
         }
@@ -479,4 +501,32 @@ fn inserting_into_a_table_that_outgrew_its_memory_asks_the_state_store_for_nothi
     assert!((0..2000).all(|number| view.get(&row(number), None).unwrap().is_some()));
     drop(view);
     assert!(bench.overlay.store_reads(256) > 1000);
+}
+
+#[test]
+fn appends_to_a_partial_table_find_stored_keys_and_need_few_lookups() {
+    let limits = OverlayLimits {
+        load_rows_max: 0,
+        ..OverlayLimits::default()
+    };
+    let mut overlay = Overlay::new(Arc::new(MemState::new()), limits);
+    let row = |number: u32| Bytes::from([&[0, 0, 1, 0, 0, 0][..], &number.to_be_bytes()].concat());
+    let put = |number| Op::Put {
+        key: row(number),
+        value: Bytes::new(),
+        fresh: true,
+    };
+    let entry = AppliedEntry {
+        index: 1,
+        ops: vec![put(500), put(501)],
+        ..AppliedEntry::default()
+    };
+    overlay.store.apply(&[entry]).unwrap();
+    let mut view = overlay.begin();
+    let mut is_taken = |number: &u32| !view.insert(&row(*number), Bytes::new(), None).unwrap();
+    let taken: Vec<u32> = (0..2000).filter(&mut is_taken).collect();
+    view.commit();
+    assert_eq!(taken, [500, 501]);
+    let reads = overlay.store_reads(256);
+    assert!(reads < 10, "{reads} reads of the state store");
 }

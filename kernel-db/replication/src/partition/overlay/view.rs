@@ -3,12 +3,10 @@
 
 mod events;
 
-use std::cmp::Ordering;
-
 use bytes::Bytes;
 
 use super::keys::KeyBuffer;
-use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Written};
+use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Written};
 use super::{Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
@@ -19,10 +17,7 @@ use kernel_base::transaction::{
     JournalStore, LockStore, RowStore, SequenceStore, StoreKind, TOO_LONG,
 };
 use kernel_base::transaction::{Scan, Slot as PartitionSlot};
-use kernel_storage::{StateStore, Versioned};
-
-/// Rows asked of the state store at a time while merging.
-const CHUNK_ROWS: usize = 1024;
+use kernel_storage::StateStore;
 
 /// See the module's description. Dropping it undoes the transaction.
 #[derive(Debug)]
@@ -228,6 +223,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
                 record,
                 base,
             } => {
+                let base_ts = before.as_ref().map_or(0, |slot| slot.version.ts());
                 self.overlay.undo.push(Undo::Row {
                     record,
                     before,
@@ -237,7 +233,12 @@ impl<'a, S: StateStore> TxnView<'a, S> {
                 self.overlay.txn_bytes += key.len() + new;
                 if let Some(base) = base {
                     let key = self.overlay.keys.copy(key);
-                    self.overlay.records.push(Record { key, base, value });
+                    self.overlay.records.push(Record {
+                        key,
+                        base,
+                        base_ts,
+                        value,
+                    });
                 } else if let Some(record) = self.overlay.records.get_mut(record) {
                     record.value = value;
                 }
@@ -246,56 +247,6 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         self.overlay.removed |= deletes;
         self.overlay.note_growth(SLOT_OVERHEAD + key.len() + new);
         Ok(true)
-    }
-
-    /// Merges the overlay's slots with the state store, chunk by chunk.
-    fn scan_partial(
-        &mut self,
-        id: u32,
-        scan: Scan<'_>,
-        out: &mut Vec<(Bytes, Bytes)>,
-    ) -> Result<()> {
-        let end = out.len().saturating_add(scan.limit);
-        let (mut from, mut to) = (scan.from.to_vec(), scan.to.to_vec());
-        let chunk_rows = scan.limit.saturating_add(8).min(CHUNK_ROWS);
-        let mut chunk = Vec::new();
-        while out.len() < end && from < to {
-            chunk.clear();
-            self.overlay
-                .store
-                .scan(&from, &to, scan.reverse, chunk_rows, &mut chunk)?;
-            self.overlay.note_store_reads(id, chunk.len());
-            let Some(table) = self.overlay.tables.get(&id) else {
-                return Err(Error::internal("a table vanished during a scan"));
-            };
-            // The part of the range that this chunk says everything about.
-            let (mut part_from, mut part_to) = (from.clone(), to.clone());
-            if chunk.len() == chunk_rows
-                && let Some((last, _)) = chunk.last()
-            {
-                if scan.reverse {
-                    part_from = last.to_vec();
-                } else {
-                    part_to = [&last[..], &[0]].concat();
-                }
-            }
-            let rows = table.range(&part_from, &part_to);
-            if scan.reverse {
-                merge(
-                    table,
-                    rows.rev(),
-                    chunk.drain(..),
-                    |a, b| b.cmp(a),
-                    end,
-                    out,
-                );
-                to = part_from;
-            } else {
-                merge(table, rows, chunk.drain(..), |a, b| a.cmp(b), end, out);
-                from = part_to;
-            }
-        }
-        Ok(())
     }
 }
 
@@ -327,12 +278,7 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         if table.is_absent(key) {
             return Ok(None);
         }
-        let found = self.overlay.store.get(key)?.map(|row| row.value);
-        self.overlay.note_store_reads(id, 1);
-        if let Some(value) = &found {
-            self.overlay.cache(key, value)?;
-        }
-        Ok(found)
+        self.overlay.read_stored(id, key)
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -351,7 +297,7 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
                 }
             }
             Some(table) if table.residency == Residency::Partial => {
-                self.scan_partial(id, scan, out)?;
+                overlay.scan_partial(id, scan, out)?;
             }
             _ => return overlay.load(id).and_then(|()| self.scan(scan, out)),
         }
@@ -395,7 +341,10 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
     fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
         // Without locks to check or reads to note, the write's own lookup finds a resident row.
         let is_plain = self.locks.is_none() && self.reads.is_none();
-        if is_plain && self.overlay.table(table_of(key)?)?.is_absent(key) {
+        let id = table_of(key)?;
+        let is_absent =
+            self.overlay.table(id)?.is_absent(key) || self.overlay.probe_append(id, key)?;
+        if is_plain && is_absent {
             return self.write(key, Some(row), Presence::AbsentUnlessResident);
         }
         match self.get(key, None)? {
@@ -553,37 +502,6 @@ fn copy_rows<'t>(
     let present = rows.filter_map(|(row, slot)| Some((row, slot.value.clone()?)));
     for (row, value) in present.take(limit) {
         out.push((keys.of_row(row), value));
-    }
-}
-
-/// Rows of the slots and of the state store in one order, up to `end` rows in `out`; a slot hides the stored row.
-fn merge<'t>(
-    table: &'t Table,
-    slots: impl Iterator<Item = (&'t RowKey, &'t Slot)>,
-    stored: impl Iterator<Item = (Bytes, Versioned)>,
-    order: impl Fn(&[u8], &[u8]) -> Ordering,
-    end: usize,
-    out: &mut Vec<(Bytes, Bytes)>,
-) {
-    let mut slots = slots.map(|(row, slot)| (row.to_bytes(), slot)).peekable();
-    let mut stored = stored.filter(|(key, _)| !table.is_dropped(key)).peekable();
-    while out.len() < end {
-        let next = match (slots.peek(), stored.peek()) {
-            (None, None) => return,
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (Some((left, _)), Some((right, _))) => order(left, right),
-        };
-        if next == Ordering::Greater {
-            out.extend(stored.next().map(|(key, row)| (key, row.value)));
-            continue;
-        }
-        if next == Ordering::Equal {
-            stored.next();
-        }
-        if let Some((key, slot)) = slots.next() {
-            out.extend(slot.value.clone().map(|value| (key, value)));
-        }
     }
 }
 

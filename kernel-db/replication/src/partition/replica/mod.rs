@@ -60,6 +60,8 @@ pub struct Replica<S: StateStore> {
     applying: VecDeque<(u64, u64)>,
     /// A flush came and the batch is not proposed yet.
     flush: bool,
+    /// A request came after the last `pump`.
+    has_new_request: bool,
     snapshots: snapshot::Snapshots,
     /// Change of members under way: number of the question, term and index of its entry.
     changing: Option<(u64, u64, u64)>,
@@ -108,6 +110,7 @@ impl<S: StateStore> Replica<S> {
             floor: 0,
             applying: VecDeque::new(),
             flush: false,
+            has_new_request: false,
             snapshots: snapshot::Snapshots::default(),
             changing: None,
             role: RoleChange {
@@ -178,6 +181,12 @@ impl<S: StateStore> Replica<S> {
         self.pump(out)
     }
 
+    /// False if `Input::Flush` would do nothing now, so that the I/O layer may leave it out.
+    pub fn needs_flush(&self) -> bool {
+        let has_work = |executor: &Executor<S>| executor.has_batch() || executor.has_queue();
+        self.has_new_request || self.executor.as_ref().is_some_and(has_work)
+    }
+
     fn begin_silence(&mut self) {
         if self.silent_until_us.is_none() {
             // A member that never voted nor logged anything has promised nothing.
@@ -224,7 +233,11 @@ impl<S: StateStore> Replica<S> {
         Ok(true)
     }
 
-    fn request(&mut self, request: Request, out: &mut Vec<Output>) -> Result<()> {
+    fn request(&mut self, mut request: Request, out: &mut Vec<Output>) -> Result<()> {
+        if !self.config.writes_formats_of(14) {
+            request.awaits_from = 0;
+        }
+        self.has_new_request = true;
         let log_full = self.driver.log_bytes() >= self.config.log_bytes_max;
         let Some(executor) = &mut self.executor else {
             out.push(Output::Reply {
@@ -330,6 +343,7 @@ impl<S: StateStore> Replica<S> {
     /// Carries on until the driver and the executor have nothing more to say to each other.
     fn pump(&mut self, out: &mut Vec<Output>) -> Result<()> {
         let begin = out.len();
+        self.has_new_request = false;
         loop {
             self.collect(out);
             self.follow_role(out)?;
@@ -480,7 +494,8 @@ impl<S: StateStore> Replica<S> {
         self.flush = false;
         // I3: the batch ran on the entries in flight, which are all up to here; this is its place.
         let index = self.driver.view().last + 1;
-        let data = executor.seal(self.now, index, self.driver.held_by_all());
+        let cold_ts = u64::from(self.config.writes_formats_of(14)) * self.store.cold_ts();
+        let data = executor.seal(self.now, index, self.driver.held_by_all(), cold_ts);
         if self.config.injected.is(InjectedBug::ReplyBeforeCommit) {
             executor.reply_early(out);
         }

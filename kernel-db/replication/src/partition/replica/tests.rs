@@ -75,6 +75,7 @@ fn request(seen: u64) -> Input {
 fn asked(task: Task, seen: u64) -> Input {
     Input::Request(Request {
         id: 7,
+        awaits_from: 0,
         task,
         session: None,
         seen,

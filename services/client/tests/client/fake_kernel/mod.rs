@@ -208,6 +208,10 @@ impl Connection {
             self.given = self.next;
         } else if let Some(number) = sql.strip_prefix("SET dbos.new_request TO ") {
             self.next = number.parse().unwrap();
+        } else if sql.starts_with("SET dbos_client.window TO ") {
+            // As release 46ffae7 does.
+            self.error("42704", "unrecognized configuration parameter");
+            return self.message(b'Z', b"I");
         } else if sql == "SHOW dbos.request" {
             self.text_rows(&[vec![Some(self.next.to_string())]]);
         } else if sql == "SELECT version()" {
