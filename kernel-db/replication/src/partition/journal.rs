@@ -40,6 +40,8 @@ pub(crate) struct Journal {
     sealed: Control,
     /// The open batch needs an entry for the journal's sake.
     is_due: bool,
+    /// A transfer of leadership has begun since the last entry.
+    is_leaving: bool,
 }
 
 /// A state store as a `Store` that reads the applied rows.
@@ -101,12 +103,18 @@ impl Journal {
         self.is_due |= self.reads.events() + self.lost > 0;
     }
 
+    /// Until the next entry, a read with events waits for an entry. If the transfer of leadership
+    /// succeeds, the read runs again on the new leader, which records it.
+    pub fn leave(&mut self) {
+        self.is_leaving = true;
+    }
+
     pub fn add_reads(&mut self, entry: Entry<'_>) {
         match self.control.is_full {
             true => self.lost += u64::from(entry.events),
             false => self.reads.push(entry),
         }
-        self.is_due |= self.reads.size() > WAITING_BYTES_MAX;
+        self.is_due |= self.is_leaving || self.reads.size() > WAITING_BYTES_MAX;
     }
 
     /// Adds the records that a gateway transaction commits.
@@ -161,6 +169,7 @@ impl Journal {
 
     /// Adds the open batch's page and the control row to `ops`, which become the entry of `ts`.
     pub fn seal(&mut self, ts: u64, ops: &mut Vec<Op>) {
+        self.is_leaving = false;
         if std::mem::take(&mut self.is_due) && self.control != self.sealed {
             if self.control.trimmed_position > self.sealed.trimmed_position {
                 let (from, to) = page_range(0, self.control.trimmed_position);

@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Executor;
 use super::lease::{Asked, Leased, Pass};
 use super::queueing::Patience;
+use crate::partition::journal::Journal;
 use crate::partition::overlay::view::{Blocked, TxnView};
 use crate::partition::queues::{self, Behind, Want};
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
@@ -104,6 +105,10 @@ impl<S: StateStore> Executor<S> {
             }
             return Ok(finish(view, txn, result, config.injected));
         }
+    }
+
+    pub(crate) fn journal(&mut self) -> &mut Journal {
+        &mut self.overlay.journal
     }
 
     /// Parks a request whose run was undone.

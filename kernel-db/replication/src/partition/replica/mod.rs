@@ -174,7 +174,7 @@ impl<S: StateStore> Replica<S> {
                     self.driver.campaign();
                 }
             }
-            Input::TransferLeader(to) => self.transfer(to),
+            Input::TransferLeader(to) => self.transfer(to, out),
             Input::SnapshotTs { id } => self.snapshot_ts(id, out),
             Input::SnapshotAt { id, ts } => self.snapshot_at(id, ts, out),
         }
@@ -263,7 +263,8 @@ impl<S: StateStore> Replica<S> {
         }
     }
 
-    fn transfer(&mut self, to: u64) {
+    fn transfer(&mut self, to: u64, out: &mut Vec<Output>) {
+        self.propose_read_events(out);
         // One at a time: raft-rs gives one that does not succeed up after an election timeout. An executor that opened behind it would
         // trust its lease.
         if let Some(executor) = &mut self.executor
@@ -271,7 +272,20 @@ impl<S: StateStore> Replica<S> {
             && to != self.config.node
         {
             executor.reads().lease().suspend();
+            executor.journal().leave();
             self.driver.transfer(to);
+        }
+    }
+
+    /// The events of reads wait in this leader's memory, and would be lost with it.
+    fn propose_read_events(&mut self, out: &mut Vec<Output>) {
+        let Some(journal) = self.executor.as_mut().map(Executor::journal) else {
+            return;
+        };
+        journal.tick();
+        if journal.is_due() {
+            self.flush = true;
+            self.propose(out);
         }
     }
 

@@ -100,6 +100,42 @@ impl Transaction for Add {
     }
 }
 
+/// Records the event of one read.
+struct CapturedRead;
+
+impl Transaction for CapturedRead {
+    fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
+        assert!(store.journal_reads(kernel_base::journal::Entry {
+            ts: 1,
+            events: 1,
+            shapes: &[],
+            body: b"read",
+        }));
+        Ok(Bytes::new())
+    }
+}
+
+#[test]
+fn a_transfer_of_leadership_loses_no_event_of_a_read() {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    let read = || asked(Task::Run(Arc::new(CapturedRead)), 0);
+    let mut events_after = |input| {
+        settle(&mut replica, input);
+        settle(&mut replica, Input::Flush);
+        let mut reader = kernel_base::journal::Reader {
+            store: &mut crate::partition::AppliedRows(&*replica.store),
+            partition: 0,
+        };
+        let control = reader.control().unwrap();
+        reader.head(&control).unwrap().position
+    };
+    assert_eq!(events_after(read()), 0);
+    assert_eq!(events_after(Input::TransferLeader(2)), 1);
+    assert_eq!(events_after(read()), 2, "the transfer has begun");
+    assert_eq!(events_after(read()), 2, "the transfer has failed");
+}
+
 #[test]
 fn a_transaction_that_panics_has_failed_and_others_go_on() {
     let mut replica = replica(vec![1]);
