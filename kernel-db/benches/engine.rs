@@ -155,7 +155,7 @@ impl Engine {
 
     fn report(&mut self, report: Option<Report>) {
         if let Some(Report::Persisted(jobs)) = &report {
-            self.threads.written(jobs.len());
+            self.threads.written(jobs);
         }
         self.take(report);
     }
