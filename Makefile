@@ -22,7 +22,7 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       redraw the paper's figures within 45 minutes; FULL=1 runs every figure (docs/performance/benchmarks.md)
+#   make repro       redraw the paper's figures within an hour; FULL=1 runs every figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
 #   make bench-budgets   count a node's instructions, wake-ups and syncs per operation [ARGS=--help]
@@ -231,13 +231,16 @@ SCALE = $(if $(FULL),full,$(if $(SMOKE),smoke,default))
 repro: setup-test build
 	$(CARGO) build --release --locked --bin paper-repro --bench engine
 	@[ -n "$$DBOS_PEERS" ] || scripts/build/peers.sh "$(CARGO_TARGET_DIR)/peers"
+	@scripts/build/mount-tools.sh moosefs "$(MOUNT_TOOLS)"
 	DBOS_PEERS="$${DBOS_PEERS-$$([ ! -f "$(CARGO_TARGET_DIR)/peers/complete" ] || echo "$(CARGO_TARGET_DIR)/peers")}" \
 	  "$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) $(if $(ONLY),--only "$(ONLY)") $(if $(AGAIN),--again) \
 	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET)) $(if $(BASE),--base "$(BASE)")
 
-# Copies the last report of that scale to docs/report and its short summary into the README.
+# Copies the last report of that scale to docs/report and its short summary into the README. With ONLY=, it
+# replaces only those figures.
 repro-publish:
-	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish
+	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish $(if $(ONLY),--only "$(ONLY)") \
+	  $(if $(REPEATS),--repeats $(REPEATS))
 
 check: setup-check
 	$(CARGO) fmt --all --check

@@ -1,6 +1,13 @@
 -- Content by inode number. fs.write is a single-partition transaction. The other entry points
 -- reach the blocks of both kinds of file.
 
+-- The content of a block after a write of in_data at in_offset.
+CREATE OR REPLACE FUNCTION fs.patched_block(in_block bytea, in_offset int4, in_data bytea)
+RETURNS bytea LANGUAGE sql IMMUTABLE AS $$
+    SELECT substring(in_block, 1, in_offset) || decode(repeat('00', in_offset - octet_length(in_block)), 'hex')
+           || in_data || substring(in_block, in_offset + octet_length(in_data) + 1)
+$$;
+
 -- Writes in_data at in_start into the blocks of a localized file. Returns the number of new blocks.
 CREATE OR REPLACE FUNCTION fs.store_localized(in_home int8, in_inode int8, in_block_size int4, in_start int8,
                                               in_data bytea) RETURNS int4 LANGUAGE plpgsql AS $$
@@ -11,24 +18,24 @@ DECLARE
     block int8;
     at    int4;  -- offset in the block
     n     int4;  -- bytes of this block that are written
-    old   bytea;
+    piece bytea;
 BEGIN
     WHILE done < total LOOP
         block := (in_start + done) / in_block_size;
         at := (in_start + done) % in_block_size;
         n := least(in_block_size - at, total - done);
-        SELECT data INTO old FROM localized_file WHERE home = in_home AND file_id = in_inode AND block_no = block;
+        piece := substring(in_data, done + 1, n);
+        -- An update that does not mention the old content does not load it.
+        IF n = in_block_size THEN
+            UPDATE localized_file SET data = piece WHERE home = in_home AND file_id = in_inode AND block_no = block;
+        ELSE
+            UPDATE localized_file SET data = fs.patched_block(data, at, piece)
+                WHERE home = in_home AND file_id = in_inode AND block_no = block;
+        END IF;
         IF NOT FOUND THEN
             added := added + 1;
             INSERT INTO localized_file (home, file_id, block_no, data)
-                VALUES (in_home, in_inode, block, decode(repeat('00', at), 'hex') || substring(in_data, done + 1, n));
-        ELSE
-            IF octet_length(old) < at THEN
-                old := old || decode(repeat('00', at - octet_length(old)), 'hex');
-            END IF;
-            UPDATE localized_file
-                SET data = substring(old, 1, at) || substring(in_data, done + 1, n) || substring(old, at + n + 1)
-                WHERE home = in_home AND file_id = in_inode AND block_no = block;
+                VALUES (in_home, in_inode, block, decode(repeat('00', at), 'hex') || piece);
         END IF;
         done := done + n;
     END LOOP;
@@ -130,6 +137,8 @@ DECLARE
     used    int4 := stop % in_block_size;      -- bytes of the last block up to the end of in_data, 0 for all
     edge    int8;
     old     bytea;
+    low     int8 := first;
+    at_once int4 := greatest(1, 3145728 / in_block_size);
 BEGIN
     IF head > 0 THEN
         edge := dbfs_block_key(in_inode, first);
@@ -142,11 +151,39 @@ BEGIN
         SELECT p.data INTO old FROM parallel_file p WHERE p.block_key = edge AND p.file_id = in_inode AND p.block_no = last;
         content := content || substring(coalesce(old, decode('', 'hex')), used + 1);
     END IF;
+    -- A statement collects its rows first, and more than 4 MiB of them would go to a temporary file.
+    WHILE low <= last LOOP
+        INSERT INTO parallel_file (block_key, file_id, block_no, data)
+            SELECT dbfs_block_key(in_inode, b.n), in_inode, b.n,
+                   substring(content, ((b.n - first) * in_block_size)::int4 + 1, in_block_size)
+            FROM generate_series(low, least(low + at_once - 1, last)) AS b(n)
+            ON CONFLICT (block_key, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+        low := low + at_once;
+    END LOOP;
+END
+$$;
+
+-- As fs.store_parallel, for bytes within one block. It touches only that block's partition. Returns
+-- the number of new blocks.
+CREATE OR REPLACE FUNCTION fs.store_in_parallel_block(in_inode int8, in_block_size int4, in_start int8, in_data bytea)
+RETURNS int4 LANGUAGE plpgsql AS $$
+DECLARE
+    block int8 := in_start / in_block_size;
+    edge  int8 := dbfs_block_key(in_inode, block);
+    at    int4 := in_start % in_block_size;
+BEGIN
+    IF octet_length(in_data) = in_block_size THEN
+        UPDATE parallel_file SET data = in_data WHERE block_key = edge AND file_id = in_inode AND block_no = block;
+    ELSE
+        UPDATE parallel_file SET data = fs.patched_block(data, at, in_data)
+            WHERE block_key = edge AND file_id = in_inode AND block_no = block;
+    END IF;
+    IF FOUND THEN
+        RETURN 0;
+    END IF;
     INSERT INTO parallel_file (block_key, file_id, block_no, data)
-        SELECT dbfs_block_key(in_inode, b.n), in_inode, b.n,
-               substring(content, ((b.n - first) * in_block_size)::int4 + 1, in_block_size)
-        FROM generate_series(first, last) AS b(n)
-        ON CONFLICT (block_key, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+        VALUES (edge, in_inode, block, decode(repeat('00', at), 'hex') || in_data);
+    RETURN 1;
 END
 $$;
 
@@ -160,6 +197,7 @@ DECLARE
     stop     int8;
     from_key int8;
     to_key   int8;
+    added    int8;
     new_size int8;
     stored   int8;
 BEGIN
@@ -182,12 +220,17 @@ BEGIN
         stop := start + octet_length(in_data[n]);
         from_key := dbfs_block_key(in_inode, start / f.block_size);
         to_key := dbfs_block_key(in_inode, (stop - 1) / f.block_size);
-        stored := stored + to_key - from_key + 1;
-        IF stored IS NOT NULL AND start - start % f.block_size < new_size THEN
-            stored := stored - (SELECT count(*) FROM parallel_file
-                                WHERE block_key BETWEEN from_key AND to_key AND file_id = in_inode);
+        IF from_key = to_key THEN
+            added := fs.store_in_parallel_block(in_inode, f.block_size, start, in_data[n]);
+        ELSE
+            added := to_key - from_key + 1;
+            IF stored IS NOT NULL AND start - start % f.block_size < new_size THEN
+                added := added - (SELECT count(*) FROM parallel_file
+                                  WHERE block_key BETWEEN from_key AND to_key AND file_id = in_inode);
+            END IF;
+            PERFORM fs.store_parallel(in_inode, f.block_size, new_size, start, in_data[n]);
         END IF;
-        PERFORM fs.store_parallel(in_inode, f.block_size, new_size, start, in_data[n]);
+        stored := stored + added;
         new_size := greatest(new_size, stop);
     END LOOP;
     PERFORM fs.record_content(in_home, in_user, in_inode, 2, new_size, f.block_size, stored, in_modified);
@@ -198,18 +241,26 @@ $$;
 CREATE OR REPLACE FUNCTION fs.erase_blocks(in_home int8, in_inode int8, in_kind int4, in_first int8, in_last int8)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
-    from_key int8 := dbfs_block_key(in_inode, in_first);
-    to_key   int8 := dbfs_block_key(in_inode, in_last);
-    erased   int8;
+    low      int8 := in_first;
+    from_key int8;
+    to_key   int8;
+    deleted  int8;
+    erased   int8 := 0;
 BEGIN
-    IF in_first > in_last THEN
-        RETURN 0;
-    ELSIF in_kind = 1 THEN
-        DELETE FROM localized_file WHERE home = in_home AND file_id = in_inode AND block_no BETWEEN in_first AND in_last;
-    ELSE
-        DELETE FROM parallel_file WHERE block_key BETWEEN from_key AND to_key AND file_id = in_inode;
-    END IF;
-    GET DIAGNOSTICS erased = ROW_COUNT;
+    -- A statement collects its rows first, and those of a larger range would go to a temporary file.
+    WHILE low <= in_last LOOP
+        from_key := dbfs_block_key(in_inode, low);
+        to_key := dbfs_block_key(in_inode, least(low + 47, in_last));
+        IF in_kind = 1 THEN
+            DELETE FROM localized_file
+                WHERE home = in_home AND file_id = in_inode AND block_no BETWEEN low AND least(low + 47, in_last);
+        ELSE
+            DELETE FROM parallel_file WHERE block_key BETWEEN from_key AND to_key AND file_id = in_inode;
+        END IF;
+        GET DIAGNOSTICS deleted = ROW_COUNT;
+        erased := erased + deleted;
+        low := low + 48;
+    END LOOP;
     RETURN erased;
 END
 $$;

@@ -308,11 +308,12 @@ END
 $$;
 
 -- in_how says what happens to an entry with the new name: 'replace', 'refuse' or 'exchange'.
+-- The rename of a directory does not lock the tree, so a long move delays no change in other directories.
 CREATE OR REPLACE FUNCTION fs.rename(in_home int8, in_user text, in_directory int8, in_name text,
                                      in_new_directory int8, in_new_name text, in_how text)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    current    int8 := fs.lock_tree(in_home, in_user);
+    current    int8;
     folder     text;
     new_folder text;
     old_path   text;
@@ -322,6 +323,14 @@ DECLARE
 BEGIN
     IF in_how NOT IN ('replace', 'refuse', 'exchange') THEN
         RAISE EXCEPTION 'unknown kind of rename "%"', in_how USING ERRCODE = '22023';
+    END IF;
+    -- The tree's lock comes before all others. It also creates the row of the root.
+    SELECT CASE WHEN count(*) = 0 THEN '/' ELSE min(fs.child_path(parent, name)) END INTO folder FROM directory
+        WHERE home = in_home AND file_id = in_directory AND user_name = in_user;
+    PERFORM 1 FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name AND kind = 0;
+    IF NOT FOUND OR NOT EXISTS (SELECT 1 FROM fs.root WHERE home = in_home AND user_name = in_user) THEN
+        current := fs.lock_tree(in_home, in_user);
     END IF;
     SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
     new_folder := folder;
@@ -352,6 +361,9 @@ BEGIN
         RETURN;
     ELSIF target.kind IS NOT NULL THEN
         PERFORM fs.check_removable(in_home, in_user, new_path, target.kind, source.kind = 0);
+        IF target.kind <> 0 AND current IS NULL THEN
+            current := fs.lock_tree(in_home, in_user);
+        END IF;
         PERFORM fs.remove_name(in_home, in_user, new_folder, in_new_name, current);
     END IF;
     PERFORM fs.move_entry(in_home, in_user, folder, in_name, new_folder, in_new_name);

@@ -146,7 +146,8 @@ DECLARE
     folder text;
     file   text;
     id     int8;
-    start  int8;
+    first  int8;
+    last   int8;
 BEGIN
     block_no := -1;
     FOR n IN 1 .. cardinality(in_names) LOOP
@@ -163,11 +164,17 @@ BEGIN
         place := n;
         RETURN NEXT;
         CONTINUE WHEN kind <> 1;
-        start := in_offsets[n];
-        RETURN QUERY SELECT kind, file_size, block_size, version, l.block_no, l.data, n FROM localized_file l
-            WHERE l.home = in_home AND l.file_id = id
-              AND l.block_no BETWEEN start / block_size AND (start + in_length - 1) / block_size
-            ORDER BY l.block_no;
+        first := in_offsets[n] / block_size;
+        last := (in_offsets[n] + in_length - 1) / block_size;
+        -- A lookup by the whole key costs less than half of a scan.
+        IF first = last THEN
+            RETURN QUERY SELECT kind, file_size, block_size, version, l.block_no, l.data, n FROM localized_file l
+                WHERE l.home = in_home AND l.file_id = id AND l.block_no = first;
+        ELSE
+            RETURN QUERY SELECT kind, file_size, block_size, version, l.block_no, l.data, n FROM localized_file l
+                WHERE l.home = in_home AND l.file_id = id AND l.block_no BETWEEN first AND last
+                ORDER BY l.block_no;
+        END IF;
     END LOOP;
 END
 $$;

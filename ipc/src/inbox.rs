@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use dbos_client::{Call, OwnedParams, Result, Rows, StandOptions, StandingCall, ToSql};
 
-use crate::{BATCH_MAX, Exchanged, Message, Messages, RECEIVE, SEND, SEND_BATCH, ids_of};
+use crate::{BATCH_MAX, Exchanged, Message, Messages, SEND, ids_of, packing};
 
+const TAKE: &str = "SELECT message_id, sender_id, sent_at, data, more FROM msg_take($1, $2)";
 /// Batches that the leader may take ahead of the receiver.
 const CREDITS: u16 = 32;
 /// How often an inbox asks a server that has no standing calls.
@@ -23,8 +24,8 @@ pub struct Inbox {
 }
 
 impl Messages {
-    /// An inbox that receives up to `limit` messages at a time. The inboxes of a client share one
-    /// connection to each node.
+    /// An inbox that receives up to `limit` messages at a time, and the rest of a packed batch that
+    /// begins among them. The inboxes of a client share one connection to each node.
     pub fn inbox(&self, receiver: i64, limit: i32) -> Inbox {
         Inbox::new(self, receiver, limit, StandOptions::default())
     }
@@ -37,12 +38,12 @@ impl Messages {
 
 impl Inbox {
     fn new(messages: &Messages, receiver: i64, limit: i32, options: StandOptions) -> Self {
-        let params: OwnedParams = vec![Box::new(receiver), Box::new(limit), Box::new(0.0_f64)];
+        let params: OwnedParams = vec![Box::new(receiver), Box::new(limit)];
         let options = (options.credits(CREDITS).or_repeat()).repeating(POLL, Duration::ZERO);
         Self {
             messages: messages.clone(),
             receiver,
-            call: messages.client().stand(receiver, RECEIVE, params, options),
+            call: messages.client().stand(receiver, TAKE, params, options),
         }
     }
 
@@ -51,13 +52,14 @@ impl Inbox {
         messages_of(self.call.next_within(wait).await?)
     }
 
-    /// Sends a batch from this inbox's receiver to `to`, and meanwhile receives. It takes one round
-    /// trip if the inbox is alone on its connection, and one node leads both mailboxes.
+    /// Sends a batch from this inbox's receiver to `to` as [`Messages::send_packed`] does, and meanwhile
+    /// receives. It takes one round trip if the inbox is alone on its connection, and one node leads
+    /// both mailboxes.
     pub async fn exchange(&mut self, to: i64, batch: &[&[u8]], wait: Duration) -> Exchanged {
         let from = self.receiver;
         let (sql, data): (_, &(dyn ToSql + Sync)) = match batch {
             [one] => (SEND, one),
-            _ if (2..=BATCH_MAX).contains(&batch.len()) => (SEND_BATCH, &batch),
+            _ if (2..=BATCH_MAX).contains(&batch.len()) => (packing(batch), &batch),
             _ => {
                 // An empty batch sends nothing, and an oversized one is refused at once.
                 let sent = self.messages.send_batch(to, from, batch).await;
@@ -87,13 +89,18 @@ fn messages_of(results: impl IntoIterator<Item = Rows>) -> Result<Vec<Message>> 
     let mut messages = Vec::new();
     for rows in results {
         for row in 0..rows.len() {
-            messages.push(Message {
-                message_id: rows.field(row, 0)?,
-                sender_id: rows.field(row, 1)?,
-                sent_at: rows.field(row, 2)?,
-                data: rows.field(row, 3)?,
-            });
+            let (first_id, sender_id): (i64, i64) = (rows.field(row, 0)?, rows.field(row, 1)?);
+            let (sent_at, first) = (rows.field(row, 2)?, rows.field(row, 3)?);
+            let more: Option<Vec<Vec<u8>>> = rows.field(row, 4)?;
+            let batch = std::iter::once(first).chain(more.into_iter().flatten());
+            messages.extend(batch.zip(first_id..).map(|(data, message_id)| Message {
+                message_id,
+                sender_id,
+                sent_at,
+                data,
+            }));
         }
     }
+    messages.sort_by_key(|message| message.message_id);
     Ok(messages)
 }

@@ -3,8 +3,8 @@
 //! The module [`mq`] has queues and topics. The rest of this crate is the paper's mailboxes.
 //!
 //! Their state is in the tables `mailbox` and `message`, partitioned by receiver; sending and receiving are one transaction
-//! each on the receiver's partition. A receiver's messages come in the order of their ids. In the usual [`Layout`], a
-//! batch is one row, and `message` is a view.
+//! each on the receiver's partition. A receiver's messages come in the order of their ids. Each message is a row, unless
+//! its sender has packed a batch into one ([`Messages::send_packed`]).
 //!
 //! How often a message arrives: [`Messages::receive`] reads and deletes in one transaction. On a kernel cluster its reply is
 //! kept under the client's session, so a message arrives exactly once even when a connection or a leader is lost on the
@@ -27,7 +27,6 @@ macro_rules! sql_file {
 }
 
 mod inbox;
-mod layout;
 pub mod mq;
 
 use std::time::{Duration, Instant, SystemTime};
@@ -36,7 +35,6 @@ use dbos_client::{Call, Client, Error, Params, Result, Row, ToSql, field, first_
 use futures::future::{join_all, try_join_all};
 
 pub use inbox::Inbox;
-pub use layout::{Layout, migrate_layout};
 pub use mq::access::{ACCESS, has_access_control, install_access};
 
 /// The SQL files of the mailboxes, in the order in which they are installed.
@@ -44,7 +42,10 @@ pub const FILES: [(&str, &str); 4] = [
     dbos_client::WAIT_FOR_CHANGE,
     (
         "ipc/sql/0001_tables.sql",
-        include_str!("../sql/0001_tables.sql"),
+        concat!(
+            include_str!("../sql/0001_tables.sql"),
+            include_str!("../sql/0005_packed_batches.sql")
+        ),
     ),
     ("ipc/sql/send.sql", include_str!("../sql/send.sql")),
     ("ipc/sql/receive.sql", include_str!("../sql/receive.sql")),
@@ -52,9 +53,12 @@ pub const FILES: [(&str, &str); 4] = [
 
 /// Messages in one batch, which is one transaction.
 pub const BATCH_MAX: usize = 256;
+/// A larger batch is not packed, because a receiver cannot take a part of a row cheaply.
+const PACKED_BYTES_MAX: usize = 1 << 20;
 
 const SEND: &str = "SELECT msg_send($1, $2, $3)";
 const SEND_BATCH: &str = "SELECT msg_send_batch($1, $2, $3)";
+const SEND_PACKED: &str = "SELECT msg_send_packed($1, $2, $3)";
 const RECEIVE: &str = "SELECT message_id, sender_id, sent_at, data FROM msg_receive($1, $2, $3)";
 
 /// A longer wait for messages is several calls: a statement may wait for as long as its timeout, 30 s by default.
@@ -79,10 +83,11 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "mq.topic_shard",
     ],
     migrations: &[
-        FILES[1],
+        sql_file!("0001_tables.sql"),
         sql_file!("0002_queues.sql"),
         sql_file!("0003_missed.sql"),
         sql_file!("0004_ranges.sql"),
+        sql_file!("0005_packed_batches.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -108,16 +113,12 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
 /// has it.
 pub async fn install(client: &Client) -> Result<()> {
     SERVICE.migrate(client).await?;
-    migrate_layout(client).await?;
     let mut files = SERVICE.procedures.to_vec();
-    if Layout::of(client).await? == Layout::Batches {
-        files.push(layout::PROCEDURES);
-    }
     if has_access_control(client).await? {
         install_access(client).await?;
         files.extend(ACCESS.procedures);
     }
-    // One transaction, so that no caller meets a procedure of the other layout or without its gate.
+    // One transaction, so that no caller meets a procedure without its gate.
     let texts: Vec<&str> = files.iter().map(|(_, sql)| *sql).collect();
     client.script(&texts.join("\n")).await
 }
@@ -171,6 +172,28 @@ impl Messages {
         sender: i64,
         batch: &[&[u8]],
     ) -> Result<Vec<i64>> {
+        self.send_with(SEND_BATCH, receiver, sender, batch).await
+    }
+
+    /// As [`Messages::send_batch`], but a batch of up to 1 MiB is one row of `message`. It then costs
+    /// about as much as one message. Triggers, policies and provenance also see one row.
+    pub async fn send_packed(
+        &self,
+        receiver: i64,
+        sender: i64,
+        batch: &[&[u8]],
+    ) -> Result<Vec<i64>> {
+        self.send_with(packing(batch), receiver, sender, batch)
+            .await
+    }
+
+    async fn send_with(
+        &self,
+        sql: &str,
+        receiver: i64,
+        sender: i64,
+        batch: &[&[u8]],
+    ) -> Result<Vec<i64>> {
         if batch.is_empty() {
             return Ok(Vec::new());
         }
@@ -183,7 +206,7 @@ impl Messages {
         }
         let rows = self
             .client
-            .call(receiver, SEND_BATCH, &[&receiver, &sender, &batch])
+            .call(receiver, sql, &[&receiver, &sender, &batch])
             .await?;
         ids_of(&rows, batch.len())
     }
@@ -364,9 +387,17 @@ impl Messages {
 
     /// Receivers with waiting messages and their numbers, most first.
     pub async fn unread_by_receiver(&self) -> Result<Vec<(i64, i64)>> {
-        let sql =
-            "SELECT receiver_id, count(*) FROM message GROUP BY receiver_id ORDER BY 2 DESC, 1";
-        let rows = self.client.read_all(sql, &[]).await?;
+        let sql = |count| {
+            format!("SELECT receiver_id, {count} FROM message GROUP BY 1 ORDER BY 2 DESC, 1")
+        };
+        let with_packed = sql("count(*) + coalesce(sum(cardinality(more)), 0)");
+        let rows = match self.client.read_all(&with_packed, &[]).await {
+            // The service has not been migrated yet, so no batch is packed.
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => {
+                self.client.read_all(&sql("count(*)"), &[]).await?
+            }
+            rows => rows?,
+        };
         rows.iter()
             .map(|row| Ok((field(row, 0)?, field(row, 1)?)))
             .collect()
@@ -394,6 +425,16 @@ fn message(row: &Row) -> Result<Message> {
         sent_at: field(row, 2)?,
         data: field(row, 3)?,
     })
+}
+
+/// The statement that sends `batch` in one row, if it fits.
+fn packing(batch: &[&[u8]]) -> &'static str {
+    let bytes: usize = batch.iter().map(|data| data.len()).sum();
+    if bytes <= PACKED_BYTES_MAX {
+        SEND_PACKED
+    } else {
+        SEND_BATCH
+    }
 }
 
 /// The ids of `count` messages, from the last one's.

@@ -6,10 +6,11 @@
 #           dependency, so the tests only run it.
 #   peers   MooseFS from Debian's packages, and SeaweedFS from conda-forge if micromamba is there.
 #           The benchmark reports a missing peer, and also looks for it in PATH.
+#   moosefs MooseFS alone, for the report's Figures 11 and 12.
 #
-# usage: mount-tools.sh tests|peers FOLDER
+# usage: mount-tools.sh tests|peers|moosefs FOLDER
 set -euo pipefail
-usage='usage: mount-tools.sh tests|peers FOLDER'
+usage='usage: mount-tools.sh tests|peers|moosefs FOLDER'
 goal=${1:?$usage} folder=${2:?$usage}
 mkdir -p "$folder"
 folder=$(cd "$folder" && pwd)
@@ -42,8 +43,9 @@ case $goal in
     install_crate fsx 0.3.2
     rm -rf "$folder/build"
     ;;
-  peers)
+  peers | moosefs)
     [ -d "$folder/moosefs" ] || fetch_moosefs || echo "mount-tools: MooseFS was not fetched" >&2
+    [ "$goal" = peers ] || exit 0
     [ -x "$folder/seaweedfs/bin/weed" ] || fetch_seaweedfs || echo "mount-tools: SeaweedFS was not fetched" >&2
     ;;
   *) echo "$usage" >&2; exit 2 ;;

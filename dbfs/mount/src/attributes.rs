@@ -4,10 +4,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::SystemTime;
 
-use dbfs::posix::Changes;
+use dbfs::posix::{Changes, Volume};
 use fuser::asynchronous::{AttrResponse, Result, SetAttr};
 use fuser::{Errno, TimeOrNow};
 
+use crate::acl;
 use crate::errno::errno;
 use crate::state::State;
 
@@ -17,7 +18,7 @@ impl State {
         // truncation, so this would wait for ever then.
         let sets_time = matches!(set.mtime, Some(TimeOrNow::SpecificTime(_)));
         if sets_time && set.size.is_none() && self.may_be_mapped(number) {
-            self.page_cache.write_back(number).await;
+            self.page_cache.write_back(self.ino(number)).await;
         }
         let truncated = set.size.and_then(|_| self.open_file(number));
         let turn = truncated.map(|file| file.shrinking.truncation());
@@ -34,8 +35,11 @@ impl State {
             accessed: set.atime.map(time),
             modified: set.mtime.or(set.size.map(|_| TimeOrNow::Now)).map(time),
         };
-        let change = self.volume.set_attributes(number, changes, fence);
-        self.changing(number, None, change).await?;
+        if self.change_locally(number, changes).await.is_none() {
+            let change =
+                |volume: Volume| async move { volume.set_attributes(number, changes, fence).await };
+            self.changing(number, change).await?;
+        }
         let attributes = self.attributes(number).await;
         if let Some(turn) = turn {
             turn.end_after_reply();
@@ -52,6 +56,15 @@ impl State {
         self.volume.xattrs(number).await.map_err(errno)
     }
 
+    pub async fn xattr(&self, number: i64, name: &[u8]) -> Result<Vec<u8>> {
+        let mut all = self.xattrs(number).await?.into_iter();
+        let (_, value) = all.find(|(own, _)| own == name).ok_or(Errno::ENODATA)?;
+        match name {
+            acl::ACCESS => acl::under_mode(value, self.stored(number).await?.mode),
+            _ => Ok(value),
+        }
+    }
+
     /// As [`dbfs::posix::Volume::set_xattr`].
     pub async fn set_xattr(
         &self,
@@ -62,17 +75,19 @@ impl State {
     ) -> Result<()> {
         let name = xattr_name(name)?;
         self.settle(number).await;
-        let change = self.volume.set_xattr(number, name, value, exists);
-        self.changing(number, None, change).await?;
+        let change =
+            |volume: Volume| async move { volume.set_xattr(number, name, value, exists).await };
+        self.changing(number, change).await?;
         // While the file has buffered writes, the last row that was read answers for capabilities.
         self.stored(number).await.map(drop)
     }
 }
 
-/// The namespace `system` holds access control lists, which nothing here would enforce.
+/// Of the namespace `system`, only the access control lists are supported.
 pub(crate) fn xattr_name(name: &OsStr) -> Result<&[u8]> {
     let name = name.as_bytes();
     let spaces: [&[u8]; 3] = [b"user.", b"trusted.", b"security."];
     let is_supported = spaces.iter().any(|space| name.starts_with(space));
+    let is_supported = is_supported || [acl::ACCESS, acl::DEFAULT].contains(&name);
     is_supported.then_some(name).ok_or(Errno::EOPNOTSUPP)
 }

@@ -1,6 +1,6 @@
 //! The writes to one file that are not stored yet.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use dbfs::posix::{Inode, Write, WriteEffects};
 
@@ -59,10 +59,7 @@ impl Buffer {
             }),
         }
         self.bytes += data.len();
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        self.modified = Some(UNIX_EPOCH + Duration::from_micros(now.as_micros() as u64));
+        self.modified = Some(crate::write_back::now());
     }
 
     /// True if the buffer must be stored before it takes `more` bytes.
@@ -74,6 +71,23 @@ impl Buffer {
             || blocks > BLOCKS_MAX
             || (blocks * block > BLOCK_BYTES_MAX && self.writes.len() > 1);
         too_much && self.bytes > 0
+    }
+
+    /// The row that `fs.write_buffered` makes of `inode`. `None` unless that is certain: holes, privileges
+    /// and a later time of modification are left to the database.
+    pub fn stored_over(&self, mut inode: Inode) -> Option<Inode> {
+        let mut size = inode.size;
+        for write in &self.writes {
+            let start = Some(write.offset.unwrap_or(size)).filter(|start| *start <= size)?;
+            size = size.max(start + write.data.len() as i64);
+        }
+        let is_plain = inode.mode & (libc::S_ISUID | libc::S_ISGID) == 0 && !inode.has_xattrs;
+        if !is_plain || inode.stored_bytes < inode.size || inode.modified >= self.modified? {
+            return None;
+        }
+        self.apply_to(&mut inode);
+        (inode.stored_bytes, inode.version) = (size, inode.version + 1);
+        Some(inode)
     }
 
     /// Changes stored attributes to what they will be after these writes.

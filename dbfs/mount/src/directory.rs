@@ -1,4 +1,4 @@
-//! Open directories, which are read in pages by name.
+//! Open directories, which are read in pages by name. Each entry comes with its attributes (READDIRPLUS).
 //!
 //! The position after an entry is a hash of its name, so it stays valid when other entries come or
 //! go, and in another handle. The mount remembers the names of recent positions, because the entry
@@ -7,42 +7,31 @@
 use std::ffi::OsStr;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
 use dbfs::posix::{Inode, ROOT, Volume, name};
-use fuser::asynchronous::{DirEntList, DirEntListBuilder, Result};
-use fuser::{Errno, FileType};
+use fuser::asynchronous::Result;
+use fuser::{Errno, Generation, ReplyDirectoryPlus};
 
 use crate::errno::errno;
 use crate::lock;
-use crate::reply::{file_type, ino};
 use crate::state::State;
 
 /// The positions 0 and 1 are those of `.` and `..`.
 const DOTS: u64 = 2;
 /// The memory for the names of positions.
 pub(crate) const POSITION_BYTES_MAX: usize = 16 << 20;
+/// The least that an entry takes of a reply.
+const ENTRY_BYTES_MIN: usize = 160;
 
-/// The page of a directory that a handle has read last.
-#[derive(Default)]
-pub(crate) struct Listing {
-    /// The position before the first entry; 0 if no page was read.
-    start: u64,
-    /// Each with the position after it.
-    entries: Vec<(u64, Inode)>,
-}
-
-impl Listing {
-    /// The index of the entry at a position, if it is within the page or at its end.
-    fn index_of(&self, position: u64) -> Option<usize> {
-        if position == self.start {
-            return Some(0);
-        }
-        let previous = self
-            .entries
-            .iter()
-            .position(|(after, _)| *after == position);
-        previous.map(|index| index + 1)
-    }
+/// What a reply is made of.
+pub(crate) struct Page {
+    directory: Inode,
+    /// The number of `..`.
+    above: i64,
+    entries: Vec<Inode>,
+    /// No entry follows these.
+    is_last: bool,
 }
 
 fn position_after(name: &str) -> u64 {
@@ -52,79 +41,103 @@ fn position_after(name: &str) -> u64 {
 }
 
 impl State {
-    pub async fn read_directory(
+    /// Reads the entries at a position, for a reply with `room` bytes.
+    pub async fn page_at(
         &self,
         (number, handle): (i64, u64),
         offset: u64,
-        mut builder: DirEntListBuilder,
-    ) -> Result<DirEntList> {
-        let listing = lock(&self.listings)
-            .get(&handle)
-            .cloned()
-            .ok_or(Errno::EBADF)?;
-        let mut listing = listing.lock().await;
-        if offset == 0 {
-            *listing = Listing::default();
+        room: usize,
+    ) -> Result<Page> {
+        let end = *lock(&self.listings).get(&handle).ok_or(Errno::EBADF)?;
+        let above = if offset < DOTS {
+            self.parent_of(number).await?
+        } else {
+            number
+        };
+        let (mut entries, mut is_last) = (Vec::new(), true);
+        if end != Some(offset) {
+            let after = self.name_before(number, offset.max(DOTS)).await?;
+            let limit = (room / ENTRY_BYTES_MIN).clamp(1, Volume::PAGE);
+            (entries, is_last) = self.list(number, &after, limit).await?;
         }
-        for position in offset..DOTS {
-            let (name, inode) = match position {
-                0 => (".", number),
-                _ => ("..", self.parent_of(number).await?),
-            };
-            let added = builder.add(position + 1, name, ino(inode), FileType::Directory);
-            if added.is_err() {
-                return Ok(builder.build());
+        // Linux takes each size for the present one, so it must include the buffered writes.
+        for entry in entries
+            .iter_mut()
+            .filter(|entry| self.open_file(entry.number).is_some())
+        {
+            if let Ok(current) = self.current(entry.number).await {
+                let (parent, name) = (entry.parent.clone(), entry.name.clone());
+                *entry = Inode {
+                    parent,
+                    name,
+                    ..current
+                };
             }
         }
-        let first = self.seek(number, &mut listing, offset.max(DOTS)).await?;
-        let mut positions = lock(&self.positions);
-        for (next, entry) in &listing.entries[first..] {
-            positions.insert(*next, entry.name.clone());
-            let name = name::decode(&entry.name);
-            let inode = ino(entry.number);
-            if builder
-                .add(
-                    *next,
-                    OsStr::from_bytes(&name),
-                    inode,
-                    file_type(entry.mode),
-                )
-                .is_err()
+        let directory = self.last_seen(number).ok_or(Errno::ESTALE)?;
+        Ok(Page {
+            directory,
+            above,
+            entries,
+            is_last,
+        })
+    }
+
+    /// Adds as much of a page as fits. Linux gets a reference to each entry.
+    pub fn fill(&self, (handle, offset): (u64, u64), page: Page, reply: &mut ReplyDirectoryPlus) {
+        let (number, mut end) = (page.directory.number, offset.max(DOTS));
+        // Linux uses only the number and the type of these two.
+        let mut dot = self.file_attributes(&page.directory);
+        for (next, name, inode) in [(1, ".", number), (2, "..", page.above)] {
+            dot.ino = self.ino(inode);
+            if offset < next && reply.add(dot.ino, next, name, &Duration::ZERO, &dot, Generation(0))
             {
-                break;
+                return;
             }
         }
-        Ok(builder.build())
+        for entry in &page.entries {
+            let (next, name) = (position_after(&entry.name), name::decode(&entry.name));
+            let (name, attributes) = (OsStr::from_bytes(&name), self.file_attributes(entry));
+            let (for_attributes, for_name) = self.times_to_live(entry, number, &entry.name);
+            let ino = attributes.ino;
+            if reply.add_with_ttls(
+                ino,
+                next,
+                name,
+                &for_attributes,
+                &for_name,
+                &attributes,
+                Generation(0),
+            ) {
+                return;
+            }
+            self.remember(entry);
+            lock(&self.positions).insert(next, entry.name.clone());
+            end = next;
+        }
+        // Linux asks once more, which then needs no read. Any later request reads again.
+        if let Some(listing) = lock(&self.listings).get_mut(&handle) {
+            *listing = (page.is_last && end != offset).then_some(end);
+        }
     }
 
     async fn parent_of(&self, number: i64) -> Result<i64> {
+        if number == self.top {
+            return Ok(number);
+        }
         let parent = self.last_seen(number).map(|inode| inode.parent);
         let Some(path) = parent.filter(|path| path.len() > 1) else {
             return Ok(ROOT);
         };
+        if let Some(above) = lock(&self.known).by_path.get(&path) {
+            return Ok(*above);
+        }
         let (up, name) = path.rsplit_once('/').unwrap_or_default();
         let found = self
             .volume
             .lookup(if up.is_empty() { "/" } else { up }, name)
             .await;
         Ok(found.map_err(errno)?.map_or(ROOT, |inode| inode.number))
-    }
-
-    /// Makes `listing` the page that continues at a position, and returns the index in that page.
-    async fn seek(&self, number: i64, listing: &mut Listing, position: u64) -> Result<usize> {
-        let after = match listing.index_of(position) {
-            Some(index) if index < Volume::PAGE => return Ok(index),
-            Some(index) => listing.entries[index - 1].1.name.clone(),
-            None => self.name_before(number, position).await?,
-        };
-        let entries = self.list(number, &after).await?.into_iter();
-        *listing = Listing {
-            start: position,
-            entries: entries
-                .map(|entry| (position_after(&entry.name), entry))
-                .collect(),
-        };
-        Ok(0)
     }
 
     /// The name after which a position lies. If the mount has forgotten it and the entry is gone, the
@@ -138,8 +151,7 @@ impl State {
         }
         let mut after = String::new();
         loop {
-            let entries = self.list(number, &after).await?;
-            let is_last = entries.len() < Volume::PAGE;
+            let (entries, is_last) = self.list(number, &after, Volume::PAGE).await?;
             for entry in entries {
                 after = entry.name;
                 if position_after(&after) == position {
@@ -152,17 +164,27 @@ impl State {
         }
     }
 
-    async fn list(&self, number: i64, after: &str) -> Result<Vec<Inode>> {
+    /// About `limit` entries after a name, and whether they are known to be the last.
+    async fn list(&self, number: i64, after: &str, limit: usize) -> Result<(Vec<Inode>, bool)> {
+        if let Some(entries) = self.leased_page(number, after, limit).await? {
+            let is_last = entries.is_empty();
+            return Ok((entries, is_last));
+        }
         let mut directory = self.stored(number).await?;
         while directory.links > 0 {
-            let entries = self.volume.list(&directory, after).await.map_err(errno)?;
+            let path = directory.path();
+            let entries = self
+                .volume
+                .list_path(&path, after, limit)
+                .await
+                .map_err(errno)?;
             // As in a lookup, the result holds only if the directory has not moved.
-            let now = self.stored(number).await?;
-            if now.path() == directory.path() {
-                return Ok(entries);
+            directory = self.stored(number).await?;
+            if directory.path() == path {
+                let is_last = entries.len() < limit;
+                return Ok((entries, is_last));
             }
-            directory = now;
         }
-        Ok(Vec::new())
+        Ok((Vec::new(), true))
     }
 }

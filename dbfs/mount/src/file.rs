@@ -12,7 +12,7 @@ use futures::future::join_all;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use crate::buffer::Buffer;
-use crate::errno::errno;
+use crate::leased::{Outcome, Touched};
 use crate::lock;
 use crate::locks::HeldLocks;
 use crate::page_cache::Shrinking;
@@ -61,14 +61,32 @@ impl OpenFile {
             .map_or(true, |_settled| lock(&self.buffer).bytes > 0)
     }
 
-    /// Stores writes in one transaction. The caller holds `storing`.
-    async fn store(&self, volume: &Volume, buffer: &Buffer) -> Result<()> {
+    pub fn note_failure(&self, error: Errno) {
+        let mut failures = lock(&self.failures);
+        *failures = (failures.0 + 1, error);
+    }
+
+    /// Stores writes in one transaction, or adds them to the batch. The caller holds `storing`.
+    async fn store(&self, state: &State, buffer: &Buffer) -> Result<()> {
         let Some(effects) = buffer.effects() else {
             return Ok(());
         };
         let (target, fence) = ((self.number, *lock(&self.kind)), lock(&self.locks).fence());
-        let stored = volume.write_buffered(target, &buffer.writes, effects, fence);
-        let kind = stored.await.map_err(errno)?;
+        if fence.is_none() && state.write_locally(self.number, buffer).await.is_some() {
+            return Ok(());
+        }
+        let write = |volume: Volume| async move {
+            volume
+                .write_buffered(target, &buffer.writes, effects, fence)
+                .await
+        };
+        let outcome = |kind: &Kind| match kind {
+            Kind::Localized => Outcome::Written(buffer),
+            _ => Outcome::Unknown,
+        };
+        let kind = state
+            .changing_entries(Touched::inode(self.number), write, outcome)
+            .await?;
         *lock(&self.kind) = kind;
         Ok(())
     }
@@ -177,7 +195,7 @@ impl State {
             return Err(Errno::EFBIG);
         }
         while self.dirty_bytes.load(Ordering::SeqCst) + data.len() > DIRTY_BYTES_MAX {
-            self.write_back();
+            self.start_flushing();
             tokio::time::sleep(DIRTY_POLL).await;
         }
         if let Some(node) = lock(&self.nodes).get_mut(&file.number) {
@@ -206,7 +224,7 @@ impl State {
                 let mut alone = Buffer::default();
                 push(&mut alone, at, piece);
                 let _storing = file.storing.write().await;
-                file.store(&self.volume, &alone).await?;
+                file.store(self, &alone).await?;
             }
             at = at.map(|at| at + piece.len() as i64);
         }
@@ -224,26 +242,24 @@ impl State {
     /// Sends the buffered writes, and does not wait for the result.
     fn start_storing(&self, file: &Arc<OpenFile>, storing: OwnedRwLockWriteGuard<()>) {
         let buffer = std::mem::take(&mut *lock(&file.buffer));
-        if buffer.bytes == 0 {
+        let Some(state) = self.shared.upgrade().filter(|_| buffer.bytes > 0) else {
             return;
-        }
-        let (volume, dirty_bytes, file) =
-            (self.volume.clone(), self.dirty_bytes.clone(), file.clone());
+        };
+        let file = file.clone();
         tokio::spawn(async move {
-            if let Err(error) = file.store(&volume, &buffer).await {
+            if let Err(error) = file.store(&state, &buffer).await {
                 // Later writes would leave a hole where these were.
                 let later = std::mem::take(&mut *lock(&file.buffer));
-                dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
-                let mut failures = lock(&file.failures);
-                *failures = (failures.0 + 1, error);
+                state.dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
+                file.note_failure(error);
             }
-            dirty_bytes.fetch_sub(buffer.bytes, Ordering::SeqCst);
+            state.dirty_bytes.fetch_sub(buffer.bytes, Ordering::SeqCst);
             drop(storing);
         });
     }
 
     /// Starts to store the buffer of each file. A file whose earlier writes wait delays no other.
-    pub fn write_back(self: &Arc<Self>) {
+    pub fn start_flushing(self: &Arc<Self>) {
         for file in self.open_files() {
             let is_buffered = lock(&file.buffer).bytes > 0;
             if is_buffered && file.storing.try_read().is_ok() {
@@ -298,6 +314,9 @@ impl State {
     /// which has inherited the descriptor and ignores the error.
     pub async fn sync(&self, descriptor: &Descriptor, clears: bool) -> Result<()> {
         self.flush(&descriptor.file).await;
+        if clears {
+            self.store_batch().await;
+        }
         let result = descriptor.check();
         if clears {
             let failures = lock(&descriptor.file.failures).0;

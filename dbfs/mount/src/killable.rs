@@ -28,10 +28,17 @@ pub(crate) async fn killable<T>(
     context: &RequestContext,
     request: impl Future<Output = Result<T>>,
 ) -> Result<T> {
+    killable_for(context.pid(), request).await
+}
+
+pub(crate) async fn killable_for<T>(
+    caller: u32,
+    request: impl Future<Output = Result<T>>,
+) -> Result<T> {
     let killed = async {
         loop {
             tokio::time::sleep(POLL).await;
-            if is_dying(context.pid()) {
+            if is_dying(caller) {
                 return;
             }
         }

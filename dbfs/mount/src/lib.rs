@@ -1,15 +1,16 @@
 //! Mounts a user's tree through FUSE. docs/reference/files.md states the guarantees.
 //!
-//! Linux caches no names or attributes of a mount. It asks this process, which answers from rows
-//! that it holds under read leases, so an answer is never stale. Most file content is cached here
-//! too; the module `page_cache` explains why.
+//! This process holds names and attributes under leases (`leased`), so an answer is never stale.
+//! Linux may cache an answer for the rest of its lease (`promises`). Most file content is cached here;
+//! the module `page_cache` explains why.
 //!
 //! Writes are buffered here, and not in Linux's write-back cache, which would ignore a size that
-//! another mount has changed. The buffers are the only state that a kill -9 loses.
+//! another mount has changed. A kill -9 loses only the buffers, and the batch of `write_back`.
 
 // A request's future nests the client's futures many levels deep.
 #![recursion_limit = "256"]
 
+mod acl;
 mod attributes;
 mod buffer;
 mod cache;
@@ -17,31 +18,35 @@ mod directory;
 mod errno;
 mod file;
 mod killable;
+mod leased;
 mod locks;
 mod mountpoint;
 mod operations;
 mod page_cache;
+mod promises;
 mod quota;
 mod read;
 mod read_ahead;
 mod reply;
 mod shortcut;
 mod state;
+mod write_back;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use dbfs::posix::{Session, Volume};
+use dbfs::posix::{Inode, Session, Volume};
 use fuser::{Config, MountOption, SessionACL};
-use tokio::task::{JoinHandle, spawn_blocking};
+use futures::FutureExt;
+use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 
 pub use mountpoint::unmount;
 use state::State;
 
 /// How often buffered writes are sent without a close or an fsync.
-const WRITE_BACK: Duration = Duration::from_secs(1);
+const FLUSH: Duration = Duration::from_secs(1);
 
 /// How long a request waits for a leader or for a lock.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -63,7 +68,16 @@ pub struct Mount {
     state: Arc<State>,
     path: PathBuf,
     requests: JoinHandle<io::Result<()>>,
-    write_back: JoinHandle<()>,
+    tasks: JoinSet<()>,
+}
+
+/// How a tree is mounted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Lets other Unix users in.
+    pub allow_other: bool,
+    /// Collects new files and directories. They are durable after an fsync, or a moment later.
+    pub write_back: bool,
 }
 
 impl Mount {
@@ -75,9 +89,25 @@ impl Mount {
         directory: &Path,
         allow_other: bool,
     ) -> io::Result<Self> {
+        let top = volume.root().await.map_err(io::Error::other)?;
+        let options = Options {
+            allow_other,
+            ..Options::default()
+        };
+        Self::start_at(volume, &top, id, directory, options).await
+    }
+
+    /// As [`Mount::start`], for the part of the tree below the directory `top`.
+    pub async fn start_at(
+        volume: Volume,
+        top: &Inode,
+        id: i64,
+        directory: &Path,
+        options: Options,
+    ) -> io::Result<Self> {
         let path = mountpoint::prepare(directory)?;
         let volume = volume.for_programs(PATIENCE);
-        let config = config(&volume, allow_other);
+        let config = config(&volume, options.allow_other);
         let description = format!("process {} at {}", std::process::id(), path.display());
         let session = match volume.is_read_only() {
             true => None,
@@ -87,7 +117,11 @@ impl Mount {
                     .map_err(io::Error::other)?,
             ),
         };
-        let state = Arc::new(State::new(volume, session));
+        let (recalls, recalled) = hook();
+        // Without the hook, a lease would be given back while it is in use.
+        let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
+        let state = State::new((volume, leases), session, top, options.write_back);
+        let _ = recalled.set(Arc::downgrade(&state));
         let adapter = shortcut::Shortcut::new(state.clone());
         let at = path.clone();
         let fuse = match spawn_blocking(move || fuser::Session::new(adapter, at, &config)).await? {
@@ -98,18 +132,13 @@ impl Mount {
             }
         };
         let _ = state.page_cache.notifier.set(fuse.notifier());
-        let flushed = state.clone();
-        let write_back = tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(WRITE_BACK).await;
-                flushed.write_back();
-            }
-        });
+        let _ = state.promises.notifier.set(fuse.notifier());
+        let tasks = start_tasks(&state);
         Ok(Self {
             state,
             path,
             requests: spawn_blocking(|| fuse.run()),
-            write_back,
+            tasks,
         })
     }
 
@@ -129,13 +158,52 @@ impl Mount {
             }
         };
         let stored = self.state.flush_all().await;
-        self.write_back.abort();
+        self.state.store_batch().await;
+        let stored = stored && !self.state.has_lost_entries();
+        self.tasks.abort_all();
+        // If this fails, the leases end by themselves.
+        let _ = tokio::time::timeout(FLUSH, self.state.close_all()).await;
         self.state.leave().await.map_err(io::Error::other)?;
         match stored {
             true => ended,
             false => Err(io::Error::other("buffered writes could not be stored")),
         }
     }
+}
+
+/// The hook for recalls, and the place for the state that it tells.
+fn hook() -> (dbos_client::RecallHook, Arc<OnceLock<Weak<State>>>) {
+    let place = Arc::<OnceLock<Weak<State>>>::default();
+    let told = place.clone();
+    let hook = move |lease| {
+        let state = told.get().and_then(Weak::upgrade);
+        let recall = async move {
+            if let Some(state) = state {
+                state.recall(lease).await;
+            }
+        };
+        recall.boxed()
+    };
+    (Box::new(hook), place)
+}
+
+fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
+    let (mut tasks, flushed, leased) = (JoinSet::new(), state.clone(), state.clone());
+    tasks.spawn(state.clone().store_batches());
+    tasks.spawn(async move {
+        loop {
+            tokio::time::sleep(FLUSH).await;
+            flushed.start_flushing();
+            flushed.promises.sweep();
+        }
+    });
+    tasks.spawn(async move {
+        loop {
+            tokio::time::sleep(leased::RENEWAL).await;
+            leased.renew_leases().await;
+        }
+    });
+    tasks
 }
 
 fn config(volume: &Volume, allow_other: bool) -> Config {

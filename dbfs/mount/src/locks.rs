@@ -59,6 +59,7 @@ impl State {
         let wanted = self.on_mount(&file, wanted)?;
         // The next holder must see what was written under the lock.
         self.flush(&file).await;
+        self.store_batch_with(file.number).await;
         let key = (wanted.is_flock, wanted.owner);
         let holds = lock(&file.locks).owners.contains_key(&key);
         if wanted.exclusive.is_none() && !holds {

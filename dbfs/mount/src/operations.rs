@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, fresh_number};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume, fresh_number};
 use fuser::asynchronous::{
-    AsyncFilesystem, AttrResponse, DirEntList, DirEntListBuilder, EntryResponse, LockResponse,
-    OpenResponse, ReadResponse, RequestContext, Result, SetAttr, StatfsResponse, WriteData,
+    AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, ReadResponse,
+    RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
     Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
@@ -21,17 +21,20 @@ use fuser::{
 };
 
 use crate::attributes::xattr_name;
-use crate::errno::errno;
 use crate::killable::killable;
-use crate::lock;
-use crate::reply::{number, statfs, stored_name, type_bits};
+use crate::leased::{Outcome, Touched};
+use crate::reply::{statfs, stored_name, type_bits};
 use crate::state::State;
+use crate::{acl, lock};
 
 pub(crate) struct Operations(pub Arc<State>);
 
 impl AsyncFilesystem for Operations {
     async fn init(&self, config: &mut KernelConfig) -> io::Result<()> {
         let mut wanted = InitFlags::FUSE_AUTO_INVAL_DATA | InitFlags::FUSE_PARALLEL_DIROPS;
+        wanted |= InitFlags::FUSE_DO_READDIRPLUS;
+        // A default access control list takes the place of the umask.
+        wanted |= InitFlags::FUSE_POSIX_ACL | InitFlags::FUSE_DONT_MASK;
         // A read-only mount cannot store locks, so Linux keeps them locally.
         if !self.0.volume.is_read_only() {
             wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
@@ -45,6 +48,8 @@ impl AsyncFilesystem for Operations {
             .page_cache
             .maps_direct_files
             .store(maps, Ordering::Relaxed);
+        let can_expire = config.add_capabilities(InitFlags::FUSE_HAS_EXPIRE_ONLY);
+        (self.0.promises.can_expire).store(can_expire.is_ok(), Ordering::Relaxed);
         // An error leaves the kernel's own bound in force.
         let _ = config.set_max_write(1 << 20);
         Ok(())
@@ -56,7 +61,7 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        killable(context, self.0.look_up(number(parent), &stored_name(name)?)).await
+        killable(context, self.0.look_up(parent, name)).await
     }
 
     async fn getattr(
@@ -65,7 +70,7 @@ impl AsyncFilesystem for Operations {
         ino: INodeNo,
         _: Option<FileHandle>,
     ) -> Result<AttrResponse> {
-        killable(context, self.0.attributes(number(ino))).await
+        killable(context, self.0.attributes(self.0.number(ino))).await
     }
 
     async fn setattr(
@@ -76,13 +81,20 @@ impl AsyncFilesystem for Operations {
         _: Option<FileHandle>,
         _: bool,
     ) -> Result<AttrResponse> {
-        self.0.set_attributes(number(ino), set).await
+        self.0.set_attributes(self.0.number(ino), set).await
     }
 
     async fn readlink(&self, context: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
-        let link = killable(context, self.0.stored(number(ino))).await?;
+        let link = killable(context, self.0.stored(self.0.number(ino))).await?;
         let whole = (0, i64::from(libc::PATH_MAX) - 1);
-        let (target, _) = killable(context, self.0.contents.fetch(&link, whole)).await?;
+        let target = match self.0.read_locally(link.number, (0, whole.1 as u64)) {
+            Some(target) => target,
+            None => {
+                killable(context, self.0.contents.fetch(&link, whole))
+                    .await?
+                    .0
+            }
+        };
         Ok(OsString::from_vec(target.to_vec()).into())
     }
 
@@ -93,7 +105,7 @@ impl AsyncFilesystem for Operations {
         name: &OsStr,
         kind: FileType,
         mode: Mode,
-        _: Mode,
+        umask: Mode,
         device: u32,
         owner: Owner,
     ) -> Result<EntryResponse> {
@@ -101,7 +113,7 @@ impl AsyncFilesystem for Operations {
             device,
             ..new_inode(kind, mode, owner)
         };
-        Ok(self.0.entry(&self.make(parent, name, new).await?))
+        Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
     }
 
     async fn mkdir(
@@ -110,11 +122,11 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
         mode: Mode,
-        _: Mode,
+        umask: Mode,
         owner: Owner,
     ) -> Result<EntryResponse> {
         let new = new_inode(FileType::Directory, mode, owner);
-        Ok(self.0.entry(&self.make(parent, name, new).await?))
+        Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
     }
 
     async fn symlink(
@@ -129,7 +141,9 @@ impl AsyncFilesystem for Operations {
             data: target.as_os_str().as_bytes(),
             ..new_inode(FileType::Symlink, Mode::from_bits_truncate(0o777), owner)
         };
-        Ok(self.0.entry(&self.make(parent, name, new).await?))
+        Ok(self
+            .0
+            .entry(&self.make(parent, name, new, Mode::empty()).await?))
     }
 
     async fn create(
@@ -138,14 +152,14 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
         mode: Mode,
-        _: Mode,
+        umask: Mode,
         flags: OpenFlags,
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
         let new = new_inode(FileType::RegularFile, mode, owner);
         let held = self.0.hold(new.number);
-        let inode = match self.make(parent, name, new).await {
+        let inode = match self.make(parent, name, new, umask).await {
             // Another mount was first. ESTALE makes Linux look the name up again and open that file.
             Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
             made => made?,
@@ -159,18 +173,21 @@ impl AsyncFilesystem for Operations {
         _: &RequestContext,
         parent: INodeNo,
         mode: Mode,
-        _: Mode,
+        umask: Mode,
         flags: OpenFlags,
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
         let mut new = new_inode(FileType::RegularFile, mode, owner);
-        let directory = self.0.stored(number(parent)).await?;
+        let directory = self.0.stored(self.0.number(parent)).await?;
         if directory.mode & libc::S_ISGID != 0 {
             new.gid = directory.gid;
         }
         let held = self.0.hold(new.number);
-        let inode = self.0.volume.create(None, new).await.map_err(errno)?;
+        let inode = self
+            .0
+            .create_in((directory.number, None), new, umask.bits().into())
+            .await?;
         // Linux takes one link off the new inode.
         let inode = Inode { links: 1, ..inode };
         let entry = self.0.entry(&inode);
@@ -204,12 +221,31 @@ impl AsyncFilesystem for Operations {
         let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
         // A file that replaces another must not lack the bytes that were written before the rename.
         if !lock(&self.0.files).is_empty() {
-            let source = self.0.child(number(parent), &name).await?;
+            let source = self.0.child(self.0.number(parent), &name).await?;
             self.0.settle_whole(source.number).await?;
         }
-        let (from, to) = ((number(parent), &*name), (number(new_parent), &*new_name));
-        let change = self.0.volume.rename(from, to, how);
-        self.0.changing(from.0, Some(from.1), change).await
+        let (from, to) = (
+            (self.0.number(parent), &*name),
+            (self.0.number(new_parent), &*new_name),
+        );
+        let exchanges = how == Rename::Exchange;
+        if !exchanges && self.0.rename_locally(from, to).await.is_some() {
+            return Ok(());
+        }
+        let touched = Touched {
+            inode: None,
+            entries: &[from, to],
+            exchanges,
+        };
+        let change = |volume: Volume| async move { volume.rename(from, to, how).await };
+        let outcome = |(): &()| {
+            if exchanges {
+                Outcome::Unknown
+            } else {
+                Outcome::Moved
+            }
+        };
+        self.0.changing_entries(touched, change, outcome).await
     }
 
     async fn link(
@@ -219,13 +255,21 @@ impl AsyncFilesystem for Operations {
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        self.0.settle_whole(number(ino)).await?;
+        self.0.settle_whole(self.0.number(ino)).await?;
+        let (inode, entry) = (
+            self.0.number(ino),
+            (self.0.number(parent), &*stored_name(name)?),
+        );
+        let touched = Touched {
+            entries: &[entry],
+            ..Touched::inode(inode)
+        };
+        let change =
+            |volume: Volume| async move { volume.link(inode, entry.0, entry.1, None).await };
         self.0
-            .volume
-            .link(number(ino), number(parent), &stored_name(name)?, None)
-            .await
-            .map_err(errno)?;
-        Ok(self.0.entry(&self.0.current(number(ino)).await?))
+            .changing_entries(touched, change, |()| Outcome::Unknown)
+            .await?;
+        Ok(self.0.entry(&self.0.current(self.0.number(ino)).await?))
     }
 
     async fn open(
@@ -235,9 +279,9 @@ impl AsyncFilesystem for Operations {
         flags: OpenFlags,
         _: bool,
     ) -> Result<OpenResponse> {
-        let held = self.0.hold(number(ino));
-        let was_open = self.0.open_file(number(ino));
-        let inode = killable(context, self.0.stored(number(ino))).await?;
+        let held = self.0.hold(self.0.number(ino));
+        let was_open = self.0.open_file(self.0.number(ino));
+        let inode = killable(context, self.0.stored(self.0.number(ino))).await?;
         // ESTALE makes Linux look the name up again.
         let session = self.0.session.as_ref();
         if was_open.is_none() && session.is_some_and(|session| !session.protects(&inode)) {
@@ -337,7 +381,7 @@ impl AsyncFilesystem for Operations {
         end: u64,
         kind: LockType,
     ) -> Result<Option<LockResponse>> {
-        let wanted = range_lock(ino, owner, (start, end), kind, 0);
+        let wanted = range_lock(self.0.number(ino), owner, (start, end), kind, 0);
         let conflict = killable(context, self.0.test_lock(handle.0, wanted)).await?;
         Ok(conflict.map(|other| {
             let kind = if other.exclusive {
@@ -361,7 +405,7 @@ impl AsyncFilesystem for Operations {
         pid: u32,
         non_blocking: bool,
     ) -> Result<()> {
-        let wanted = range_lock(ino, owner, (start, end), kind, pid);
+        let wanted = range_lock(self.0.number(ino), owner, (start, end), kind, pid);
         self.0
             .set_lock(context, handle.0, wanted, !non_blocking)
             .await
@@ -379,7 +423,7 @@ impl AsyncFilesystem for Operations {
     ) -> Result<()> {
         let wanted = Lock {
             is_flock: true,
-            ..range_lock(ino, owner, (0, u64::MAX), kind, pid)
+            ..range_lock(self.0.number(ino), owner, (0, u64::MAX), kind, pid)
         };
         self.0
             .set_lock(context, handle.0, wanted, !non_blocking)
@@ -388,20 +432,8 @@ impl AsyncFilesystem for Operations {
 
     async fn opendir(&self, _: &RequestContext, _: INodeNo, _: OpenFlags) -> Result<OpenResponse> {
         let handle = self.0.next_handle();
-        lock(&self.0.listings).insert(handle, Arc::default());
+        lock(&self.0.listings).insert(handle, None);
         Ok(opened((handle, FopenFlags::empty())))
-    }
-
-    async fn readdir(
-        &self,
-        context: &RequestContext,
-        ino: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        builder: DirEntListBuilder,
-    ) -> Result<DirEntList> {
-        let directory = (number(ino), handle.0);
-        killable(context, self.0.read_directory(directory, offset, builder)).await
     }
 
     async fn releasedir(&self, _: INodeNo, handle: FileHandle, _: OpenFlags) -> Result<()> {
@@ -409,9 +441,14 @@ impl AsyncFilesystem for Operations {
         Ok(())
     }
 
-    /// A change of a directory is durable when its call returns.
-    async fn fsyncdir(&self, _: &RequestContext, _: INodeNo, _: FileHandle, _: bool) -> Result<()> {
-        Ok(())
+    async fn fsyncdir(
+        &self,
+        context: &RequestContext,
+        ino: INodeNo,
+        _: FileHandle,
+        _: bool,
+    ) -> Result<()> {
+        killable(context, self.0.sync_directory(self.0.number(ino))).await
     }
 
     async fn statfs(&self, context: &RequestContext, _: INodeNo) -> Result<StatfsResponse> {
@@ -420,16 +457,22 @@ impl AsyncFilesystem for Operations {
 
     async fn setxattr(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
         flags: XattrFlags,
     ) -> Result<()> {
+        if name.as_bytes() == acl::ACCESS {
+            return self
+                .0
+                .set_access_list(context, self.0.number(ino), value)
+                .await;
+        }
         let must_exist = flags.contains(XattrFlags::XATTR_REPLACE);
         let exists = (!flags.is_empty()).then_some(must_exist);
         self.0
-            .set_xattr(number(ino), name, Some(value), exists)
+            .set_xattr(self.0.number(ino), name, Some(value), exists)
             .await
     }
 
@@ -440,23 +483,22 @@ impl AsyncFilesystem for Operations {
         name: &OsStr,
     ) -> Result<Vec<u8>> {
         let name = xattr_name(name)?;
-        let mut all = killable(context, self.0.xattrs(number(ino)))
-            .await?
-            .into_iter();
-        all.find(|(found, _)| found == name)
-            .map(|(_, value)| value)
-            .ok_or(Errno::ENODATA)
+        killable(context, self.0.xattr(self.0.number(ino), name)).await
     }
 
     async fn listxattr(&self, context: &RequestContext, ino: INodeNo) -> Result<Vec<OsString>> {
-        let all = killable(context, self.0.xattrs(number(ino)))
+        let all = killable(context, self.0.xattrs(self.0.number(ino)))
             .await?
             .into_iter();
         Ok(all.map(|(name, _)| OsString::from_vec(name)).collect())
     }
 
     async fn removexattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<()> {
-        self.0.set_xattr(number(ino), name, None, Some(true)).await
+        // As on ext4, removing an access control list that is absent succeeds.
+        let exists = (!name.as_bytes().starts_with(b"system.")).then_some(true);
+        self.0
+            .set_xattr(self.0.number(ino), name, None, exists)
+            .await
     }
 
     async fn fallocate(
@@ -471,35 +513,46 @@ impl AsyncFilesystem for Operations {
         if offset.saturating_add(length) > FILE_SIZE_MAX as u64 {
             return Err(Errno::EFBIG);
         }
-        let (inode, stop) = (number(ino), (offset + length) as i64);
-        let (fence, volume) = (self.0.settle(inode).await, &self.0.volume);
-        if mode
-            .intersects(FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE)
-        {
-            volume
-                .punch(inode, offset as i64, stop, fence)
-                .await
-                .map_err(errno)?;
-        }
-        if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
-            volume.extend(inode, stop).await.map_err(errno)?;
-        }
-        Ok(())
+        let (inode, stop) = (self.0.number(ino), (offset + length) as i64);
+        let fence = self.0.settle(inode).await;
+        let zeros = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
+        let change = |volume: Volume| async move {
+            if mode.intersects(zeros) {
+                volume.punch(inode, offset as i64, stop, fence).await?;
+            }
+            if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
+                volume.extend(inode, stop).await?;
+            }
+            Ok(())
+        };
+        self.0.changing(inode, change).await
     }
 }
 
 impl Operations {
     /// Creates an inode and returns it as stored.
-    async fn make(&self, parent: INodeNo, name: &OsStr, new: NewInode<'_>) -> Result<Inode> {
-        let entry = (number(parent), &*stored_name(name)?);
-        let change = self.0.volume.create(Some(entry), new);
-        self.0.changing(entry.0, None, change).await
+    async fn make(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        new: NewInode<'_>,
+        umask: Mode,
+    ) -> Result<Inode> {
+        let entry = (self.0.number(parent), Some(&*stored_name(name)?));
+        self.0.create_in(entry, new, umask.bits().into()).await
     }
 
     async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
-        let (parent, name) = (number(parent), stored_name(name)?);
-        let change = self.0.volume.unlink(parent, &name, as_directory);
-        self.0.changing(parent, Some(&name), change).await
+        let entry = (self.0.number(parent), &*stored_name(name)?);
+        if !as_directory && self.0.remove_locally(entry).await.is_some() {
+            return Ok(());
+        }
+        let change =
+            |volume: Volume| async move { volume.unlink(entry.0, entry.1, as_directory).await };
+        let entries = [entry];
+        self.0
+            .changing_entries(Touched::entries(&entries), change, |()| Outcome::Removed)
+            .await
     }
 }
 
@@ -518,14 +571,14 @@ fn opened((handle, flags): (u64, FopenFlags)) -> OpenResponse {
 }
 
 fn range_lock(
-    ino: INodeNo,
+    inode: i64,
     owner: LockOwner,
     (start, end): (u64, u64),
     kind: LockType,
     pid: u32,
 ) -> Lock {
     Lock {
-        inode: number(ino),
+        inode,
         is_flock: false,
         mount: 0,
         owner: owner.0 as i64,

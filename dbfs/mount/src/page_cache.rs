@@ -12,10 +12,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use dbfs::posix::Inode;
-use fuser::Notifier;
+use fuser::{INodeNo, Notifier};
 
 use crate::lock;
-use crate::reply::ino;
 
 /// A smaller file fits well into the mount's own cache.
 const LARGE_BYTES: i64 = 16 << 20;
@@ -23,8 +22,8 @@ const LARGE_BYTES: i64 = 16 << 20;
 const REST: Duration = Duration::from_secs(5);
 /// The flag of an open by `execve`.
 const FMODE_EXEC: i32 = 0x20;
-/// The time that Linux gets to apply a reply to a file's size.
-const APPLY: Duration = Duration::from_millis(25);
+/// The time that Linux gets to apply a reply.
+pub(crate) const APPLY: Duration = Duration::from_millis(25);
 
 #[derive(Default)]
 pub(crate) struct PageCache {
@@ -45,11 +44,10 @@ impl PageCache {
     }
 
     /// Makes Linux send the dirty pages of an inode's shared mappings, and waits for that.
-    pub async fn write_back(&self, number: i64) {
+    pub async fn write_back(&self, ino: INodeNo) {
         if let Some(notifier) = self.notifier.get().cloned() {
             // It fails if Linux has forgotten the inode, which then has no pages.
-            let _ =
-                tokio::task::spawn_blocking(move || notifier.inval_inode(ino(number), 0, 0)).await;
+            let _ = tokio::task::spawn_blocking(move || notifier.inval_inode(ino, 0, 0)).await;
         }
     }
 }

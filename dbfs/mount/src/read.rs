@@ -14,6 +14,7 @@ use fuser::asynchronous::Result;
 use crate::cache::Cache;
 use crate::errno::errno;
 use crate::file::Descriptor;
+use crate::leased::Known;
 use crate::lock;
 use crate::read_ahead::gather;
 use crate::state::State;
@@ -43,13 +44,18 @@ impl AsRef<[u8]> for Segment {
 #[derive(Clone)]
 pub(crate) struct Contents {
     volume: Volume,
+    known: Arc<Mutex<Known>>,
     cache: Arc<Mutex<Cache<Key, Segment>>>,
 }
 
 impl Contents {
-    pub fn new(volume: Volume) -> Self {
+    pub fn new(volume: Volume, known: Arc<Mutex<Known>>) -> Self {
         let cache = Arc::new(Mutex::new(Cache::new(CACHE_BYTES_MAX)));
-        Self { volume, cache }
+        Self {
+            volume,
+            known,
+            cache,
+        }
     }
 
     /// The bytes from `start` up to `stop`, which is within the file, if all are cached.
@@ -70,9 +76,15 @@ impl Contents {
     pub async fn fetch(&self, file: &Inode, (start, stop): (i64, i64)) -> Result<(Bytes, bool)> {
         let (first, last) = (start / SEGMENT, (stop - 1) / SEGMENT);
         let length = ((last + 1 - first) * SEGMENT) as usize;
+        let is_current = || {
+            lock(&self.known)
+                .covered(file.number)
+                .is_some_and(|(now, ..)| now == file)
+        };
+        let place = (first * SEGMENT, length);
         let content = self
             .volume
-            .read_checked(file, first * SEGMENT, length)
+            .read_cached_version(file, place, is_current)
             .await;
         let content = content.map_err(errno)?;
         let data = Bytes::from(content.data);
@@ -131,6 +143,10 @@ impl State {
 
     async fn read_stored(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
         self.flush(&descriptor.file).await;
+        let wanted = (offset, offset.saturating_add(size.into()));
+        if let Some(data) = self.read_locally(descriptor.file.number, wanted) {
+            return Ok(data);
+        }
         let file = self.stored(descriptor.file.number).await?;
         if let Some(data) = self.read_cached(descriptor, &file, offset, size) {
             return Ok(data);

@@ -4,12 +4,16 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
-use dbfs::posix::{Inode, ROOT, Space, name};
+use dbfs::posix::{Inode, Space, name};
 use fuser::asynchronous::{AttrResponse, EntryResponse, Result, StatfsResponse};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo};
 
+use crate::leased::Name;
+use crate::lock;
 use crate::state::State;
 
+/// The time to live of everything in an earlier moment.
+const FOR_THE_PAST: Duration = Duration::from_secs(3600);
 const TYPES: [(FileType, u32); 7] = [
     (FileType::RegularFile, libc::S_IFREG),
     (FileType::Directory, libc::S_IFDIR),
@@ -23,24 +27,18 @@ const TYPES: [(FileType, u32); 7] = [
 const UNKNOWN_FREE_BYTES: i64 = 1 << 50;
 const STATFS_BLOCK: u32 = 4096;
 
-/// FUSE calls the root 1 and has no inode 0, but a caller of `dbfs_create` may have chosen both
-/// numbers. This exchanges them with two others, in either direction.
-fn exchange(number: i64) -> i64 {
+/// `b` for `a`, `a` for `b`, and any other number for itself.
+fn exchange(number: i64, a: i64, b: i64) -> i64 {
     match number {
-        ROOT => 1,
-        1 => ROOT,
-        0 => i64::MIN,
-        i64::MIN => 0,
-        other => other,
+        _ if number == a => b,
+        _ if number == b => a,
+        _ => number,
     }
 }
 
-pub(crate) fn number(ino: INodeNo) -> i64 {
-    exchange(ino.0 as i64)
-}
-
-pub(crate) fn ino(number: i64) -> INodeNo {
-    INodeNo(exchange(number) as u64)
+/// FUSE has no inode 0, but a caller of `dbfs_create` may have chosen that number.
+fn without_zero(number: i64) -> i64 {
+    exchange(number, 0, i64::MIN)
 }
 
 pub(crate) fn stored_name(name: &OsStr) -> Result<String> {
@@ -50,7 +48,7 @@ pub(crate) fn stored_name(name: &OsStr) -> Result<String> {
     }
 }
 
-pub(crate) fn file_type(mode: u32) -> FileType {
+fn file_type(mode: u32) -> FileType {
     let found = TYPES.iter().find(|(_, bits)| *bits == mode & libc::S_IFMT);
     found.map_or(FileType::RegularFile, |(kind, _)| *kind)
 }
@@ -72,30 +70,98 @@ pub(crate) fn statfs(space: Space) -> StatfsResponse {
 }
 
 impl State {
-    /// How long Linux may use a name or attributes without asking again.
-    fn time_to_live(&self) -> Duration {
-        match self.volume.is_past() {
-            true => Duration::from_secs(3600),
-            false => Duration::ZERO,
+    /// FUSE calls the top of the mount 1, so these two inodes exchange their numbers.
+    pub fn ino(&self, number: i64) -> INodeNo {
+        INodeNo(exchange(without_zero(number), without_zero(self.top), 1) as u64)
+    }
+
+    pub fn number(&self, ino: INodeNo) -> i64 {
+        without_zero(exchange(ino.0 as i64, without_zero(self.top), 1))
+    }
+
+    /// How long Linux may use the attributes without asking again.
+    pub fn time_to_live(&self, inode: &Inode) -> Duration {
+        if self.volume.is_past() {
+            return FOR_THE_PAST;
+        }
+        // A buffered write changes the attributes, and no lease covers the buffer.
+        let is_dirty = (self.open_file(inode.number)).is_some_and(|file| file.is_dirty());
+        // The change of another name would change them too.
+        if is_dirty || (inode.links > 1 && !inode.is_directory()) {
+            return Duration::ZERO;
+        }
+        match lock(&self.known).covered(inode.number) {
+            Some((row, cover, lease)) if row == inode => {
+                (self.promises).attributes(self.ino(inode.number), self.ino(cover), lease)
+            }
+            _ => Duration::ZERO,
         }
     }
 
-    /// The reply that gives Linux a reference to an inode.
-    pub fn entry(&self, inode: &Inode) -> EntryResponse {
-        self.remember(inode);
-        let ttl = self.time_to_live();
-        EntryResponse::new(ttl, ttl, file_attributes(inode), Generation(0))
+    /// How long Linux may take a name to be what the mount has found.
+    fn time_for_name(&self, directory: i64, name: &str, found: Name) -> Duration {
+        if self.volume.is_past() {
+            return FOR_THE_PAST;
+        }
+        match lock(&self.known).live(directory) {
+            Some(own) if own.may_promise(name, found) => {
+                self.promises.name(name, self.ino(directory), own.lease)
+            }
+            _ => Duration::ZERO,
+        }
     }
 
-    pub async fn look_up(&self, directory: i64, name: &str) -> Result<EntryResponse> {
-        let stored = self.child(directory, name).await?;
+    /// The times to live of the attributes, and of the name that has led to them.
+    pub fn times_to_live(&self, inode: &Inode, directory: i64, name: &str) -> (Duration, Duration) {
+        let for_name = self.time_for_name(directory, name, Name::Is(inode.number));
+        (self.time_to_live(inode), for_name)
+    }
+
+    /// The time to live of a name's absence, and the attributes that stand for it in a reply.
+    pub fn absence(&self, directory: i64, name: &str) -> Result<(Duration, FileAttr)> {
+        let ttl = self.time_for_name(directory, name, Name::Absent);
+        let any = (!ttl.is_zero())
+            .then(|| self.last_seen(directory))
+            .flatten();
+        Ok((ttl, file_attributes(INodeNo(0), &any.ok_or(Errno::ENOENT)?)))
+    }
+
+    /// The reply that gives Linux a reference to an inode that has just been created or linked.
+    pub fn entry(&self, inode: &Inode) -> EntryResponse {
+        self.entry_for(inode, (self.time_to_live(inode), Duration::ZERO))
+    }
+
+    fn entry_for(
+        &self,
+        inode: &Inode,
+        (for_attributes, for_name): (Duration, Duration),
+    ) -> EntryResponse {
+        self.remember(inode);
+        EntryResponse::new(
+            for_attributes,
+            for_name,
+            self.file_attributes(inode),
+            Generation(0),
+        )
+    }
+
+    pub async fn look_up(&self, directory: INodeNo, name: &OsStr) -> Result<EntryResponse> {
+        let (directory, name) = (self.number(directory), stored_name(name)?);
+        let stored = match self.child(directory, &name).await {
+            Err(Errno::ENOENT) => {
+                let (ttl, none) = self.absence(directory, &name)?;
+                return Ok(EntryResponse::new(ttl, ttl, none, Generation(0)));
+            }
+            found => found?,
+        };
         if stored.file_type() != Inode::FILE || self.volume.is_past() {
-            return Ok(self.entry(&stored));
+            return Ok(self.entry_for(&stored, self.times_to_live(&stored, directory, &name)));
         }
         // The row may lack writes that were buffered when it was read.
         self.remember(&stored);
         let _reference = Reference(self, stored.number);
-        Ok(self.entry(&self.current(stored.number).await?))
+        let current = self.current(stored.number).await?;
+        Ok(self.entry_for(&current, self.times_to_live(&current, directory, &name)))
     }
 
     pub async fn attributes(&self, number: i64) -> Result<AttrResponse> {
@@ -108,9 +174,13 @@ impl State {
             inode => inode?,
         };
         Ok(AttrResponse::new(
-            self.time_to_live(),
-            file_attributes(&inode),
+            self.time_to_live(&inode),
+            self.file_attributes(&inode),
         ))
+    }
+
+    pub fn file_attributes(&self, inode: &Inode) -> FileAttr {
+        file_attributes(self.ino(inode.number), inode)
     }
 }
 
@@ -123,9 +193,9 @@ impl Drop for Reference<'_> {
     }
 }
 
-pub(crate) fn file_attributes(inode: &Inode) -> FileAttr {
+fn file_attributes(ino: INodeNo, inode: &Inode) -> FileAttr {
     FileAttr {
-        ino: ino(inode.number),
+        ino,
         size: inode.size as u64,
         blocks: (inode.stored_bytes as u64).div_ceil(512),
         atime: inode.accessed,

@@ -1,39 +1,53 @@
 //! Answers the most frequent requests on the thread that reads them, if the lease cache can.
 //!
-//! Linux sends a lookup and a getattr for each part of every path. Handing one to the Tokio runtime
+//! Linux sends a lookup and a getattr for each part of a path that it has not cached. Handing one to the Tokio runtime
 //! costs more than answering it. All other requests go to [`Operations`].
 
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
 use fuser::asynchronous::AsyncAdapter;
 use fuser::*;
 
+use crate::attributes::xattr_name;
+use crate::killable::killable_for;
 use crate::lock;
 use crate::operations::Operations;
-use crate::reply::{file_attributes, number, stored_name};
+use crate::reply::stored_name;
 use crate::state::State;
 
 pub(crate) struct Shortcut {
     state: Arc<State>,
     rest: AsyncAdapter<Operations>,
+    runtime: tokio::runtime::Handle,
 }
 
 impl Shortcut {
     /// The current Tokio runtime runs the requests that need the database.
     pub fn new(state: Arc<State>) -> Self {
         let runtime = tokio::runtime::Handle::current();
-        let rest = AsyncAdapter::with_runtime(Operations(state.clone()), runtime);
-        Self { state, rest }
+        let rest = AsyncAdapter::with_runtime(Operations(state.clone()), runtime.clone());
+        Self {
+            state,
+            rest,
+            runtime,
+        }
     }
 
     /// As `State::stored`.
     fn stored(&self, number: i64) -> Option<Inode> {
+        {
+            let mut known = lock(&self.state.known);
+            let row = known.row(number);
+            if row.is_some() || known.batch.involves(number) {
+                return row;
+            }
+        }
         if number == ROOT {
             return self.state.volume.cached_root();
         }
@@ -53,18 +67,29 @@ impl Shortcut {
         Some(inode)
     }
 
+    /// As `State::child`.
+    fn stored_child(&self, parent: i64, name: &str) -> Option<Option<Inode>> {
+        {
+            let mut known = lock(&self.state.known);
+            if known.directories.contains_key(&parent) {
+                return known.child(parent, name);
+            }
+        }
+        let path = self.stored(parent)?.path();
+        let found = self.state.volume.cached(&path, name)?;
+        (self.stored(parent)?.path() == path).then_some(Some(found))
+    }
+
     /// As `State::look_up`.
-    fn child(&self, parent: i64, name: &OsStr) -> Option<Inode> {
-        let (path, name) = (self.stored(parent)?.path(), stored_name(name).ok()?);
-        let read = || self.state.volume.cached(&path, &name);
-        let stored = read()?;
-        let inode = self.current(stored.number, || {
-            read().filter(|again| again.number == stored.number)
-        })?;
-        (self.stored(parent)?.path() == path).then(|| {
-            self.state.remember(&stored);
-            inode
-        })
+    fn child(&self, parent: i64, name: &str) -> Option<Option<Inode>> {
+        let Some(stored) = self.stored_child(parent, name)? else {
+            return Some(None);
+        };
+        let again =
+            || (self.stored_child(parent, name)?).filter(|again| again.number == stored.number);
+        let inode = self.current(stored.number, again)?;
+        self.state.remember(&stored);
+        Some(Some(inode))
     }
 
     /// As `State::read`.
@@ -116,14 +141,49 @@ impl Filesystem for Shortcut {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        match self.child(number(parent), name) {
-            Some(inode) => reply.entry(&Duration::ZERO, &file_attributes(&inode), Generation(0)),
+        let (directory, stored) = (self.state.number(parent), stored_name(name).ok());
+        match stored.and_then(|name| Some((self.child(directory, &name)?, name))) {
+            Some((Some(inode), name)) => {
+                let (for_attributes, for_name) = self.state.times_to_live(&inode, directory, &name);
+                let attributes = self.state.file_attributes(&inode);
+                reply.entry_with_ttls(&for_attributes, &for_name, &attributes, Generation(0));
+            }
+            Some((None, name)) => match self.state.absence(directory, &name) {
+                Ok((ttl, none)) => reply.entry(&ttl, &none, Generation(0)),
+                Err(error) => reply.error(error),
+            },
             None => self.rest.lookup(request, parent, name, reply),
         }
     }
 
+    /// The asynchronous trait lacks this request.
+    fn readdirplus(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        mut reply: ReplyDirectoryPlus,
+    ) {
+        let (state, caller) = (self.state.clone(), request.pid());
+        self.runtime.spawn(async move {
+            let page = state.page_at(
+                (state.number(ino), handle.0),
+                offset,
+                reply.remaining_capacity(),
+            );
+            match killable_for(caller, page).await {
+                Ok(page) => {
+                    state.fill((handle.0, offset), page, &mut reply);
+                    reply.ok();
+                }
+                Err(error) => reply.error(error),
+            }
+        });
+    }
+
     fn forget(&self, _: &Request, ino: INodeNo, lookups: u64) {
-        self.state.forget(number(ino), lookups);
+        self.state.forget(self.state.number(ino), lookups);
     }
 
     fn getattr(
@@ -133,8 +193,17 @@ impl Filesystem for Shortcut {
         handle: Option<FileHandle>,
         reply: ReplyAttr,
     ) {
-        match self.current(number(ino), || self.stored(number(ino))) {
-            Some(inode) => reply.attr(&Duration::ZERO, &file_attributes(&inode)),
+        match self.current(self.state.number(ino), || {
+            self.stored(self.state.number(ino))
+        }) {
+            Some(inode) => {
+                // The default list of a directory is looked up in the row that was read last.
+                if inode.is_directory() {
+                    self.state.note(&inode);
+                }
+                let ttl = self.state.time_to_live(&inode);
+                reply.attr(&ttl, &self.state.file_attributes(&inode));
+            }
             None => self.rest.getattr(request, ino, handle, reply),
         }
     }
@@ -147,7 +216,16 @@ impl Filesystem for Shortcut {
         size: u32,
         reply: ReplyXattr,
     ) {
-        if name == "security.capability" && self.lacks_capability(number(ino)) {
+        let number = self.state.number(ino);
+        let is_absent = match xattr_name(name) {
+            Ok(b"security.capability") => self.lacks_capability(number),
+            Ok(_) => self.stored(number).is_some_and(|own| !own.has_xattrs),
+            Err(_) => false,
+        };
+        if is_absent && name == "security.selinux" {
+            // After this error, `ls -l` does not ask for each further entry.
+            reply.error(Errno::EOPNOTSUPP);
+        } else if is_absent {
             reply.error(Errno::ENODATA);
         } else {
             self.rest.getxattr(request, ino, name, size, reply);
@@ -206,7 +284,6 @@ impl Filesystem for Shortcut {
         flock(ino: INodeNo, handle: FileHandle, owner: LockOwner, kind: i32, pid: u32, waits: bool,
             reply: ReplyEmpty);
         opendir(ino: INodeNo, flags: OpenFlags, reply: ReplyOpen);
-        readdir(ino: INodeNo, handle: FileHandle, offset: u64, reply: ReplyDirectory);
         releasedir(ino: INodeNo, handle: FileHandle, flags: OpenFlags, reply: ReplyEmpty);
         fsyncdir(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         statfs(ino: INodeNo, reply: ReplyStatfs);

@@ -2,32 +2,46 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use dbfs::posix::{Inode, ROOT, Session, Space, Volume};
+use dbos_client::RangeLeases;
 use fuser::Errno;
 use fuser::asynchronous::Result;
-use futures::future::{join, join_all};
 use tokio::sync::Semaphore;
 
 use crate::cache::Cache;
-use crate::directory::{Listing, POSITION_BYTES_MAX};
+use crate::directory::POSITION_BYTES_MAX;
 use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
+use crate::leased::Known;
 use crate::page_cache::PageCache;
+use crate::promises::Promises;
 use crate::read::Contents;
+use crate::write_back::WriteBack;
 use crate::{lock, read_ahead};
 
 pub(crate) struct State {
+    /// For the tasks that outlive a request.
+    pub shared: Weak<State>,
     pub volume: Volume,
+    /// `None` where nothing can be leased.
+    pub leases: Option<RangeLeases>,
+    /// It is locked before `nodes` and the promises.
+    pub known: Arc<Mutex<Known>>,
+    pub write_back: Option<WriteBack>,
+    /// The number of the directory that is mounted.
+    pub top: i64,
+    pub promises: Arc<Promises>,
     /// `None` on a mount of an earlier moment.
     pub session: Option<Session>,
     pub nodes: Mutex<HashMap<i64, Node>>,
     /// By inode number, each with the number of its descriptors.
     pub files: Mutex<HashMap<i64, (Arc<OpenFile>, usize)>>,
     pub descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
-    pub listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Listing>>>>,
+    /// The open directories, each with the position at which its last reply has reached the end.
+    pub listings: Mutex<HashMap<u64, Option<u64>>>,
     /// The names that directory positions stand for.
     pub positions: Mutex<Cache<u64, String>>,
     pub contents: Contents,
@@ -35,7 +49,7 @@ pub(crate) struct State {
     /// An estimate of the bytes that the quota leaves for new writes. `None` without a quota.
     pub quota_left: Mutex<Option<i64>>,
     /// Bytes that are buffered or on their way to the database.
-    pub dirty_bytes: Arc<AtomicUsize>,
+    pub dirty_bytes: AtomicUsize,
     pub read_ahead_budget: Arc<Semaphore>,
     handles: AtomicU64,
     /// The last figures for statfs, and until when they are used.
@@ -52,9 +66,21 @@ pub(crate) struct Node {
 }
 
 impl State {
-    pub fn new(volume: Volume, session: Option<Session>) -> Self {
-        Self {
-            contents: Contents::new(volume.clone()),
+    pub fn new(
+        (volume, leases): (Volume, Option<RangeLeases>),
+        session: Option<Session>,
+        top: &Inode,
+        writes_back: bool,
+    ) -> Arc<Self> {
+        let known = Arc::<Mutex<Known>>::default();
+        let state = Arc::new_cyclic(|shared| Self {
+            shared: shared.clone(),
+            top: top.number,
+            promises: Arc::default(),
+            contents: Contents::new(volume.clone(), known.clone()),
+            write_back: (writes_back && session.is_some()).then(WriteBack::default),
+            known,
+            leases,
             volume,
             session,
             nodes: Mutex::default(),
@@ -64,11 +90,13 @@ impl State {
             positions: Mutex::new(Cache::new(POSITION_BYTES_MAX)),
             page_cache: PageCache::default(),
             quota_left: Mutex::default(),
-            dirty_bytes: Arc::default(),
+            dirty_bytes: AtomicUsize::new(0),
             read_ahead_budget: Arc::new(Semaphore::new(read_ahead::CHUNKS_MAX)),
             handles: AtomicU64::new(1),
             space: Mutex::default(),
-        }
+        });
+        state.remember(top);
+        state
     }
 
     pub async fn leave(&self) -> dbos_client::Result<()> {
@@ -95,10 +123,20 @@ impl State {
     }
 
     pub fn forget(&self, number: i64, lookups: u64) {
+        if number == self.top {
+            return;
+        }
         let mut nodes = lock(&self.nodes);
         match nodes.get_mut(&number) {
             Some(node) if node.lookups > lookups => node.lookups -= lookups,
             _ => drop(nodes.remove(&number)),
+        }
+    }
+
+    /// Records the newest row of an inode that Linux refers to.
+    pub fn note(&self, inode: &Inode) {
+        if let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
+            node.last.clone_from(inode);
         }
     }
 
@@ -108,7 +146,7 @@ impl State {
 
     /// The inode as the database has it now.
     pub async fn stored(&self, number: i64) -> Result<Inode> {
-        let Some(known) = self.last_seen(number).filter(|_| number != ROOT) else {
+        let Some(known) = self.last_seen(number) else {
             return self
                 .volume
                 .inode(number)
@@ -116,11 +154,13 @@ impl State {
                 .map_err(errno)?
                 .ok_or(Errno::ESTALE);
         };
-        match self.volume.refresh(&known).await.map_err(errno)? {
+        let found = match self.leased_row(&known).await? {
+            None => self.volume.refresh(&known).await.map_err(errno)?,
+            found => found,
+        };
+        match found {
             Some(inode) => {
-                if let Some(node) = lock(&self.nodes).get_mut(&number) {
-                    node.last.clone_from(&inode);
-                }
+                self.note(&inode);
                 Ok(inode)
             }
             None if known.file_type() == Inode::FILE => Err(Errno::ESTALE),
@@ -141,26 +181,11 @@ impl State {
         Ok(inode)
     }
 
-    /// Runs a change of an inode, or of its entry `name`, and meanwhile gives back this mount's
-    /// leases on both.
-    pub async fn changing<T>(
-        &self,
-        number: i64,
-        name: Option<&str>,
-        change: impl Future<Output = dbos_client::Result<T>>,
-    ) -> Result<T> {
-        let inode = match number {
-            ROOT => self.volume.cached_root(),
-            _ => self.last_seen(number),
-        };
-        let entry = inode.as_ref().zip(name);
-        let entry = entry.and_then(|(inode, name)| self.volume.cached(&inode.path(), name));
-        let evictions = inode.iter().chain(&entry).map(|row| self.volume.evict(row));
-        join(join_all(evictions), change).await.1.map_err(errno)
-    }
-
     /// Looks up an entry of a directory.
     pub async fn child(&self, directory: i64, name: &str) -> Result<Inode> {
+        if let Some(found) = self.leased_child(directory, name).await? {
+            return found.ok_or(Errno::ENOENT);
+        }
         let mut path = self.path_of(directory).await?;
         loop {
             let found = self.volume.lookup(&path, name).await.map_err(errno)?;
@@ -187,6 +212,7 @@ impl State {
         if let Some((space, _)) = lock(&self.space).filter(|(_, until)| start < *until) {
             return Ok(space);
         }
+        self.store_batch().await;
         let space = self.volume.space().await.map_err(errno)?;
         let took = start.elapsed();
         if took > Duration::from_millis(100) && space.quota.is_none() {

@@ -84,9 +84,22 @@ impl Volume {
     /// Reads up to `length` bytes from `offset`, all of one version of the file: that of `file`, or
     /// a later one. FS116 if the file is gone.
     pub async fn read_checked(&self, file: &Inode, offset: i64, length: usize) -> Result<Content> {
+        self.read_cached_version(file, (offset, length), || false)
+            .await
+    }
+
+    /// As [`Volume::read_checked`]. If `is_current` knows that the file still has the version of `file`,
+    /// its row is not read again.
+    pub async fn read_cached_version(
+        &self,
+        file: &Inode,
+        (offset, length): (i64, usize),
+        is_current: impl FnOnce() -> bool,
+    ) -> Result<Content> {
         let mut data = self.retrying(|| self.read(file, offset, length)).await?;
         let is_same = |now: Inode| now.version == file.version;
-        let is_unchanged = self.is_past() || self.refresh(file).await?.is_some_and(is_same);
+        let is_unchanged =
+            self.is_past() || is_current() || self.refresh(file).await?.is_some_and(is_same);
         if !is_unchanged {
             data = self
                 .retrying(|| self.read_snapshot(file, offset, length))

@@ -1,9 +1,9 @@
 //! Listing, creating, renaming and removing the entries of directories.
 
-use dbos_client::{Error, Result, field, first_row};
+use dbos_client::{Error, Result, ToSql, field, first_row};
 
-use super::Volume;
 use super::inode::{COLUMNS, Inode, TYPE_BITS};
+use super::{Volume, call_text};
 use crate::Kind;
 
 /// What a new inode gets.
@@ -36,13 +36,17 @@ impl Volume {
 
     /// The next entries of a directory by name, from the first name above `after`.
     pub async fn list(&self, directory: &Inode, after: &str) -> Result<Vec<Inode>> {
+        self.list_path(&directory.path(), after, Self::PAGE).await
+    }
+
+    /// As [`Volume::list`], for up to `limit` entries of the directory with a path.
+    pub async fn list_path(&self, path: &str, after: &str, limit: usize) -> Result<Vec<Inode>> {
         let sql = format!(
             "SELECT {COLUMNS} FROM directory {} \
-             WHERE home = $1 AND user_name = $2 AND parent = $3 AND name > $4 ORDER BY name LIMIT {}",
-            self.as_of,
-            Self::PAGE
+             WHERE home = $1 AND user_name = $2 AND parent = $3 AND name > $4 ORDER BY name LIMIT $5",
+            self.as_of
         );
-        let rows = self.query(&sql, &[&directory.path(), &after]).await?;
+        let rows = self.query(&sql, &[&path, &after, &(limit as i64)]).await?;
         rows.iter().map(Inode::of).collect()
     }
 
@@ -63,12 +67,22 @@ impl Volume {
     /// Creates an inode under a name in a directory. Without one the inode is detached, and is
     /// deleted unless a [`Handle`](super::Handle) holds it.
     pub async fn create(&self, entry: Option<(i64, &str)>, new: NewInode<'_>) -> Result<Inode> {
+        self.create_with_xattrs(entry, new, &[]).await
+    }
+
+    /// As [`Volume::create`]. The same transaction sets `xattrs`, which are names and values.
+    pub async fn create_with_xattrs(
+        &self,
+        entry: Option<(i64, &str)>,
+        new: NewInode<'_>,
+        xattrs: &[(&[u8], &[u8])],
+    ) -> Result<Inode> {
         let (directory, name) = entry.unzip();
         check_length(name.unwrap_or_default())?;
         let (uid, gid) = (new.uid.map(i64::from), new.gid.map(i64::from));
         let (mode, device) = (new.mode as i32, i64::from(new.device));
         let block_size = new.block_size.unwrap_or(self.tree.block_size());
-        let args: dbos_client::Params<'_> = &[
+        let mut args: Vec<&(dyn ToSql + Sync)> = vec![
             &directory,
             &name,
             &new.number,
@@ -79,7 +93,14 @@ impl Volume {
             &block_size,
             &new.data,
         ];
-        let rows = self.call("create_inode", args).await?;
+        let (call, mut setters) = (call_text("create_inode", args.len()), String::new());
+        for (name, value) in xattrs {
+            args.extend([name as &(dyn ToSql + Sync), value]);
+            let (name, value) = (args.len() + 1, args.len() + 2);
+            setters += &format!(", fs.set_xattr($1, $2, $5, ${name}, ${value}, NULL)");
+        }
+        let sql = call.replacen('*', &format!("*{setters}"), 1);
+        let rows = self.change(&sql, &args).await?;
         let row = first_row(&rows)?;
         let (size, now) = (new.data.len() as i64, field(row, 5)?);
         Ok(Inode {
@@ -100,7 +121,7 @@ impl Volume {
             device: new.device,
             links: field::<i32>(row, 4)? as u32,
             stored_bytes: size,
-            has_xattrs: false,
+            has_xattrs: !xattrs.is_empty(),
             created: now,
             accessed: now,
             modified: now,

@@ -64,8 +64,8 @@ pub struct Changes {
 /// The texts of the two queries that read an inode by its key.
 #[derive(Debug)]
 pub(super) struct Lookups {
-    root: String,
-    entry: String,
+    pub root: String,
+    pub entry: String,
 }
 
 impl Lookups {
@@ -197,11 +197,20 @@ impl Volume {
 
     /// Gives back the lease on an inode that this client is about to change.
     pub async fn evict(&self, inode: &Inode) {
-        let (sql, key) = match inode.number {
+        let (sql, key) = self.lookup_of(inode);
+        self.tree.client.evict(sql, &key).await;
+    }
+
+    /// See [`dbos_client::Client::before_giving_back`].
+    pub fn before_giving_back(&self, hook: dbos_client::RecallHook) -> bool {
+        self.tree.client.before_giving_back(hook)
+    }
+
+    fn lookup_of<'a>(&'a self, inode: &'a Inode) -> (&'a str, Vec<PartitionKey<'a>>) {
+        match inode.number {
             ROOT => (&self.lookups.root, self.key(&[])),
             _ => (&self.lookups.entry, self.key(&[&inode.parent, &inode.name])),
-        };
-        self.tree.client.evict(sql, &key).await;
+        }
     }
 
     /// The inode at an absolute path. Symbolic links are not followed.
@@ -340,10 +349,23 @@ impl Volume {
             .await
             .map(drop)
     }
+
+    /// Sets or removes an extended attribute, and sets the permission bits, in one transaction.
+    pub async fn set_xattr_and_mode(
+        &self,
+        inode: i64,
+        (name, value): (&[u8], Option<&[u8]>),
+        mode: u32,
+    ) -> Result<()> {
+        let sql = "SELECT fs.set_xattr($1, $2, $3, $4, $5, NULL), \
+                   fs.set_attributes($1, $2, $3, $6, NULL, NULL, NULL, NULL, NULL, NULL, NULL)";
+        let args: dbos_client::Params<'_> = &[&inode, &name, &value, &(mode as i32)];
+        self.change(sql, args).await.map(drop)
+    }
 }
 
 /// A time as whole microseconds, which is what a `timestamptz` holds, and the nanoseconds after them.
-fn split_time(time: SystemTime) -> (SystemTime, i32) {
+pub(super) fn split_time(time: SystemTime) -> (SystemTime, i32) {
     let earliest = UNIX_EPOCH - Duration::from_secs(SECONDS_BEFORE_MAX);
     let time = time.clamp(
         earliest,

@@ -5,29 +5,36 @@
 //!
 //! Errors have the SQLSTATEs of [`Tree`], or `FSnnn` for the Linux error number `nnn`.
 
+mod batch;
 mod check;
 mod content;
 mod entries;
 mod inode;
+mod leases;
 mod lock;
 pub mod name;
+mod past;
 mod restore;
 mod session;
 mod space;
 mod waiting;
+mod watch;
 
 use std::sync::Arc;
 
-use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql, first_field};
+use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql};
 
 use crate::Tree;
+pub use batch::Unstored;
 pub use check::{Problem, check};
 pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};
 pub use entries::{NewInode, Rename};
 pub use inode::{Changes, Inode, ROOT};
+pub use leases::LeasedDirectory;
 pub use lock::{Conflict, Lock};
 pub use session::{Handle, Session};
 pub use space::Space;
+pub use watch::{EntryChange, Watcher};
 
 /// A user's tree, now or at an earlier moment. Clones share the client.
 #[derive(Clone, Debug)]
@@ -35,9 +42,11 @@ pub struct Volume {
     tree: Tree,
     /// The `AS OF SYSTEM TIME` clause of every read, or nothing.
     as_of: String,
+    hold: Option<Arc<past::Hold>>,
     is_read_only: bool,
     lookups: Arc<inode::Lookups>,
     waiting: Option<waiting::Waiting>,
+    keeping: Option<Arc<leases::Keeping>>,
 }
 
 impl Volume {
@@ -51,30 +60,27 @@ impl Volume {
             tree,
             is_read_only: !as_of.is_empty(),
             as_of,
+            hold: None,
             lookups,
             waiting: None,
+            keeping: None,
         }
     }
 
     /// The same tree at an earlier moment, for reading. `time` is a commit stamp, a negative
-    /// interval such as `-10s`, or a timestamp.
+    /// interval such as `-10s`, a timestamp, or a snapshot's name. The cluster keeps the moment
+    /// readable while the result or a clone of it exists.
     pub async fn as_of(&self, time: &str) -> Result<Self> {
         if self.tree.client.kind() != ServerKind::KernelDb {
             return Err(Error::request("PostgreSQL keeps no earlier versions")
                 .sqlstate_is(sqlstate::FEATURE_NOT_SUPPORTED));
         }
-        let stamp = match time.parse::<u64>() {
-            Ok(stamp) => stamp.to_string(),
-            Err(_) => {
-                let moment = match time.starts_with('-') {
-                    true => "now() + $1::text::interval",
-                    false => "$1::text::timestamptz",
-                };
-                let sql = format!("SELECT (extract(epoch FROM {moment}) * 1000000)::int8");
-                first_field::<i64>(&self.tree.client.read_all(&sql, &[&time]).await?)?.to_string()
-            }
-        };
-        let past = Self::reading(self.tree.clone(), format!("AS OF SYSTEM TIME {stamp}"));
+        let hold = past::Hold::take(&self.tree.client, time).await?;
+        let mut past = Self::reading(
+            self.tree.clone(),
+            format!("AS OF SYSTEM TIME {}", hold.stamp),
+        );
+        past.hold = Some(Arc::new(hold));
         // The server refuses a moment that is in the future or outside the history window.
         past.lookup("/", "/").await?;
         Ok(past)
@@ -94,7 +100,19 @@ impl Volume {
 
     /// The commit stamp of an earlier moment.
     pub fn stamp(&self) -> Option<u64> {
-        self.as_of.rsplit(' ').next()?.parse().ok()
+        self.hold.as_ref()?.stamp.try_into().ok()
+    }
+
+    /// False if the cluster could not keep the earlier moment, which then lasts only as long as its history.
+    pub fn is_held(&self) -> bool {
+        self.hold.as_ref().is_none_or(|hold| hold.is_held)
+    }
+
+    /// Ends the hold on an earlier moment, for a process that is about to exit.
+    pub async fn release(self) {
+        if let Some(hold) = &self.hold {
+            hold.release(&self.tree.client).await;
+        }
     }
 
     pub fn is_past(&self) -> bool {
@@ -107,6 +125,11 @@ impl Volume {
 
     /// Calls `fs.PROCEDURE` with the home, the user and `args`.
     async fn call(&self, procedure: &str, args: Params<'_>) -> Result<Vec<Row>> {
+        self.change(&call_text(procedure, args.len()), args).await
+    }
+
+    /// Runs a statement that writes, and whose first parameters are the home and the user.
+    async fn change(&self, sql: &str, args: Params<'_>) -> Result<Vec<Row>> {
         if self.is_past() {
             return Err(Error::request("an earlier moment is read-only")
                 .sqlstate_is(sqlstate::READ_ONLY_FILE_SYSTEM));
@@ -114,8 +137,15 @@ impl Volume {
             let message = "permission denied: the tree is shared only for reading";
             return Err(Error::request(message).sqlstate_is(sqlstate::INSUFFICIENT_PRIVILEGE));
         }
-        let sql = call_text(procedure, args.len());
-        self.send(&sql, &self.with_owner(args)).await
+        let mut params = self.with_owner(args);
+        let Some(keeping) = &self.keeping else {
+            return self.send(sql, &params).await;
+        };
+        let sql = leases::Keeping::statement(sql, params.len());
+        params.extend([&keeping.holder as &(dyn ToSql + Sync), &keeping.numbers]);
+        let rows = self.send(&sql, &params).await?;
+        keeping.note_time(&rows);
+        Ok(rows)
     }
 
     /// Runs a query whose first parameters are the home and the user.

@@ -70,6 +70,11 @@ impl Session {
         Handle { state, inode }
     }
 
+    /// True if a handle for the inode exists.
+    pub fn holds(&self, inode: i64) -> bool {
+        self.state.open().contains_key(&inode)
+    }
+
     /// True if a new handle keeps this inode alive. That is not so if the inode was detached before
     /// a heartbeat that has reported it as closed.
     pub fn protects(&self, inode: &Inode) -> bool {

@@ -75,6 +75,26 @@ async fn a_migration_is_atomic_and_concurrent_installers_apply_it_once() {
 }
 
 #[tokio::test]
+async fn an_installer_may_lose_every_migration_to_others() {
+    // Each migration takes long enough for the other installers to meet it.
+    const SLOW: (&str, &str) = ("n.sql", "SELECT pg_sleep(0.03);");
+    let long = Service {
+        tables: &[],
+        migrations: &[SLOW; 30],
+        ..FIRST
+    };
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let installers = (0..3).map(|_| async {
+            let client = engine.client().await.unwrap();
+            long.migrate(&client).await.unwrap()
+        });
+        assert!(join_all(installers).await.contains(&true));
+        assert_eq!(query(&engine.connect().await.unwrap(), VERSION).await, "30");
+    }
+}
+
+#[tokio::test]
 async fn a_directory_without_cut_size_is_migrated_with_its_files() {
     for engine in engines() {
         let engine = engine.unwrap();

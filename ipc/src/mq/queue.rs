@@ -18,7 +18,7 @@ pub struct Queue {
     lease: Duration,
     /// Spreads calls over the shards.
     turn: Arc<AtomicUsize>,
-    /// Held by the one receiver that waits on all shards, with a connection to each.
+    /// Held by the one receiver that waits on all shards, through a standing call on each.
     pub(super) watch: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use dbos_client::{Error, Params, Result, ServerKind, field, first_field, first_row};
+use dbos_client::{
+    Error, OwnedParams, Params, Result, ServerKind, StandOptions, field, first_field, first_row,
+};
 use futures::future::select_all;
 use tokio::time::timeout;
 
@@ -60,7 +62,12 @@ impl Queue {
             } else if polls {
                 tokio::time::sleep(POLL.min(step())).await;
             } else if is_sharded && let Ok(_only) = timeout(step(), self.watch.lock()).await {
-                first = self.await_work(step()).await?;
+                // No statement timeout ends a standing call. A subscriber has periodic work below.
+                let left = wait.saturating_sub(start.elapsed());
+                let is_queue = self.name() == home(self.name());
+                first = self
+                    .await_work(if is_queue { left } else { step() })
+                    .await?;
             }
             if self.name() != home(self.name()) && maintained.elapsed() >= WAIT_STEP {
                 // An idle subscriber does a step of the topics' retention.
@@ -89,19 +96,24 @@ impl Queue {
         rows.iter().map(Delivery::of).collect()
     }
 
-    /// Waits on all shards, and returns the index of the first that responds.
+    /// Waits on all shards, over one connection to each node. Returns the index of the first that
+    /// responds.
     async fn await_work(&self, wait: Duration) -> Result<usize> {
+        // With one credit, a shard signals this receiver at most once.
+        let options = StandOptions::default().credits(1);
+        let options = options.repeating(Duration::ZERO, WAIT_STEP);
         let waits = self.shards.iter().map(|shard| {
-            Box::pin(async move {
-                let (home, seconds) = (home(shard), wait.as_secs_f64());
-                let params: Params<'_> = &[&home, &seconds, shard];
-                let (sql, params) = if home == shard {
-                    ("SELECT mq.await_at($1, $2)", &params[..2])
-                } else {
-                    ("SELECT mq.await_shard($1, $3, $2)", params)
-                };
-                self.client().call_waiting(home, sql, params, wait).await
-            })
+            let home = home(shard);
+            let mut params: OwnedParams =
+                vec![Box::new(home.to_owned()), Box::new(WAIT_STEP.as_secs_f64())];
+            let sql = if home == shard {
+                "SELECT mq.await_at($1, $2)"
+            } else {
+                params.push(Box::new(shard.clone()));
+                "SELECT mq.await_shard($1, $3, $2)"
+            };
+            let mut call = self.client().stand(home, sql, params, options);
+            Box::pin(async move { call.next_within(wait).await })
         });
         let (result, index, _) = select_all(waits).await;
         result.map(|_| index)

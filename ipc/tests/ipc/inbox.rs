@@ -1,8 +1,10 @@
 //! Mailboxes as standing calls.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use dbos_client::{Client, StandOptions};
+use dbos_client::{Client, StandOptions, first_field};
 use ipc::{Inbox, Message, Messages};
 use testkit::{LocalCluster, engines, leader};
 
@@ -109,6 +111,35 @@ async fn a_receiver_that_stops_takes_only_its_credits_and_finish_returns_them() 
     assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
     assert_eq!(ids(&inbox.finish().await.unwrap()), Vec::from_iter(2..=32));
     assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
+}
+
+/// The bytes of the stored responses in the memory of the only node's first partition.
+async fn stored_bytes(client: &Client) -> f64 {
+    let rows = client.read_all("SELECT sql_address FROM dbos.nodes", &[]);
+    let sql_address: String = first_field(&rows.await.unwrap()).unwrap();
+    let mut address: SocketAddr = sql_address.parse().unwrap();
+    address.set_port(address.port() + 150);
+    let (mut socket, mut page) = (TcpStream::connect(address).unwrap(), String::new());
+    let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    socket.write_all(request).unwrap();
+    socket.read_to_string(&mut page).unwrap();
+    let name = "dbos_group_reply_bytes{group=\"1\"} ";
+    let value = page.lines().find_map(|line| line.strip_prefix(name));
+    value.unwrap().parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_inbox_releases_the_stored_responses_that_it_has_received() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let (mut inbox, data) = (messages.inbox_alone(7, 1), vec![7; 200_000]);
+    assert_eq!(inbox.receive(Duration::ZERO).await.unwrap(), []);
+    for _ in 0..30 {
+        let exchanged = inbox.exchange(7, &[&data], LONG).await;
+        assert_eq!(exchanged.received.unwrap()[0].data, data);
+    }
+    let stored = stored_bytes(messages.client()).await / data.len() as f64;
+    assert!((1.0..4.0).contains(&stored), "{stored} results are stored");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

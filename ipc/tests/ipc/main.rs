@@ -2,7 +2,7 @@
 
 mod exchange;
 mod inbox;
-mod layout;
 mod leaders;
 mod messages;
 mod mq;
+mod packed;

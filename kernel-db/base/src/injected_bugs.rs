@@ -86,6 +86,16 @@ pub enum InjectedBug {
     SnapshotBeforeLastHolder,
     /// A slot move misses what two-phase commits write to rows that it has copied already.
     ResolvedWritesNotCopied,
+    /// A statement that waits at its leader keeps the writes of the run that met the lock.
+    ShippedRunKept,
+    /// A transaction that takes its lost locks again does not compare the rows.
+    RelockedUnchecked,
+    /// A statement goes to a leader on another node without its transaction's earlier writes.
+    ForwardedWithoutWrites,
+    /// The log refers to an entry's data in a segment that is not synced.
+    SegmentNotSynced,
+    /// A leader says that it has renewed a read lease, and lets it end as before.
+    RenewalForgotten,
 }
 
 /// The bug injected in a replica, if any.
@@ -117,7 +127,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 39] = [
+    pub const ALL: [(&'static str, InjectedBug); 44] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -163,6 +173,11 @@ impl InjectedBug {
             Self::SnapshotBeforeLastHolder,
         ),
         ("resolved-writes-not-copied", Self::ResolvedWritesNotCopied),
+        ("shipped-run-kept", Self::ShippedRunKept),
+        ("relocked-unchecked", Self::RelockedUnchecked),
+        ("forwarded-without-writes", Self::ForwardedWithoutWrites),
+        ("segment-not-synced", Self::SegmentNotSynced),
+        ("renewal-forgotten", Self::RenewalForgotten),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

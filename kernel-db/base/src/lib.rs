@@ -5,6 +5,7 @@
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
+//! * [`head`]: the first bytes of a large row.
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
@@ -20,6 +21,7 @@ pub mod clock;
 pub mod context;
 pub mod error;
 pub mod fingerprint;
+pub mod head;
 pub mod injected_bugs;
 pub mod journal;
 pub mod lease_holder;

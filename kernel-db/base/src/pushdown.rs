@@ -57,12 +57,17 @@ pub struct Slice {
     pub resume: Option<Bytes>,
 }
 
+/// Gets the first bytes of a row. Returns how many of them can stand for the row, if any can.
+pub type Shorten = Box<dyn Fn(&[u8]) -> Option<usize> + Send + Sync>;
+
 /// Keys and rows in one reusable buffer.
 #[derive(Default)]
 pub struct RowBatch {
     data: Vec<u8>,
     /// For each row, where its key ends and where its value ends.
     ends: Vec<(usize, usize)>,
+    /// Lets the store push the [first bytes](crate::head) of a large row, instead of loading it.
+    pub shorten: Option<Shorten>,
 }
 
 impl RowBatch {

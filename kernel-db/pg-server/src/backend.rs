@@ -330,6 +330,16 @@ pub trait Backend {
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<Statement>>;
 
+    /// A plan that `sql` shares with statements that differ only in their literals, if there is one.
+    /// The statement shows no parameters, and must be run with the returned values.
+    fn prepare_shared(
+        &self,
+        _conn: &Rc<ConnInfo>,
+        _sql: &Arc<str>,
+    ) -> Option<(Statement, Vec<Value>)> {
+        None
+    }
+
     /// Describes an administrative statement.
     fn prepare_admin(&self, _admin: Admin) -> Result<Statement> {
         Err(Error::unsupported("an administrative statement"))
@@ -365,6 +375,11 @@ pub trait Backend {
 
     /// Reports an error 42501 that is sent to the client.
     fn denied(&self, _conn: &ConnInfo, _error: &Error) {}
+
+    /// The stamp of the snapshot with this name, if there is one.
+    fn snapshot_stamp(&self, _name: &str) -> LocalBoxFuture<'static, Result<Option<u64>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
 
     /// Whether the connection would be a superuser as `actor`. Fails if it may not be that actor.
     fn is_superuser(

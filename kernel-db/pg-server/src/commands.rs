@@ -15,7 +15,8 @@ use kernel_sql_syntax::session::Command;
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
 use kernel_sql_types::errors::invalid_setting;
 use kernel_sql_types::settings::{
-    AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, shown, unrecognized,
+    AS_OF, SESSION_AUTHORIZATION, as_of_stamp, check, is_identity, is_snapshot_name, shown,
+    unrecognized,
 };
 use kernel_sql_types::time::style;
 use kernel_sql_types::{DataType, Value};
@@ -121,6 +122,11 @@ impl Reader {
     }
 
     async fn set_any(&mut self, name: &str, value: Option<&str>, local: bool) -> Result<()> {
+        if let Some(snapshot) = value.filter(|value| name == AS_OF && is_snapshot_name(value))
+            && let Some(stamp) = self.backend.snapshot_stamp(snapshot).await?
+        {
+            return self.set(name, Some(&stamp.to_string()), local);
+        }
         match is_identity(name) {
             true => Box::pin(self.set_identity(name, value, local)).await,
             false => self.set(name, value, local),

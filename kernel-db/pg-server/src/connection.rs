@@ -146,6 +146,11 @@ async fn read(
                     continue;
                 }
                 admitted = true;
+                // A buffer that grows by steps would copy a long message several times.
+                let missing = head.total.saturating_sub(input.len());
+                if missing > 0 {
+                    input.reserve(missing.min(BUFFER_KEPT_BYTES) + READ_BYTES);
+                }
             }
             match frame::next(&mut input, message_bytes_max) {
                 Ok(Some((message, size))) => {

@@ -217,20 +217,21 @@ impl Reader {
 fn read_params(
     bind: &mut Bind<'_>,
     prepared: &PreparedStatement,
-    context: &Context,
+    context: &Arc<Context>,
     params: &mut Vec<Value>,
 ) -> Option<()> {
     let types = &prepared.shape.params;
-    if bind.parameters != types.len() {
+    if bind.parameters != types.len() || !prepared.literals.is_empty() {
         return None;
     }
     let formats = Formats::from_codes(bind.parameter_formats, types.len(), "").ok()?;
     let mut style = None;
     for (n, data_type) in types.iter().enumerate() {
-        if !ignores_style(*data_type) {
-            style.get_or_insert_with(|| style::enter(Some(context)));
+        let parameter = bind.next_parameter();
+        if parameter.is_some() && !ignores_style(*data_type) {
+            style.get_or_insert_with(|| style::enter_shared(Some(context)));
         }
-        params.push(match bind.next_parameter() {
+        params.push(match parameter {
             Some(bytes) => format::decode_copy(bytes, *data_type, formats.binary(n)).ok()?,
             None => Value::Null,
         });

@@ -102,9 +102,7 @@ pub fn encode(out: &mut BytesMut, value: &Value, binary: bool) {
 }
 
 fn put_decimal(out: &mut BytesMut, number: i64) {
-    use std::fmt::Write;
-    // The buffer grows, so the write cannot fail.
-    let _ = write!(out, "{number}");
+    out.extend_from_slice(text::int_digits(number, &mut [0; 20]));
 }
 
 #[cfg(test)]

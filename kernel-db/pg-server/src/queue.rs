@@ -391,7 +391,7 @@ impl Queue {
                 describe,
                 context,
             } => {
-                let _style = style::enter(Some(&context));
+                let _style = style::enter_shared(Some(&context));
                 let columns = cursor.reshaped().or(columns.as_deref());
                 if describe && let Some(columns) = columns {
                     reply::row_description(out, columns, &formats)?;

@@ -53,19 +53,22 @@ pub(super) struct PreparedStatement {
     pub sql: Arc<str>,
     /// Of one with a name.
     pub held: Option<Held>,
+    /// The parameters of a shared plan, which the client wrote as literals.
+    pub literals: Vec<Value>,
 }
 
 impl PreparedStatement {
-    fn new(kind: StatementKind, shape: Shape, sql: &str) -> Self {
+    fn new(kind: StatementKind, shape: Shape, sql: impl Into<Arc<str>>) -> Self {
         Self {
             kind,
             shape,
             sql: sql.into(),
             held: None,
+            literals: Vec::new(),
         }
     }
 
-    pub fn query(statement: Statement, sql: &str) -> Self {
+    pub fn query(statement: Statement, sql: impl Into<Arc<str>>) -> Self {
         let shape = Shape::of(&statement);
         Self::new(StatementKind::Query(Rc::new(statement)), shape, sql)
     }
@@ -288,7 +291,10 @@ impl Reader {
         };
         let mut prepared = match lexer::statements(&parse.query).as_slice() {
             [] => PreparedStatement::new(StatementKind::Empty, Shape::default(), ""),
-            [_] => self.prepare(&parse.query, &parse.type_oids).await?,
+            [_] => {
+                self.prepare(&parse.query, &parse.type_oids, name.is_empty())
+                    .await?
+            }
             _ => {
                 return Err(Error::syntax(
                     "cannot insert multiple commands into a prepared statement",
@@ -315,8 +321,13 @@ impl Reader {
         self.kept.hold(PREPARED_OVERHEAD + sql.len())
     }
 
-    /// Plans one statement of any kind.
-    pub(super) async fn prepare(&mut self, sql: &str, oids: &[u32]) -> Result<PreparedStatement> {
+    /// Plans one statement of any kind. One that `is_unnamed` usually runs once.
+    pub(super) async fn prepare(
+        &mut self,
+        sql: &str,
+        oids: &[u32],
+        is_unnamed: bool,
+    ) -> Result<PreparedStatement> {
         let offset = self.offset;
         let parsed = kernel_sql_syntax::parse(sql);
         // As in PostgreSQL, a syntax error is reported even in a failed transaction.
@@ -330,6 +341,7 @@ impl Reader {
         }
         let query = |statement| PreparedStatement::query(statement, sql);
         let prepared = match parsed {
+            Ok(Parsed::Sql) if is_unnamed && oids.is_empty() => self.plan_unnamed(sql.into()).await,
             Ok(Parsed::Sql) => self.plan_query(sql, oids).await.map(query),
             Ok(Parsed::Session(command)) => {
                 let shape = Shape {
@@ -363,6 +375,22 @@ impl Reader {
             self.run_schema_change().await?;
         }
         self.backend.prepare_admin(admin)
+    }
+
+    /// As `plan_query`, but prefers a plan that statements with other literals share.
+    async fn plan_unnamed(&mut self, sql: Arc<str>) -> Result<PreparedStatement> {
+        self.catch_up().await?;
+        let queue = self.queue.clone();
+        wait(|| queue.is_open()).await;
+        let shared =
+            (!self.changes_schema()).then(|| self.backend.prepare_shared(&self.info, &sql));
+        let (statement, literals) = match shared.flatten() {
+            Some(shared) => shared,
+            None => (self.plan_query(&sql, &[]).await?, Vec::new()),
+        };
+        let mut prepared = PreparedStatement::query(statement, sql);
+        prepared.literals = literals;
+        Ok(prepared)
     }
 
     /// Plans a statement in the backend. It waits for what must run alone, because that may change
@@ -410,7 +438,7 @@ impl Reader {
         }
         let formats = Formats::from_codes(bind.parameter_formats, types.len(), "parameter")?;
         let mut params = Vec::with_capacity(types.len());
-        let _style = kernel_sql_types::time::style::enter(Some(&self.info.context()));
+        let _style = kernel_sql_types::time::style::enter_shared(Some(&self.info.context()));
         for (n, data_type) in types.iter().enumerate() {
             params.push(match bind.next_parameter() {
                 Some(bytes) => {
@@ -420,6 +448,7 @@ impl Reader {
                 None => Value::Null,
             });
         }
+        params.extend_from_slice(&prepared.literals);
         // Who ends a transaction needs no room.
         let is_command = matches!(prepared.kind, StatementKind::Session(_));
         let held = match !name.is_empty() || self.explicit.is_some() && !is_command {

@@ -4,6 +4,7 @@
 //! back, and `end_local` ends what SET LOCAL did.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use kernel_base::error::Result;
 use kernel_sql_types::errors::invalid_setting;
@@ -161,12 +162,18 @@ impl Settings {
     }
 
     pub fn get(&self, name: &str) -> Result<&str> {
-        let own = match name.contains(char::is_uppercase) {
-            true => self.values.get(&name.to_lowercase()),
-            false => self.values.get(name),
+        /// A transaction asks for several settings, and most have their defaults.
+        static DEFAULTS: LazyLock<foldhash::HashMap<&str, &str>> =
+            LazyLock::new(|| definitions().map(|d| (d.name, d.default)).collect());
+        let is_lower = name.is_ascii() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
+        let own = if is_lower {
+            self.values.get(name)
+        } else {
+            self.values.get(&name.to_lowercase())
         };
         let own = own.map(String::as_str);
-        own.or_else(|| Some(definition(name)?.default))
+        own.or_else(|| DEFAULTS.get(name).copied())
+            .or_else(|| Some(definition(name)?.default))
             .ok_or_else(|| unrecognized(name))
     }
 

@@ -103,12 +103,13 @@ impl Reader {
             take_turns(&mut turn, *at).await;
             self.offset += text[counted..*at].chars().count() as u32;
             counted = *at;
-            let prepared = self.prepare(sql, &[]).await?;
+            let mut prepared = self.prepare(sql, &[], true).await?;
             if !prepared.shape.params.is_empty() {
                 return Err(no_parameter("$1").hint("use the extended query protocol"));
             }
             prepared.allow_reshape(true);
-            if let Some(cursor) = self.run(&prepared, Vec::new()).await? {
+            let literals = std::mem::take(&mut prepared.literals);
+            if let Some(cursor) = self.run(&prepared, literals).await? {
                 let formats = match &prepared.kind {
                     StatementKind::Utility(planned) => self.default_formats(planned),
                     _ => Formats::TEXT,

@@ -7,6 +7,7 @@
 //! The seeded simulator in `tests/simulator` builds whole clusters from these parts. It needs the
 //! feature `injected-bugs`, which no other build turns on.
 
+pub mod log;
 pub mod member;
 mod script;
 pub mod transcript;

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::log::{self, Log};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
 use kernel_replication::partition::{Durability, Input, Now, Output, Replica, ReplicaConfig};
-use kernel_storage::memory::{MemLog, MemState};
-use kernel_storage::{Checkpoint, LogStore, LogWrite, StateSnapshot, StateStore};
+use kernel_storage::memory::MemState;
+use kernel_storage::{Checkpoint, LogStore, LogWrite, StateStore};
 
 /// A write that was asked for and is not done.
 pub struct WaitingWrite {
@@ -19,7 +20,7 @@ pub struct WaitingWrite {
 pub struct Member {
     config: ReplicaConfig,
     store: Arc<MemState>,
-    log: Arc<MemLog>,
+    log: Arc<Log>,
     replica: Option<Replica<MemState>>,
     pub writes: VecDeque<WaitingWrite>,
     pub applies: VecDeque<ApplyJob>,
@@ -27,11 +28,11 @@ pub struct Member {
 
 impl Member {
     pub fn new(config: ReplicaConfig) -> Result<Self> {
-        Self::on(config, Arc::new(MemLog::new()))
+        Self::on(config, log::new_log(false, Default::default())?)
     }
 
     /// With a log that it shares with other groups.
-    pub fn on(config: ReplicaConfig, log: Arc<MemLog>) -> Result<Self> {
+    pub fn on(config: ReplicaConfig, log: Arc<Log>) -> Result<Self> {
         let mut member = Self {
             config,
             store: Arc::new(MemState::new()),
@@ -64,8 +65,8 @@ impl Member {
         self.replica.is_some()
     }
 
-    pub fn store(&self) -> &dyn StateSnapshot {
-        &*self.store
+    pub fn store(&self) -> &MemState {
+        &self.store
     }
 
     /// The state store, for a reader that outlives the call.
@@ -134,7 +135,7 @@ impl Member {
         }
         let fsync = self.config.durability == Durability::Fsync;
         if machine || fsync {
-            self.log.crash(seed >> 8);
+            log::crash(&self.log, seed >> 8)?;
         }
         self.stop(machine && !fsync);
         Ok(())

@@ -20,6 +20,7 @@ pub fn input(input: &Input) -> String {
             Task::Run(_) => format!("request {}", request.id),
             Task::Stand(standing) => format!("request {} stands at {}", request.id, standing.first),
             Task::Txn(work) => format!("request {} {work:?}", request.id),
+            Task::Shipped(statement) => format!("request {} {statement:?}", request.id),
         },
         Input::Resume { id } => format!("resume {id}"),
         Input::Flush => "flush".into(),

@@ -62,6 +62,12 @@ pub fn remove_file(path: &Path) -> Result<()> {
     }
 }
 
+/// The size of the file system of `dir`.
+pub fn disk_bytes(dir: &Path) -> Result<u64> {
+    let stats = rustix::fs::statvfs(dir).map_err(|error| io_error("read", dir, &error.into()))?;
+    Ok(stats.f_blocks.saturating_mul(stats.f_frsize))
+}
+
 /// 53100 unless the file system of `dir` has `bytes` available.
 pub fn require_free_bytes(dir: &Path, bytes: u64) -> Result<()> {
     let stats = rustix::fs::statvfs(dir).map_err(|error| io_error("read", dir, &error.into()))?;

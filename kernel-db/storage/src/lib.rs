@@ -21,9 +21,12 @@ pub mod overflow;
 #[cfg(test)]
 mod overflow_tests;
 mod padded;
+mod patch;
+mod pins;
 #[cfg(test)]
 mod purge_tests;
 mod recent;
+mod recent_index;
 mod recovery;
 #[cfg(test)]
 mod recovery_tests;
@@ -31,6 +34,7 @@ pub mod replaceable;
 #[cfg(test)]
 mod replaceable_tests;
 pub mod rocks;
+pub mod segments;
 #[cfg(test)]
 mod shrink_tests;
 mod spare_files;
@@ -40,8 +44,11 @@ mod synced;
 mod synced_tests;
 pub mod transfer;
 
+pub use files::disk_bytes;
 pub use log::{Appended, LogStore, LogWrite};
+pub use patch::Patch;
+pub use pins::{ALL_PINS, Amendment, PINS_KEY, Pins, is_pinnable};
 pub use state::{
-    AppliedEntry, Checkpoint, Ended, Op, PURGE_KEY, SESSION_RING, Section, SessionRecord,
-    StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,
+    AppliedEntry, Checkpoint, Ended, Op, Order, PURGE_KEY, Reading, SESSION_RING, Section,
+    SessionRecord, StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,
 };

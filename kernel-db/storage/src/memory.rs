@@ -11,14 +11,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::state::{
-    AppliedEntry, Checkpoint, Ended, Op, SESSION_RING, StateMeta, StateSnapshot, StateStore,
+    AppliedEntry, Checkpoint, Ended, Op, Order, SESSION_RING, StateMeta, StateSnapshot, StateStore,
     Versioned, has_history, snapshot_too_old,
 };
 use kernel_base::error::Result;
 
 pub use super::memory_log::{LogLoss, MemLog};
 
-/// Fake of `RocksState`.
+/// Fake of `RocksState`, without pins.
 #[derive(Debug, Default)]
 pub struct MemState {
     now: Mutex<Image>,
@@ -71,6 +71,17 @@ impl MemState {
         let row = rows.next().map(|(a, b)| format!("{a:?} and {b:?}"));
         let row = row.or_else(|| past.next().map(|(a, b)| format!("{a:?} and {b:?}")));
         row.or(more)
+    }
+
+    /// All old versions, in order of their keys and ends.
+    pub fn history(&self) -> Vec<Ended> {
+        let ended = |((key, end), row): (&(Bytes, u64), &Versioned)| Ended {
+            end: *end,
+            key: key.clone(),
+            row: row.clone(),
+            is_hidden: false,
+        };
+        lock(&self.now).history.iter().map(ended).collect()
     }
 
     /// Loses everything since the last flush.
@@ -215,22 +226,18 @@ impl StateSnapshot for MemState {
         after: Option<(u64, &[u8])>,
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<()> {
-        let image = lock(&self.now);
-        snapshot_too_old(ts, image.watermark)?;
-        let behind = |key: &Bytes, end: u64| after.is_none_or(|after| (end, &key[..]) > after);
-        let ended = image.history.iter();
-        let ended = ended.filter(|((key, end), _)| *end > ts && behind(key, *end));
-        let mut found: Vec<Ended> = ended
-            .map(|((key, end), row)| Ended {
-                end: *end,
-                key: key.clone(),
-                row: row.clone(),
-            })
-            .collect();
-        found.sort_by(|a, b| (a.end, &a.key).cmp(&(b.end, &b.key)));
-        out.extend(found.into_iter().take(limit));
-        Ok(())
+    ) -> Result<Order> {
+        snapshot_too_old(ts, lock(&self.now).watermark)?;
+        let last = Order::last_key(ts, after);
+        let mut found = self.history();
+        found.retain(|v| v.end > ts && last.is_none_or(|last| v.key > last));
+        found.dedup_by(|later, first| later.key == first.key);
+        found.truncate(limit);
+        for version in found.iter_mut().filter(|version| version.row.ts > ts) {
+            version.row.value.clear();
+        }
+        out.append(&mut found);
+        Ok(Order::ByKey)
     }
 }
 

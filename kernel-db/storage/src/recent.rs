@@ -14,8 +14,11 @@ use bytes::Bytes;
 use foldhash::HashMap;
 
 use super::gaps::Gaps;
+use super::pins::Pins;
+use super::recent_index::Chunks;
+use super::rocks::reference::{is_reference, value_len};
 use super::rocks::sizes::Growth;
-use super::state::{SESSION_RING, SessionRecord, Versioned, has_history};
+use super::state::{Ended, SESSION_RING, SessionRecord, Versioned, has_history};
 
 /// What a current row costs beside its bytes: key, value, timestamps, its share of tree nodes.
 const ROW_OVERHEAD: usize = 160;
@@ -54,11 +57,29 @@ pub(super) struct Slot {
 }
 
 /// A version that stopped being current at `end`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Past {
     pub(super) end: u64,
     pub(super) key: Bytes,
     pub(super) row: Versioned,
+}
+
+impl Past {
+    /// True if a read from `watermark` on, or at a pin, may see it.
+    pub(super) fn is_needed(&self, watermark: u64, pins: &Pins) -> bool {
+        self.end > watermark || !pins.seeing(&self.key, self.row.ts, self.end).is_empty()
+    }
+}
+
+impl From<Past> for Ended {
+    fn from(Past { end, key, row }: Past) -> Self {
+        Self {
+            end,
+            key,
+            row,
+            is_hidden: false,
+        }
+    }
 }
 
 /// The rows in RocksDB that changes have overwritten or deleted.
@@ -85,6 +106,9 @@ impl Superseded {
 pub(super) struct Recent {
     current: BTreeMap<SortKey, Slot>,
     history: Vec<Past>,
+    chunks: Chunks,
+    /// The size of the values in segments that were overwritten or deleted.
+    released_bytes: u64,
     /// By session and place in its ring.
     sessions: HashMap<(u128, u64), (u64, Bytes)>,
     /// By session, the lowest id in `sessions` that may still have its response.
@@ -111,13 +135,21 @@ impl Recent {
         self.superseded
     }
 
+    pub(super) fn released_bytes(&self) -> u64 {
+        self.released_bytes
+    }
+
     pub(super) fn growth(&self) -> &Growth {
         &self.growth
     }
 
     fn note_growth(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
         // RocksDB stores a timestamp of eight bytes with each row.
-        let bytes = |value: Option<&Bytes>| value.map_or(0, |v| (key.len() + 8 + v.len()) as i64);
+        let bytes =
+            |value: Option<&Bytes>| value.map_or(0, |v| (key.len() + 8 + value_len(v)) as i64);
+        if let Some(old) = old.filter(|old| is_reference(old)) {
+            self.released_bytes += value_len(old) as u64;
+        }
         let change = bytes(new) - bytes(old);
         if let Some(table) = key.first_chunk().filter(|_| change != 0) {
             *self.growth.entry(u32::from_be_bytes(*table)).or_default() += change;
@@ -191,6 +223,7 @@ impl Recent {
             && has_history(key)
         {
             self.bytes += PAST_OVERHEAD;
+            self.chunks.invalidate(ts, ts);
             let past = Past {
                 end: ts,
                 key: key.clone(),
@@ -269,7 +302,18 @@ impl Recent {
         &self.history[first..]
     }
 
-    /// The first `limit` of them behind `after`, in order of ends and keys.
+    /// See [`Chunks::visit`].
+    pub(super) fn visit_ended(
+        &self,
+        since: u64,
+        range: (&[u8], &[u8]),
+        reverse: bool,
+        visit: impl FnMut(&Past) -> bool,
+    ) -> Option<u64> {
+        (self.chunks).visit(&self.history, since, (range, reverse), visit)
+    }
+
+    /// The first `limit` versions that ended after `ts` and are behind `after`, in order of ends and keys.
     pub(super) fn ended_behind(
         &self,
         ts: u64,
@@ -295,10 +339,12 @@ impl Recent {
         found
     }
 
-    /// Forgets versions that ended at `ts` or before.
-    pub(super) fn drop_history(&mut self, ts: u64) {
-        let gone = self.history.partition_point(|past| past.end <= ts);
-        self.history.drain(..gone);
+    /// Forgets versions that ended at `ts` or before, unless a pin sees them.
+    pub(super) fn drop_history(&mut self, ts: u64, pins: &Pins) {
+        if self.history.first().is_some_and(|past| past.end <= ts) {
+            self.history.retain(|past| past.is_needed(ts, pins));
+            self.chunks.invalidate(0, ts);
+        }
     }
 
     /// What is kept in the place of a session's request: its number, or that of another in the same place, and the reply.
@@ -333,7 +379,7 @@ mod tests {
         let ends: Vec<u64> = recent.ended_after(0).iter().map(|past| past.end).collect();
         assert_eq!(ends, [2, 3]);
         assert_eq!(recent.ended_after(2)[0].row.value, Bytes::from_static(b"2"));
-        recent.drop_history(2);
+        recent.drop_history(2, &Pins::default());
         assert_eq!(recent.ended_after(0).len(), 1);
     }
 

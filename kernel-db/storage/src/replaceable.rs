@@ -20,11 +20,13 @@ use super::files::{make_dir, paths, remove_dir, remove_file, replace_text, sync_
 use super::format::{Identity, io_error, open_directory};
 use super::rocks::{RocksShared, RocksState};
 use super::state::{
-    AppliedEntry, Checkpoint, Ended, StateMeta, StateSnapshot, StateStore, Versioned,
+    AppliedEntry, Checkpoint, Ended, Order, Reading, StateMeta, StateSnapshot, StateStore,
+    Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_base::pushdown::RowBatch;
+use kernel_base::transaction::Scan;
 
 /// For a client whose read has met damage.
 const REBUILD_HINT: &str = "try again in a few seconds: a partition with three or more replicas \
@@ -209,7 +211,13 @@ impl ReplaceableState {
 
     /// See [`RocksState::reclaim`].
     pub fn reclaim(&self) -> Result<bool> {
-        self.held().state.reclaim()
+        let held = self.held();
+        held.noted(held.state.reclaim())
+    }
+
+    /// See [`RocksState::pinned_bytes`].
+    pub fn pinned_bytes(&self) -> Result<std::collections::BTreeMap<u64, u64>> {
+        self.held().state.pinned_bytes()
     }
 
     /// See [`RocksState::cancel_reclaim`].
@@ -358,6 +366,26 @@ impl StateSnapshot for ReplaceableState {
         held.noted(held.state.scan_at(from, to, reverse, limit, ts, out))
     }
 
+    fn get_as(&self, key: &[u8], reading: Reading) -> Result<Option<Versioned>> {
+        let held = self.held();
+        held.noted(held.state.get_as(key, reading))
+    }
+
+    fn get_unchanged(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+        let held = self.held();
+        held.noted(held.state.get_unchanged(key, ts))
+    }
+
+    fn scan_as(
+        &self,
+        scan: Scan<'_>,
+        reading: Reading,
+        out: &mut Vec<(Bytes, Versioned)>,
+    ) -> Result<()> {
+        let held = self.held();
+        held.noted(held.state.scan_as(scan, reading, out))
+    }
+
     fn scan_batch(
         &self,
         from: &[u8],
@@ -388,8 +416,9 @@ impl StateSnapshot for ReplaceableState {
         after: Option<(u64, &[u8])>,
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<()> {
-        self.held().state.ended_after(ts, after, limit, out)
+    ) -> Result<Order> {
+        let held = self.held();
+        held.noted(held.state.ended_after(ts, after, limit, out))
     }
 }
 

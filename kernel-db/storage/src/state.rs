@@ -1,13 +1,16 @@
 //! The state store: current rows, history, sessions and the applied index of one partition replica.
 //!
 //! Current rows carry the commit timestamp of the entry that wrote them. What an entry overwrites or deletes goes to the
-//! history key space, ordered by the time at which it stopped being current, so that a fresh snapshot merges only what
-//! changed since, and dropping old history deletes a range.
+//! history, with the time at which it stopped being current. A read of an earlier time merges both.
+
+use std::collections::HashMap;
 
 use bytes::Bytes;
 
+use crate::Patch;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
+use kernel_base::transaction::Scan;
 
 /// Keys of this table have no history: nobody reads them as of a time. It holds what partitions keep of transactions that
 /// are not finished.
@@ -21,6 +24,9 @@ pub const PURGE_KEY: &[u8] = b"\0\0\0\x02purge";
 pub(super) fn has_history(key: &[u8]) -> bool {
     !key.starts_with(&UNVERSIONED_TABLE_ID.to_be_bytes())
 }
+
+/// Above all keys, which start with a storage id.
+pub(crate) const KEYS_END: &[u8] = &[0xff; 8];
 
 /// Places in a session's ring of replies.
 pub const SESSION_RING: u64 = 1024;
@@ -39,6 +45,34 @@ pub struct Ended {
     pub end: u64,
     pub key: Bytes,
     pub row: Versioned,
+    /// An amendment says that the key had no row, although it may have a current one from before.
+    pub is_hidden: bool,
+}
+
+/// The order of [`StateSnapshot::ended_after`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// All versions, by end and key. A store walks so until protocol 14 is active.
+    ByEnd,
+    /// The first version of each key.
+    ByKey,
+}
+
+impl Order {
+    /// Where a walk after `ts` continues behind `version`. A replica that walks in the other order
+    /// starts again from there, so a change of leader repeats versions but skips none.
+    pub fn place_after(self, ts: u64, version: &Ended) -> (u64, Bytes) {
+        match self {
+            Self::ByEnd => (version.end, version.key.clone()),
+            Self::ByKey => (ts, [KEYS_END, &version.key].concat().into()),
+        }
+    }
+
+    /// The key of a place in the order `ByKey`.
+    pub(crate) fn last_key(ts: u64, place: Option<(u64, &[u8])>) -> Option<&[u8]> {
+        let (_, key) = place.filter(|(end, _)| *end == ts)?;
+        key.strip_prefix(KEYS_END)
+    }
 }
 
 /// One physical change. Keys are the kernel's own (table, index, columns); the store adds its key space.
@@ -94,6 +128,8 @@ pub struct AppliedEntry {
     pub released: Vec<(u128, u64)>,
     /// Some of the versions that the entry overwrites or deletes. They spare the store a lookup.
     pub replaced: Vec<(Bytes, Versioned)>,
+    /// How some of the values were made from the current ones. The store may share their bytes.
+    pub patches: HashMap<Bytes, Patch>,
     /// Sessions forgotten by this entry; a later request under one is an error, never a second execution.
     pub evicted: Vec<u128>,
     /// The group's members from this entry on, as raft-rs encodes its `ConfState`.
@@ -166,6 +202,26 @@ impl StateMeta {
     }
 }
 
+/// Which versions a read returns, and in which form.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reading {
+    /// None for the current rows.
+    pub ts: Option<u64>,
+    /// A large value may come as its [head](kernel_base::head).
+    pub heads: bool,
+}
+
+impl Reading {
+    pub fn current(heads: bool) -> Self {
+        Self { ts: None, heads }
+    }
+
+    pub fn at(ts: u64, heads: bool) -> Self {
+        let ts = Some(ts);
+        Self { ts, heads }
+    }
+}
+
 /// Reads of the state, each consistent in itself. `get_at` and `scan_at` answer the same however often and late they are
 /// asked, as long as `ts` is not above `StateMeta::last_ts` nor below the history's watermark; so there is no snapshot object
 /// to keep. `from` is inclusive, `to` exclusive; `reverse` walks from `to` down. Appends at most `limit` rows.
@@ -180,6 +236,7 @@ pub trait StateSnapshot: Send + Sync {
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()>;
     /// All rows of `from..to`, if they are at most `rows_max` with `bytes_max` in their keys and values.
+    /// A store may also decline a range that has many large values.
     fn scan_whole(
         &self,
         from: &[u8],
@@ -206,6 +263,27 @@ pub trait StateSnapshot: Send + Sync {
         ts: u64,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()>;
+    /// `get` or `get_at`, as `reading` says.
+    fn get_as(&self, key: &[u8], reading: Reading) -> Result<Option<Versioned>> {
+        (reading.ts).map_or_else(|| self.get(key), |ts| self.get_at(key, ts))
+    }
+    /// As `get_at`, if the row has not changed since `ts`. It searches no history, so None does not
+    /// say that there was no row.
+    fn get_unchanged(&self, _key: &[u8], _ts: u64) -> Result<Option<Versioned>> {
+        Ok(None)
+    }
+    /// `scan` or `scan_at`, as `reading` says.
+    fn scan_as(
+        &self,
+        scan: Scan<'_>,
+        reading: Reading,
+        out: &mut Vec<(Bytes, Versioned)>,
+    ) -> Result<()> {
+        match reading.ts {
+            Some(ts) => self.scan_at(scan.from, scan.to, scan.reverse, scan.limit, ts, out),
+            None => self.scan(scan.from, scan.to, scan.reverse, scan.limit, out),
+        }
+    }
     /// As `scan_at`, forward, for long scans: replaces `batch` by the first rows of the range.
     /// `limit` is not 0, and bounds their number only roughly. The batch may even be empty although
     /// rows follow. Returns the key to resume at, or None at the end of the range.
@@ -243,15 +321,16 @@ pub trait StateSnapshot: Send + Sync {
         let last = rows.last().filter(|_| rows.len() == limit);
         Ok(last.map(|(key, _)| crate::gaps::successor(key)))
     }
-    /// Versions that stopped being current after `ts`, in order of (end, key), behind the one `after` that an earlier call
-    /// gave; `limit` at most. 72000 as for `get_at`.
+    /// At most `limit` versions that stopped being current after `ts`, behind the place `after`
+    /// ([`Order::place_after`]). The walk includes every version that was current at `ts`. The others
+    /// only show its progress, and have no value. 72000 as for `get_at`.
     fn ended_after(
         &self,
         ts: u64,
         after: Option<(u64, &[u8])>,
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<()>;
+    ) -> Result<Order>;
 }
 
 /// The state of one partition replica. `apply` is called by one thread, reads by any.
@@ -277,7 +356,8 @@ pub trait StateStore: StateSnapshot + 'static {
     fn replies(&self) -> Result<Vec<SessionRecord>>;
     /// True of a session whose eviction is applied: that is kept for ever.
     fn is_evicted(&self, session: u128) -> Result<bool>;
-    /// Drops history that ended before `ts`; later reads below `ts` are refused.
+    /// Drops history that ended before `ts`; later reads below `ts` are refused, except at a
+    /// [pin](crate::Pins).
     fn drop_history(&self, ts: u64) -> Result<()>;
     /// Whether versions that stop being current are kept from now on. While they are not, each change makes reads below it *snapshot
     /// too old*. A store may keep them all the same.

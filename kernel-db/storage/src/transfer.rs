@@ -192,7 +192,13 @@ impl Incoming {
                 "received a chunk of a file that is not in the checkpoint's manifest",
             ));
         };
-        if bytes.is_empty() || piece.offset + bytes.len() as u64 > entry.length {
+        // A segment may have grown since the manifest was made.
+        let missing = entry.length.saturating_sub(piece.offset) as usize;
+        let bytes = match entry.name.ends_with(".seg") {
+            true => &bytes[..bytes.len().min(missing)],
+            false => bytes,
+        };
+        if bytes.is_empty() || bytes.len() > missing {
             return Err(damaged(format!(
                 "the chunk of {} at offset {} has the invalid length {}",
                 entry.name,

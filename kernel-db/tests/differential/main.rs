@@ -11,6 +11,7 @@
 
 mod access;
 mod kernel;
+mod literals;
 mod namespace;
 mod outcome;
 mod positions;

@@ -103,6 +103,53 @@ fn copy_is_one_statement_for_triggers() {
 }
 
 #[test]
+fn copy_loads_a_view_through_its_trigger() {
+    let mut both = Servers::start();
+    both.results(
+        "CREATE TABLE c (k int PRIMARY KEY, n int); CREATE VIEW v AS SELECT DISTINCT k, -n AS m FROM c
+         CREATE FUNCTION put() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN IF NEW.k = 2 THEN RETURN NULL; END IF; INSERT INTO c VALUES (NEW.k, -NEW.m); RETURN NEW; END $$
+         CREATE TRIGGER a INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION put()",
+    );
+    let replies = both.load("COPY v FROM STDIN", b"1\t5\n2\t6\n3\t7\n");
+    assert!(replies.contains(&r"C COPY 3\x00".into()), "{replies:?}");
+    both.results("SELECT * FROM c ORDER BY k");
+}
+
+#[test]
+fn a_statement_with_a_shared_plan_keeps_its_errors_and_follows_the_schema() {
+    let mut both = Servers::start();
+    both.results("CREATE TABLE t (k int PRIMARY KEY, v int, s int2)");
+    for k in 0..4 {
+        both.results(&format!(
+            "INSERT INTO t VALUES ({k}, '0{k}', -{k})
+             BEGIN; UPDATE t SET s = s + -{k} WHERE k = {k} RETURNING *; COMMIT
+             UPDATE t SET s = {k} WHERE k = 9
+             SELECT k FROM t WHERE v = '0{k}'"
+        ));
+    }
+    both.results(
+        "UPDATE t SET s = 99999 WHERE k = 9
+         SELECT k FROM t WHERE v = 'x'",
+    );
+    let replies = both.same("an unnamed statement", |client| {
+        let sql = "SELECT k FROM t WHERE v = '02'";
+        client.run(sql).describe('S', "").sync()
+    });
+    assert!(
+        replies.iter().any(|reply| reply.starts_with('D')),
+        "{replies:?}"
+    );
+    // As text, '02' no longer equals 2.
+    both.same("a change of the column's type", |client| {
+        client.parse("alter", "ALTER TABLE t ALTER v TYPE text");
+        client.bind("", "alter", (0, 0), &[]).execute("", 0).sync()
+    });
+    let [kernel, _] = &mut both.clients;
+    let replies = kernel.bind("", "", (0, 0), &[]).execute("", 0).sync().ask();
+    assert_eq!(testkit::raw::kinds(&replies), "2CZ");
+}
+
+#[test]
 fn copy_loads_and_dumps_each_format() {
     let mut both = Servers::start();
     both.queries("CREATE TABLE t (k int4 PRIMARY KEY, a text, b bytea, d text DEFAULT 'd')");

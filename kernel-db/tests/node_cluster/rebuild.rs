@@ -15,6 +15,10 @@ const DELETED: &str = "SELECT count(*) FROM dbos.events WHERE detail LIKE '%a ne
 
 /// Three nodes with 5,000 rows, of which node 1 has flushed them all and is stopped.
 async fn with_node_one_stopped() -> (Cluster, Client) {
+    with_values_of(100).await
+}
+
+async fn with_values_of(bytes: usize) -> (Cluster, Client) {
     let quickly = |config: &mut NodeConfig| config.flush_interval_s = 1;
     let cluster = Cluster::prepare(3, 1, 3, Durability::Fsync).configured(quickly);
     let mut cluster = cluster.started();
@@ -22,9 +26,13 @@ async fn with_node_one_stopped() -> (Cluster, Client) {
     cluster.ready(&client).await;
     let table = "CREATE TABLE IF NOT EXISTS t (k int4 PRIMARY KEY, v text)";
     eventually(&client, table, |_| true).await;
-    let rows = "SELECT k, repeat('x', 100) FROM generate_series(1, 5000) k";
-    let insert = format!("INSERT INTO t {rows} ON CONFLICT DO NOTHING");
-    eventually(&client, &insert, |_| true).await;
+    // Small entries, so that no segment of the state store also belongs to the log.
+    for first in (1..5000).step_by(100) {
+        let keys = format!("generate_series({first}, {first} + 99) k");
+        let rows = format!("SELECT k, repeat('x', {bytes}) FROM {keys}");
+        let insert = format!("INSERT INTO t {rows} ON CONFLICT DO NOTHING");
+        eventually(&client, &insert, |_| true).await;
+    }
     let replicas = "FROM dbos.replicas WHERE partition_id = 0";
     let last = format!("SELECT max(last_index) {replicas}");
     let last = eventually(&client, &last, |index| !index.is_empty()).await;
@@ -42,11 +50,11 @@ fn state_of_node_one(cluster: &Cluster, group: u32) -> PathBuf {
     cluster.dir().join(format!("1/state/{group}"))
 }
 
-/// Flips a bit in the middle of the largest file of partition 0.
-fn damage_rows(cluster: &Cluster) {
+/// Flips a bit in the middle of the largest such file of partition 0.
+fn damage_rows(cluster: &Cluster, extension: &str) {
     let files = std::fs::read_dir(state_of_node_one(cluster, 1).join("rocksdb")).unwrap();
     let files = files.map(|file| file.unwrap().path());
-    let tables = files.filter(|path| path.extension().is_some_and(|kind| kind == "sst"));
+    let tables = files.filter(|path| path.extension().is_some_and(|kind| kind == extension));
     let largest = tables.max_by_key(|path| path.metadata().unwrap().len());
     let largest = largest.unwrap();
     let mut bytes = std::fs::read(&largest).unwrap();
@@ -74,12 +82,24 @@ async fn assert_rebuilt(cluster: &mut Cluster, client: &Client, replicas: &str) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_leader_that_cannot_read_its_rows_is_rebuilt() {
     let (mut cluster, client) = with_node_one_stopped().await;
-    damage_rows(&cluster);
+    damage_rows(&cluster, "sst");
     // The partition's first node leads again as soon as it has caught up.
     cluster.spawn(1);
     eventually(&client, LEADER, |leader| leader == "1").await;
     assert_eq!(state(&client, COUNT).await, "XX001");
     assert_rebuilt(&mut cluster, &client, "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_damaged_segment_is_never_read_and_its_replica_is_rebuilt() {
+    let (mut cluster, client) = with_values_of(1100).await;
+    damage_rows(&cluster, "seg");
+    cluster.spawn(1);
+    eventually(&client, LEADER, |leader| leader == "1").await;
+    let intact = "SELECT count(*) FROM t WHERE v = repeat('x', 1100)";
+    assert_eq!(state(&client, intact).await, "XX001");
+    assert_rebuilt(&mut cluster, &client, "1").await;
+    eventually(&client, intact, |count| count == "4999").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -220,3 +220,32 @@ async fn calls_in_a_line_take_turns_and_keep_its_timer() {
     taken.sort();
     assert_eq!(taken, ["1", "2", "3", "4"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_partition_and_a_node_refuse_calls_beyond_their_limits() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let last = with_table(&cluster).await;
+    let many: Vec<String> = (0..1024).map(|n| format!("WATCH w{n} AS {LEFT}")).collect();
+    let mut clients = Vec::new();
+    for _ in 0..2 {
+        let client = cluster.connect(1).await;
+        query(&client, &many.join(";")).await;
+        assert_eq!(query(&client, "AWAIT w1023").await, "0");
+        clients.push(client);
+    }
+    query(&last, &format!("WATCH w AS {LEFT}")).await;
+    let refused = last.batch_execute("AWAIT w").await.unwrap_err();
+    let refused = refused.as_db_error().unwrap();
+    assert_eq!(refused.code().code(), "53400");
+    assert!(refused.message().contains("partition"), "{refused}");
+
+    // A call that its partition has refused counts for the node until its client has seen that.
+    for _ in 2..8 {
+        let client = cluster.connect(1).await;
+        query(&client, &many.join(";")).await;
+        clients.push(client);
+    }
+    assert_eq!(state(&last, &format!("WATCH w AS {LEFT}")).await, "53400");
+    query(&clients[7], "UNWATCH ALL").await;
+    query(&last, &format!("WATCH w AS {LEFT}")).await;
+}

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 use cli_cluster::{
-    BackupCommand, ClusterCommand, DashboardArgs, DownArgs, HistoryArgs, InstallArgs, UpArgs,
+    BackupCommand, ClusterCommand, DashboardArgs, DownArgs, HistoryArgs, InstallArgs, SnapshotArgs,
+    UpArgs,
 };
 use cli_console::{TargetArgs, exit};
 use cli_demo::BenchArgs;
@@ -60,13 +61,18 @@ pub(crate) enum Command {
     /// Erase a person's values from all rows, events, recordings and files, on every node
     ///
     /// It needs a superuser, and cannot be undone. AS OF, rollback and replay no longer reach earlier
-    /// times. The exit code is 0 when the erasure is complete. Otherwise run it again.
+    /// times, except named snapshots, which lose the values too. The exit code is 0 when the erasure is complete. Otherwise run it again.
     Forget(ForgetArgs),
     /// Back up a running cluster, check a backup, or restore one into a new cluster
     Backup {
         #[command(subcommand)]
         command: BackupCommand,
     },
+    /// Keep moments of the whole cluster under names, to read them or to return to them
+    ///
+    /// A snapshot's name works in AS OF SYSTEM TIME, `fs mount --as-of`, `fs restore --to` and
+    /// `cluster rollback --to`. All but `list` need a superuser.
+    Snapshot(SnapshotArgs),
     /// Record calls of stored functions, and run them again without changing anything
     ///
     /// With a transaction id, it shows each statement of that transaction's calls on the state that

@@ -41,11 +41,14 @@ pub fn main(kernel: &Kernel) -> ExitCode {
     }
     // An upgrade may replace the file later. Those who need the path report an error.
     let _ = program::path();
-    let ended = match Cli::try_parse() {
-        Ok(cli) => exit::end_where_output_ends(|| run(cli.command, kernel)),
-        Err(error) if error.use_stderr() => return help::usage_error(&error),
+    let args: Vec<_> = std::env::args_os().collect();
+    let args = cli_files::translate_fstab(&args).unwrap_or(Ok(args));
+    let ended = match args.map(Cli::try_parse_from) {
+        Ok(Ok(cli)) => exit::end_where_output_ends(|| run(cli.command, kernel)),
+        Ok(Err(error)) if error.use_stderr() => return help::usage_error(&error),
         // --help and --version.
-        Err(text) => exit::end_where_output_ends(|| exit::written(text.print())),
+        Ok(Err(text)) => exit::end_where_output_ends(|| exit::written(text.print())),
+        Err(failure) => Err(failure),
     };
     let Err(failure) = ended else {
         return ExitCode::SUCCESS;
@@ -64,6 +67,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Dashboard(args) => cli_cluster::dashboard(args),
         Command::Cluster { command } => cli_cluster::cluster(command),
         Command::Backup { command } => cli_cluster::backup(command, kernel.catalogues),
+        Command::Snapshot(args) => cli_cluster::snapshot(args),
         Command::History(args) => cli_cluster::history(args),
         Command::Node { config, check } if check => (kernel.check_node)(&config),
         Command::Node { config, .. } => (kernel.run_node)(&config),

@@ -16,9 +16,10 @@
 //! * What several look-ups under one lock give is of one moment: that at which the clock is read, behind the lock.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use lru::LruCache;
 
 use crate::answer::Rows;
@@ -39,6 +40,20 @@ pub struct Grantor {
     pub partition: u32,
     pub partitions: u32,
 }
+
+/// Identifies a lease among those of one client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct LeaseId(pub(crate) Grantor, pub(crate) i64);
+
+/// One of the [`RangeLeases`](crate::RangeLeases).
+#[derive(Clone, Copy, Debug)]
+pub struct Lease {
+    pub id: LeaseId,
+    pub until: Instant,
+}
+
+/// See [`Client::before_giving_back`](crate::Client::before_giving_back).
+pub type RecallHook = Box<dyn Fn(LeaseId) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// What a cache did so far, and holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -100,6 +115,7 @@ pub struct Cache {
     pub lease: Duration,
     bytes_max: usize,
     entries: Mutex<Entries>,
+    pub hook: OnceLock<RecallHook>,
 }
 
 /// A read that was not answered from memory, and is about to be sent.
@@ -144,6 +160,7 @@ impl Cache {
             lease,
             bytes_max,
             entries: Mutex::new(entries),
+            hook: OnceLock::new(),
         }
     }
 
@@ -230,6 +247,16 @@ impl Cache {
         first
     }
 
+    /// Listens for the recall of a lease on ranges that ends at `until`. A claim may hold up the question of a
+    /// row, so `anchor` replaces it. True: nobody listens to the recalls of that partition yet.
+    pub fn listen_with(&self, partition: Grantor, anchor: &Question, until: Instant) -> bool {
+        let mut entries = lock(&self.entries);
+        if let Some(listening) = entries.listening.get_mut(&partition) {
+            listening.question.clone_from(anchor);
+        }
+        entries.listen(partition, anchor, until + self.lease / 4)
+    }
+
     /// This cache's name in a cluster with so many partitions.
     pub fn holder(&self, partitions: u32) -> i64 {
         self.name & !HOLDER_MASK | HOLDER_TAG | i64::from(partitions)
@@ -245,6 +272,13 @@ impl Cache {
         };
         if let Some(old) = entries.entries.pop(&key) {
             entries.dropped(&old);
+        }
+    }
+
+    /// Returns when the caches of the client's user have let go of the lease's rows.
+    pub async fn run_hook(&self, (grantor, number): (Grantor, i64)) {
+        if let Some(hook) = self.hook.get() {
+            hook(LeaseId(grantor, number)).await;
         }
     }
 
@@ -279,7 +313,7 @@ impl Entries {
     /// Extends the time to listen for recalls. Returns true if the caller must start the listener.
     fn listen(&mut self, partition: Grantor, question: &Question, until: Instant) -> bool {
         if let Some(listening) = self.listening.get_mut(&partition) {
-            listening.until = until;
+            listening.until = until.max(listening.until);
             return false;
         }
         let question = question.clone();

@@ -1,10 +1,12 @@
 //! The client: lanes to every partition, and the calls of the services.
 
 mod feed;
+mod range_leases;
 mod repeated;
 mod standing;
 mod waiting;
 
+pub use range_leases::RangeLeases;
 pub use standing::{StandOptions, StandingCall};
 pub use waiting::Call;
 
@@ -283,6 +285,12 @@ impl Client {
         let _ = self
             .read(*key, &recalls::statement(sql, params.len()), &all)
             .await;
+    }
+
+    /// For a caller that holds [`RangeLeases`]. The client gives a recalled
+    /// lease back only after `hook` has ended for it. False if the client has no cache, or a hook already.
+    pub fn before_giving_back(&self, hook: crate::RecallHook) -> bool {
+        (self.inner.cache.as_ref()).is_some_and(|cache| cache.hook.set(hook).is_ok())
     }
 
     /// What `look` finds in this client's memory of what [`Client::read_cached`] has read, all of it as of one moment: later

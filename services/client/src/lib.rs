@@ -48,8 +48,10 @@ mod transport;
 mod window;
 
 pub use answer::Rows;
-pub use cache::{CacheStats, Kept};
-pub use client::{Call, Client, Options, StandOptions, StandingCall, Stats, WAIT_FOR_CHANGE};
+pub use cache::{CacheStats, Kept, Lease, LeaseId, RecallHook};
+pub use client::{
+    Call, Client, Options, RangeLeases, StandOptions, StandingCall, Stats, WAIT_FOR_CHANGE,
+};
 pub use cluster::{Node, ServerKind, Topology};
 pub use connection::{OwnedParams, Params};
 pub use error::{Class, Error, Result};

@@ -31,7 +31,7 @@ const PROCEDURES: &str = "SELECT proname::text FROM pg_proc \
     WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid) \
     UNION ALL SELECT nspname || '.' || proname FROM pg_proc p, pg_namespace n \
     WHERE n.oid = pronamespace AND nspname || '.' || proname = ANY ($1)";
-/// Failed attempts in a row that may be due to another installer.
+/// Failed attempts at one migration that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
 /// How long one migration is repeated while leaders change or its statements time out.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -103,7 +103,12 @@ impl Service {
                 Err(error) => return Err(error.in_file(file)),
             }
             if !runs_all {
+                let before = found.version;
                 found = self.inspect(client).await?;
+                if found.version != before {
+                    // Another installer has applied that migration, and may win the next one too.
+                    (conflicts, progress) = (0, Instant::now());
+                }
             } else if found.version + 1 < self.migrations.len() {
                 found.version += 1;
             } else {

@@ -62,6 +62,7 @@ async fn until_nothing_is_left(lane: Lane, cache: Weak<Cache>, holder: i64, part
         match answer {
             Ok(Some(lease)) => {
                 cache.recall((partition, lease));
+                cache.run_hook((partition, lease)).await;
                 returned = lease;
             }
             Ok(None) => returned = 0,

@@ -11,6 +11,7 @@
 //! | add, remove or restart nodes | [`members`], [`restart`]; on several machines, [`machines`] |
 //! | kill or pause a node | [`process`] |
 //! | change the data | [`install`], [`repartition`], [`rollback`] |
+//! | keep a moment | [`snapshots`] |
 //! | issue or rotate certificates | [`security`] |
 //! | remove a cluster | [`system::destroy`] |
 //!
@@ -39,6 +40,7 @@ mod restored_shares;
 pub mod rollback;
 pub mod security;
 mod settings;
+pub mod snapshots;
 pub mod system;
 mod target;
 pub mod up;

@@ -31,7 +31,7 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
         let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
         begun.map_err(|error| match error.sqlstate() {
             sqlstate::INVALID_DATETIME_FORMAT => error
-                .hint("--to is a time, an interval back from now such as -90s, or a commit stamp"),
+                .hint("--to is a time, an interval back from now such as -90s, a commit stamp, or a snapshot"),
             _ => error,
         })
     })

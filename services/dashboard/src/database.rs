@@ -304,9 +304,9 @@ async fn enter(client: &Client, scope: &Scope) -> Result<()> {
                 _ => error.into(),
             });
         }
-        client
-            .execute("SELECT set_config('dbos.as_of', $1, false)", &[at])
-            .await?;
+        // Only SET takes the name of a snapshot.
+        let go_back = format!("SET dbos.as_of = '{}'", at.replace('\'', "''"));
+        client.execute(&go_back, &[]).await?;
     }
     Ok(())
 }

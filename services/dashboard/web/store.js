@@ -42,7 +42,16 @@ export function presentTime() {
  * @returns {number}
  */
 export function shownTime() {
-  return Date.parse(moment() ?? "") || presentTime();
+  const snapshot = snapshots().find(({ name }) => name === moment());
+  return snapshot ? Number(snapshot.stamp) / 1000 : Date.parse(moment() ?? "") || presentTime();
+}
+
+/**
+ * The named snapshots, newest first.
+ * @returns {Row[]}
+ */
+export function snapshots() {
+  return query("cluster/snapshots", [], { presentOnly: true, every: 30_000 }).rows ?? [];
 }
 
 /**

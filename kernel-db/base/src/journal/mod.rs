@@ -10,6 +10,7 @@
 mod command;
 mod page;
 mod reader;
+mod shapes;
 mod writers;
 
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use crate::error::Error;
 pub use command::{Acknowledge, Action, Command, Control, Rewrite, RewrittenPage, Trim};
 pub use page::{Entry, Page, PageBuilder, Record};
 pub use reader::{Backlog, Limits, Reader, WARNING_PERCENT};
+pub use shapes::StoredShapes;
 pub use writers::{Writer, Writers};
 
 pub const JOURNAL_ID: u32 = 0x7fff_0001;
@@ -25,6 +27,7 @@ pub const JOURNAL_ID: u32 = 0x7fff_0001;
 /// The letters that follow the storage id and two zero bytes.
 const CONTROL: u8 = b'c';
 const PAGE: u8 = b'p';
+const SHAPE: u8 = b's';
 /// Keys with these two letters are never stored. A leader passes their values to its journal.
 const INBOX: u8 = b'i';
 const COMMAND: u8 = b'x';
@@ -45,6 +48,10 @@ pub fn is_journal_key(key: &[u8]) -> bool {
 
 pub fn is_command_key(key: &[u8]) -> bool {
     is_journal_key(key) && key.get(KIND_OFFSET) == Some(&COMMAND)
+}
+
+pub fn is_inbox_key(key: &[u8]) -> bool {
+    is_journal_key(key) && key.get(KIND_OFFSET) == Some(&INBOX)
 }
 
 /// The key under which a gateway transaction writes a record. No other transaction uses it, so it

@@ -2,7 +2,7 @@
 //!
 //! A page is the number of its shapes (u32), the shapes, and then its records. A **shape** describes
 //! a table, and is a length (u32) and bytes. A record is a timestamp (u64), the number of its
-//! events (u32), a length (u32) and the body.
+//! events (u32), a length (u32) and the body. A shape of eight bytes names a stored one (`shapes.rs`).
 
 use bytes::{Buf, Bytes};
 
@@ -78,6 +78,10 @@ impl PageBuilder {
         }
     }
 
+    pub(super) fn shapes_mut(&mut self) -> &mut [Bytes] {
+        &mut self.shapes
+    }
+
     /// The bytes of the records. It is also the offset of the next one.
     pub fn size(&self) -> usize {
         self.records.len()
@@ -113,6 +117,21 @@ impl PageBuilder {
         out.extend_from_slice(&self.records);
         out.into()
     }
+}
+
+/// An encoded page with the same records, and with what `change` makes of each shape.
+pub(super) fn with_shapes(
+    mut page: Bytes,
+    mut change: impl FnMut(Bytes) -> Result<Bytes>,
+) -> Result<Bytes> {
+    let count = page.try_get_u32_le().map_err(|_| damaged())?;
+    let mut out = count.to_le_bytes().to_vec();
+    for _ in 0..count {
+        let shape = take_bytes(&mut page).ok_or_else(damaged)?;
+        put_bytes(&mut out, &change(shape)?);
+    }
+    out.extend_from_slice(&page);
+    Ok(out.into())
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {

@@ -1,5 +1,7 @@
 //! Reads the applied pages of one partition, and decides which of them to remove.
 
+use std::collections::HashMap;
+
 use bytes::Bytes;
 
 use super::{Control, Mark, Trim, control_key, damaged, page_range};
@@ -43,7 +45,7 @@ impl Backlog {
 
 impl Reader<'_> {
     /// Partition p owns the slot p.
-    fn slot(&self) -> Option<Slot> {
+    pub(super) fn slot(&self) -> Option<Slot> {
         Slot::try_from(self.partition).ok()
     }
 
@@ -65,7 +67,16 @@ impl Reader<'_> {
 
     /// Up to `limit` pages, from the one that has the first event after `position`.
     pub fn pages_after(&mut self, position: u64, limit: usize) -> Result<Vec<(Mark, Bytes)>> {
-        self.scan(position, false, limit)
+        let (mut pages, mut shapes) = (self.scan(position, false, limit)?, HashMap::new());
+        for (_, page) in &mut pages {
+            *page = self.expand(std::mem::take(page), &mut shapes)?;
+        }
+        Ok(pages)
+    }
+
+    /// The page that has the first event after `position`, as it is stored.
+    fn next_page(&mut self, position: u64) -> Result<Option<(Mark, Bytes)>> {
+        Ok(self.scan(position, false, 1)?.pop())
     }
 
     fn scan(&mut self, after: u64, reverse: bool, limit: usize) -> Result<Vec<(Mark, Bytes)>> {
@@ -94,7 +105,7 @@ impl Reader<'_> {
         // The first probe is the oldest page, which usually decides.
         let (mut found, mut probe) = (None, low);
         while low < high {
-            match self.pages_after(probe, 1)?.pop() {
+            match self.next_page(probe)? {
                 Some((mark, _)) if holds(mark) => (found, low) = (Some(mark), mark.position),
                 _ => high = probe,
             }
@@ -111,7 +122,7 @@ impl Reader<'_> {
         }
         let head = self.head(&control)?;
         for (consumer, position) in control.consumers {
-            let first = self.pages_after(position, 1)?.pop();
+            let first = self.next_page(position)?;
             let bytes = first.map_or(0, |(mark, page)| {
                 head.bytes.saturating_sub(mark.bytes) + page.len() as u64
             });
@@ -127,7 +138,7 @@ impl Reader<'_> {
     /// The command that brings the journal within its limits. None if nothing must change.
     pub fn plan_trim(&mut self, limits: Limits, wall_us: u64) -> Result<Option<Trim>> {
         let control = self.control()?;
-        let Some((oldest, _)) = self.pages_after(control.trimmed_position, 1)?.pop() else {
+        let Some((oldest, _)) = self.next_page(control.trimmed_position)? else {
             return Ok(None);
         };
         let (head, acknowledged) = (self.head(&control)?, control.acknowledged());
@@ -142,7 +153,7 @@ impl Reader<'_> {
             let covers_excess = self.last_page_where(&control, |mark| mark.bytes < excess)?;
             // The page in which the excess ends goes too.
             let after = covers_excess.map_or(control.trimmed_position, |mark| mark.position);
-            let next = self.pages_after(after, 1)?.pop().filter(|_| too_large);
+            let next = self.next_page(after)?.filter(|_| too_large);
             let surplus = next.map_or(0, |(mark, _)| mark.position);
             last = self.last_page_where(&control, |mark| {
                 let is_surplus = mark.position <= surplus;

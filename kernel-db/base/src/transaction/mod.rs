@@ -21,6 +21,8 @@ pub type Slot = u16;
 
 /// The longest lease in microseconds.
 pub const LEASE_US_MAX: u64 = 10_000_000;
+/// The length of a claim in microseconds.
+pub const CLAIM_US: u64 = 1_000_000;
 
 /// SQLSTATE of "this takes too long for the event loop" (class Retry): the gateway then runs it
 /// itself.
@@ -179,17 +181,35 @@ impl TxnEnv {
 }
 
 /// Read leases (see `leases.rs`): a transaction asks, is undone, and runs again with the answer.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Lease {
     pub asked: Option<LeaseAsk>,
     /// Number of the lease.
     pub answer: Option<i64>,
+    pub lists: Option<Box<LeaseLists>>,
+}
+
+/// The numbers of leases that a transaction names, or is told.
+#[derive(Clone, Debug, Default)]
+pub struct LeaseLists {
+    /// For [`LeaseAsk::Renewal`].
+    pub named: Vec<i64>,
+    /// Its answer.
+    pub renewed: Vec<i64>,
+    /// A holder, and those of its leases that this transaction passes.
+    pub kept: (i64, Vec<i64>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseAsk {
     /// `holder` wants to keep what the transaction has read for `length_us`.
     Reads { holder: i64, length_us: u64 },
+    /// As `Reads`, with the whole range of each scan.
+    Ranges { holder: i64, length_us: u64 },
+    /// `holder` extends the named leases. The length 0 gives them back.
+    Renewal { holder: i64, length_us: u64 },
+    /// `holder` wants to keep readers out of the ranges that its lease has in a table.
+    Claim { holder: i64, lease: i64, table: u32 },
     /// `holder` gives a lease back, and asks for one that is wanted back, until it has waited for `until_us`.
     Recalls {
         holder: i64,

@@ -105,6 +105,12 @@ pub trait RowStore {
     }
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>>;
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()>;
+    /// While this is on, a read may return the [head](crate::head) of a large row in its place.
+    fn accept_heads(&mut self, _accepts: bool) {}
+    /// True if a statement may replace a row by `put_row` without any read of its key.
+    fn allows_blind_writes(&self) -> bool {
+        false
+    }
     fn put(&mut self, _key: Bytes, _value: Bytes) -> Result<()> {
         Err(read_only())
     }

@@ -10,6 +10,7 @@ pub(crate) mod membership;
 pub(crate) mod purge;
 pub(crate) mod repartition;
 mod rollback;
+mod snapshots;
 mod statement;
 pub(crate) mod steps;
 mod upgrade;
@@ -35,6 +36,7 @@ use membership::Membership;
 use purge::Purges;
 use repartition::Repartitioning;
 use rollback::Rollbacks;
+use snapshots::NamedSnapshots;
 use upgrade::Upgrade;
 
 /// The administrative jobs of one event loop.
@@ -48,6 +50,7 @@ pub(crate) struct Jobs {
     pub purges: Rc<Purges>,
     pub repartitioning: Rc<Repartitioning>,
     rollbacks: Rc<Rollbacks>,
+    named: Rc<NamedSnapshots>,
 }
 
 impl Jobs {
@@ -64,6 +67,8 @@ impl Jobs {
         let membership = Membership::new(cluster, schema, status);
         let repartitioning = Repartitioning::new(cluster, txns, schema);
         let journals = Journals::new(cluster);
+        let named = NamedSnapshots::new(cluster, schema, snapshots, status);
+        spawn_local(Rc::clone(&named).run());
         spawn_local(Rc::clone(&membership).run());
         spawn_local(Rc::clone(&repartitioning).run());
         spawn_local(Rc::clone(&journals).record_reads(Arc::clone(&status.view.reads)));
@@ -76,8 +81,9 @@ impl Jobs {
             schema: Rc::clone(schema),
             backups: Backups::new(cluster, schema, snapshots, sql, audit),
             checks: Checks::new(cluster, schema, snapshots),
-            purges: Purges::new(cluster, schema, snapshots, &membership),
-            rollbacks: Rollbacks::new(cluster, txns, schema, snapshots),
+            purges: Purges::new(cluster, schema, snapshots, &membership, &named),
+            rollbacks: Rollbacks::new(cluster, txns, schema, snapshots, &named),
+            named,
             journals,
             membership,
             repartitioning,
@@ -98,8 +104,10 @@ impl Jobs {
             Work::Remove(node) => membership.remove(node).await?,
             Work::Restart(_) => membership.restart_here(false).await?,
             Work::CheckRestart(_) => membership.restart_here(true).await?,
-            Work::RollBack(time) => self.rollbacks.begin(&time, Vec::new())?,
-            Work::RollBackTables(chosen) => self.rollbacks.begin(&chosen.time, chosen.tables)?,
+            Work::RollBack(time) => self.rollbacks.begin(&time, Vec::new()).await?,
+            Work::RollBackTables(chosen) => {
+                self.rollbacks.begin(&chosen.time, chosen.tables).await?
+            }
         }
         Ok(String::new())
     }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::repartition::check_not_growing;
+use super::snapshots::{NamedSnapshots, after};
 use crate::clock::wall_us;
 use crate::cluster::{Cluster, Schema, Snapshots, schema_guard};
 use crate::monitor::EventKind;
@@ -26,12 +27,24 @@ use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
 use kernel_replication::txn_manager::TxnManager;
 use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{self, RollbackEvent, RollbackSchema, RollbackScope};
-use kernel_sql::catalog::{Catalog, FIRST_TABLE_ID};
-use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range, stored_catalog};
-use kernel_sql::settings::moment;
+use kernel_sql::catalog::{CLOCKS_APART_US, Catalog, FIRST_TABLE_ID};
+use kernel_sql::schema::{RollbackRows, WayBack, catalog_lock_range};
+use kernel_sql::settings::Moment;
 
 /// For a partition without a leader to get one.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
+
+/// A rollback to a snapshot holds it for this long.
+const HOLD_TIME: Duration = Duration::from_secs(6 * 3600);
+
+/// The moment that a rollback returns to.
+#[derive(Clone)]
+struct Target {
+    ts: u64,
+    catalog: Arc<Catalog>,
+    /// Until then a hold retains all its storage.
+    held_until_us: Option<u64>,
+}
 
 type Progress = Rc<RefCell<RollbackProgress>>;
 
@@ -44,6 +57,7 @@ pub struct Rollbacks {
     txns: Rc<TxnManager>,
     schema: Rc<Schema>,
     snapshots: Rc<Snapshots>,
+    named: Rc<NamedSnapshots>,
     /// The rollback that is running, or ran last.
     last: RefCell<Option<Progress>>,
 }
@@ -54,19 +68,28 @@ impl Rollbacks {
         txns: &Rc<TxnManager>,
         schema: &Rc<Schema>,
         snapshots: &Rc<Snapshots>,
+        named: &Rc<NamedSnapshots>,
     ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             txns: Rc::clone(txns),
             schema: Rc::clone(schema),
             snapshots: Rc::clone(snapshots),
+            named: Rc::clone(named),
             last: RefCell::default(),
         })
     }
 
     /// Begins to go back to `time`, as AS OF SYSTEM TIME takes it: with the `chosen` tables, or with all
     /// if there are none. 55006 while this node is at it already.
-    pub fn begin(self: &Rc<Self>, time: &str, chosen: Vec<String>) -> Result<()> {
+    pub async fn begin(self: &Rc<Self>, time: &str, chosen: Vec<String>) -> Result<()> {
+        let to = match Moment::of(&kernel_sql::Value::Text(time.into()), wall_us())? {
+            Moment::Stamp(ts) => ts,
+            name => {
+                let deadline = Instant::now() + LEADER_WITHIN;
+                self.snapshots.resolve(&name, wall_us(), deadline).await?.0
+            }
+        };
         let busy = |progress: &RollbackProgress| {
             !matches!(progress.stage, RollbackStage::Done | RollbackStage::Failed)
         };
@@ -77,13 +100,12 @@ impl Rollbacks {
                     .hint("wait for it to end"),
             );
         }
-        let to = moment(&kernel_sql::Value::Text(time.into()), wall_us())?;
         let progress = Progress::default();
         progress.borrow_mut().to = to;
         *running = Some(Rc::clone(&progress));
         let rollbacks = Rc::clone(self);
         tokio::task::spawn_local(async move {
-            let result = rollbacks.roll_back(to, &chosen, &progress).await;
+            let result = rollbacks.roll_back_holding(to, &chosen, &progress).await;
             let mut progress = progress.borrow_mut();
             progress.stage = RollbackStage::Done;
             if let Err(error) = result {
@@ -112,13 +134,42 @@ impl Rollbacks {
         serde_json::to_string(&*progress.borrow()).map_err(|e| Error::internal(e.to_string()))
     }
 
-    async fn roll_back(&self, to: u64, chosen: &[String], progress: &Progress) -> Result<()> {
-        let then = self.catalog_at(to).await?;
+    /// A snapshot may be removed during the rollback, so the rollback has a hold of its own.
+    async fn roll_back_holding(
+        &self,
+        ts: u64,
+        chosen: &[String],
+        progress: &Progress,
+    ) -> Result<()> {
+        let deadline = Instant::now() + LEADER_WITHIN;
+        // This loop then also knows a snapshot that is given by its stamp.
+        self.snapshots.kept(deadline).await?;
+        let to = Moment::Stamp(ts);
+        let (_, kept) = self.snapshots.resolve(&to, wall_us(), deadline).await?;
+        if !kept.is_some_and(|kept| kept.is_whole) {
+            return self
+                .roll_back(self.target(ts, None).await?, chosen, progress)
+                .await;
+        }
+        let (id, until_us) = (rand::random(), after(HOLD_TIME));
+        let is_whole = self.named.hold(ts, id, until_us, deadline).await?;
+        let held = is_whole.then(|| until_us - CLOCKS_APART_US.unsigned_abs());
+        let ended = async {
+            self.roll_back(self.target(ts, held).await?, chosen, progress)
+                .await
+        };
+        let ended = ended.await;
+        // The hold also ends by itself.
+        let _ = self.named.release(id).await;
+        ended
+    }
+
+    async fn roll_back(&self, then: Target, chosen: &[String], progress: &Progress) -> Result<()> {
         // What can be refused is refused before anybody waits.
         self.plan_rollback(&then, chosen).await?;
         let plan = txn_manager::Rollback {
             range: tables(),
-            to_ts: to,
+            to_ts: then.ts,
             coordinator: SYSTEM,
             guards: Vec::new(),
         };
@@ -169,38 +220,40 @@ impl Rollbacks {
         Ok(())
     }
 
-    /// Reads the catalogue of an earlier time from the system group's history.
-    async fn catalog_at(&self, ts: u64) -> Result<Arc<Catalog>> {
+    async fn target(&self, ts: u64, held_until_us: Option<u64>) -> Result<Target> {
         let deadline = Instant::now() + LEADER_WITHIN;
-        self.snapshots.check_past(ts, wall_us(), deadline).await?;
         let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         // The time may be ahead of some partition's clock. No commit gets such a stamp after this.
         self.snapshots.promised(&groups, ts, deadline).await?;
-        let store = self.snapshots.open(&[SYSTEM], ts, Arc::default(), deadline);
-        let mut store = store.await?;
-        let mut env = self.cluster.txn_env(None);
-        let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
-        let read = tokio::task::spawn_blocking(read).await;
-        read.unwrap_or_else(|_| Err(gone()))
+        let catalog = self.snapshots.catalog_at(ts, deadline).await?;
+        Ok(Target {
+            ts,
+            catalog,
+            held_until_us,
+        })
     }
 
     /// The way from the newest catalogue to `then`, and its rows if the schema changes.
     async fn plan_rollback(
         &self,
-        then: &Arc<Catalog>,
+        then: &Target,
         chosen: &[String],
     ) -> Result<(WayBack, Option<RollbackRows>)> {
         let deadline = Instant::now() + LEADER_WITHIN;
         self.schema.refresh(deadline).await?;
         // It would also roll back the copies of the tables.
         check_not_growing(&self.schema.catalog())?;
-        let (now, then, chosen) = (self.schema.catalog(), Arc::clone(then), chosen.to_vec());
+        let (now, then, chosen) = (self.schema.catalog(), then.clone(), chosen.to_vec());
         let garbage = self.schema.list_garbage(deadline).await?;
         let due_us = self.schema.garbage_due_us();
         let plan = move || {
-            let way = WayBack::plan(&now, &then, &chosen)?;
+            let mut way = WayBack::plan(&now, &then.catalog, &chosen)?;
+            way.is_retained = then.held_until_us.is_some();
             let rows = || way.commit_rows(&garbage, wall_us(), due_us);
-            let rows = way.changes_schema().then(rows).transpose()?;
+            let mut rows = way.changes_schema().then(rows).transpose()?;
+            if let Some((rows, until_us)) = rows.as_mut().zip(then.held_until_us) {
+                rows.deadline_us = until_us;
+            }
             Ok((way, rows))
         };
         let planned = tokio::task::spawn_blocking(plan).await;

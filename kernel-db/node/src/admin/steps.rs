@@ -1,6 +1,7 @@
-//! Checks the statements of [`Step`], and passes each to its job: a backup, a purge or a check.
+//! Checks the statements of [`Step`], and passes each to its job: a backup, a snapshot, a purge or a check.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -8,12 +9,16 @@ use tokio::time::Instant;
 
 use super::Jobs;
 use super::statement::{description, one_row};
+use crate::cluster::Schedule;
 use crate::gateway::statement_timeout;
 use kernel_api::records::Step;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
 use kernel_sql::Value;
 use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
+
+/// A hundred years.
+const LIFETIME_MAX_S: i64 = 36_525 * 86_400;
 
 pub fn describe(step: Step) -> pg::Statement {
     description(step, step.params().to_vec(), step.columns())
@@ -46,13 +51,15 @@ impl Jobs {
     fn authorize(&self, info: &ConnInfo, step: Step) -> Result<()> {
         let catalog = self.schema.catalog().scoped(&info.scope());
         let (privilege, write) = match step {
+            Step::HoldMoment | Step::ReleaseMoment => return Ok(()),
+            _ if step.is_of_snapshots() => ("manage snapshots", "manage snapshots"),
             Step::BeginPurge | Step::PurgeStatus => ("purge", "purge"),
             Step::ListTables | Step::VerifyTable => ("check the cluster", "check the cluster"),
             _ => ("take or restore a backup", "restore a backup"),
         };
         catalog.require_superuser(privilege)?;
-        if (step.is_restore() || step == Step::BeginPurge) && info.access.get() != Access::ReadWrite
-        {
+        let writes = step.is_restore() || step.is_of_snapshots() || step == Step::BeginPurge;
+        if writes && info.access.get() != Access::ReadWrite {
             let message = format!("cannot {write} in a read-only transaction");
             return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
@@ -61,6 +68,9 @@ impl Jobs {
             Step::Snapshot | Step::Hold | Step::Release | Step::Register
         ) {
             require_side_effects(info.context().setting(SIDE_EFFECTS), "take a backup")?;
+        }
+        if step.is_of_snapshots() {
+            require_side_effects(info.context().setting(SIDE_EFFECTS), write)?;
         }
         Ok(())
     }
@@ -78,6 +88,9 @@ impl Jobs {
             self.schema.refresh(deadline).await?;
         }
         self.authorize(info, step)?;
+        if step.is_of_snapshots() {
+            return self.run_snapshot_step(step, params, deadline).await;
+        }
         let (backups, checks) = (&self.backups, &self.checks);
         match (step, params) {
             (Step::Snapshot, []) => return backups.backup_snapshot(info, deadline).await,
@@ -119,10 +132,65 @@ impl Jobs {
         }
         Ok(vec![Value::Bool(true)])
     }
+
+    async fn run_snapshot_step(
+        &self,
+        step: Step,
+        params: &[Value],
+        deadline: Instant,
+    ) -> Result<Vec<Value>> {
+        use Value::{Int8, Null, Text};
+        let (named, int8) = (&self.named, |number: u64| Int8(number.cast_signed()));
+        match (step, params) {
+            (Step::CreateSnapshot, [Text(name), lifetime @ (Null | Int8(1..=LIFETIME_MAX_S))]) => {
+                let lifetime = lifetime
+                    .as_int()
+                    .map(|s| Duration::from_secs(s.unsigned_abs()));
+                return Ok(vec![int8(named.create(name, lifetime, deadline).await?)]);
+            }
+            (Step::RemoveSnapshot, [Text(name)]) => named.remove(name).await?,
+            (Step::HoldMoment, [Text(time), Int8(id)]) => {
+                let (ts, is_held) = named
+                    .hold_for_client(time, id.cast_unsigned(), deadline)
+                    .await?;
+                return Ok(vec![int8(ts), Value::Bool(is_held)]);
+            }
+            (Step::ReleaseMoment, [Int8(id)]) => named.release(id.cast_unsigned()).await?,
+            (Step::EraseInSnapshot, [Text(erasures), Int8(after @ 0..)]) => {
+                let erased = named
+                    .erase(erasures, after.unsigned_abs(), deadline)
+                    .await?;
+                return Ok(vec![erased.map_or(Null, int8)]);
+            }
+            (Step::ScheduleSnapshots, wanted) => {
+                match wanted {
+                    [Null, ..] => {}
+                    [Int8(0), ..] => named.set_schedule(None, deadline).await?,
+                    [Int8(every_s @ 1..), Int8(keep @ 0..), Int8(percent @ 0..)] => {
+                        let [every_s, keep, disk_percent] =
+                            [every_s, keep, percent].map(|n| n.unsigned_abs());
+                        let schedule = Schedule {
+                            every_s,
+                            keep,
+                            disk_percent,
+                            last_us: 0,
+                        };
+                        named.set_schedule(Some(schedule), deadline).await?;
+                    }
+                    _ => return Err(invalid("schedule")),
+                }
+                let schedule = named.schedule(deadline).await?;
+                let row = |own: Schedule| [own.every_s, own.keep, own.disk_percent].map(int8);
+                return Ok(schedule.map_or([Null, Null, Null], row).to_vec());
+            }
+            _ => return Err(invalid("parameter")),
+        }
+        Ok(vec![Value::Bool(true)])
+    }
 }
 
 pub(super) fn invalid(what: &str) -> Error {
-    Error::invalid_parameter(format!("invalid {what} in a step of a backup or purge"))
+    Error::invalid_parameter(format!("invalid {what} in an administrative statement"))
 }
 
 /// Runs `work` on a thread that may block.

@@ -17,10 +17,11 @@ use crate::event_loop::EventLoop;
 use crate::protocol::{Advance, Page, RunSlice, SnapshotScan, answer, call};
 use crate::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Scan;
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::Input;
 use kernel_replication::txn_manager::gone;
-use kernel_storage::{StateSnapshot, StateStore};
+use kernel_storage::{Reading, StateSnapshot, StateStore};
 
 /// Bytes of one page of a scan: small beside a frame's bound, large beside a round trip.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -208,8 +209,9 @@ pub fn failed(error: Error) -> LocalBoxFuture<'static, Result<answer::Body>> {
 /// Reads one page of a replica's store at a timestamp that its leader has promised.
 fn page(store: &State, scan: &SnapshotScan) -> Result<Page> {
     let mut page = Page::default();
+    let reading = Reading::at(scan.ts, scan.accepts_heads);
     if scan.point {
-        if let Some(found) = store.get_at(&scan.from, scan.ts)? {
+        if let Some(found) = store.get_as(&scan.from, reading)? {
             page.keys.push(scan.from.clone());
             page.values.push(found.value);
         }
@@ -217,14 +219,11 @@ fn page(store: &State, scan: &SnapshotScan) -> Result<Page> {
     }
     let limit = (scan.limit as usize).clamp(1, PAGE_ROWS_MAX);
     let mut rows = Vec::new();
-    store.scan_at(
-        &scan.from,
-        &scan.to,
+    let (range, reverse) = (
+        Scan::forward(&scan.from, &scan.to, limit, None),
         scan.reverse,
-        limit,
-        scan.ts,
-        &mut rows,
-    )?;
+    );
+    store.scan_as(Scan { reverse, ..range }, reading, &mut rows)?;
     // A full page that was asked for more rows says nothing about the range's end.
     page.more = rows.len() == limit && limit < scan.limit as usize;
     let mut bytes = 0;

@@ -7,15 +7,18 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::time::Instant;
 
+use super::kept::{Caches, Kept};
 use super::{Cluster, ClusterStore};
 use crate::clock::wall_us;
 use kernel_base::error::{Error, Result};
 use kernel_replication::txn_manager::{Source, TxnManager};
+use kernel_sql::settings::{AS_OF_HINT, Moment};
 
 /// Snapshots of the cluster, at the present time or an earlier one.
 pub struct Snapshots {
     pub(super) cluster: Rc<Cluster>,
     pub(super) txns: Rc<TxnManager>,
+    pub(super) caches: Caches,
 }
 
 impl Snapshots {
@@ -23,6 +26,7 @@ impl Snapshots {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             txns: Rc::clone(txns),
+            caches: Caches::default(),
         })
     }
 
@@ -55,8 +59,38 @@ impl Snapshots {
         Ok(ts)
     }
 
+    /// The stamp of a moment that can be read, and its entry if the cluster keeps it. Within the
+    /// history window a stamp may come without its entry.
+    pub async fn resolve(
+        &self,
+        moment: &Moment,
+        wall_us: i64,
+        deadline: Instant,
+    ) -> Result<(u64, Option<Kept>)> {
+        let ts = match moment {
+            Moment::Stamp(ts) => *ts,
+            Moment::Snapshot(name) => {
+                let kept = self.kept(deadline).await?.named(name).cloned();
+                let found = kept.and_then(|kept| Some((kept.stamp?, Some(kept))));
+                return found.ok_or_else(|| {
+                    let message =
+                        format!("\"{name}\" is neither a time nor the name of a snapshot");
+                    Error::new(sqlstate::INVALID_DATETIME_FORMAT, message).hint(AS_OF_HINT)
+                });
+            }
+        };
+        let checked = self.check_past(ts, wall_us, deadline).await;
+        let is_old = |error: &Error| error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD;
+        if (checked.as_ref().is_err_and(is_old) || self.may_be_kept(ts))
+            && let Some(kept) = self.kept(deadline).await?.at(ts)
+        {
+            return Ok((ts, Some(kept.clone())));
+        }
+        checked.map(|()| (ts, None))
+    }
+
     /// 22023 if `ts` is in the future, 72000 if it is out of the history window.
-    pub async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
+    async fn check_past(&self, ts: u64, wall_us: i64, deadline: Instant) -> Result<()> {
         let wall = u64::try_from(wall_us).unwrap_or(0);
         let window_us = self
             .cluster

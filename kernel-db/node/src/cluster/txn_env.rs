@@ -6,19 +6,26 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use bytes::Bytes;
 use futures::FutureExt;
 
-use super::Cluster;
+use super::{Cluster, Leader, no_leader};
 use crate::clock::wall_us;
+use crate::monitor::metrics::Counters;
 use crate::peers::OnLoss;
-use crate::protocol::{SnapshotScan, answer, call};
+use crate::protocol::{SnapshotScan, Transact, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 use kernel_base::scratch::Scratch;
+use kernel_replication::partition;
 use kernel_replication::txn::messages::{Answer, Work};
+use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
     Config, Env, Far, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager, gone,
 };
+
+/// The protocol version from which a transaction's statement may run on another node.
+const STATEMENTS_SINCE: u32 = 14;
 
 struct NodeEnv {
     cluster: Rc<Cluster>,
@@ -70,6 +77,28 @@ impl Env for NodeEnv {
         }
         drop(self.cluster.event_loop.submit_work(group, work, None));
         None
+    }
+
+    fn ship(&self, group: u32, statement: Arc<dyn ShippedStatement>) -> Task<Result<Answer>> {
+        let task = partition::Task::Shipped(statement);
+        let reply = super::local(self.cluster.event_loop.submit_task(group, task, None));
+        async move { Answer::from_bytes(reply.await?) }.boxed_local()
+    }
+
+    fn may_forward(&self) -> bool {
+        self.cluster.event_loop.loops().versions.get().active >= STATEMENTS_SINCE
+    }
+
+    fn forward(&self, group: u32, work: Bytes) -> Task<Result<Bytes>> {
+        let Leader::Node(node) = self.cluster.leader_of(group) else {
+            return no_leader(group);
+        };
+        let body = call::Body::Statement(Transact { group, work });
+        self.cluster.remote(group, node, body, OnLoss::Retry)
+    }
+
+    fn count_runs(&self, runs: u64) {
+        Counters::add(&self.cluster.event_loop.counters().statement_runs, runs);
     }
 
     fn pause(&self, group: u32, error: &Error) -> Task<()> {
@@ -162,6 +191,7 @@ impl Cluster {
             reverse: request.reverse,
             limit: request.limit,
             applied: far.applied,
+            accepts_heads: request.accepts_heads,
         });
         let response = match far.node == self.config.node_id {
             true => self.replicas.answer(body).await?,

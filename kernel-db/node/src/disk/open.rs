@@ -23,6 +23,8 @@ use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
 use kernel_storage::overflow::OverflowLog;
 use kernel_storage::rocks::RocksShared;
+use kernel_storage::segments::files::DiskSegments;
+use kernel_storage::segments::log::{SegmentLog, SegmentLogOptions};
 use kernel_storage::{LogStore, LogWrite};
 
 /// What the event loops of a node open their replicas with.
@@ -71,6 +73,8 @@ pub fn open(
     let number = u32::try_from(config.node_id)
         .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
+    let rocks = shared(config).with_protocol(versions.shared_active());
+    let log = with_segments(log, dir, &versions, &rocks)?;
     let log = with_overflow(log, dir, &versions)?;
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
@@ -96,7 +100,7 @@ pub fn open(
     let storage = Arc::new(Storage {
         config: config.clone(),
         log,
-        rocks: shared(config),
+        rocks,
         loops,
         placement,
         states: dir.states(),
@@ -289,6 +293,23 @@ fn founders(config: &NodeConfig, group: u32) -> Vec<u64> {
 const LOG_BYTES_MIN: u64 = 128 << 20;
 /// More than that only as far as it is needed.
 const LOG_BYTES_MAX: u64 = 1 << 30;
+
+/// Adds the segments, which a program before protocol 14 could not read.
+fn with_segments(
+    log: Arc<dyn LogStore>,
+    dir: &DataDir,
+    versions: &StoredVersions,
+    rocks: &RocksShared,
+) -> Result<Arc<dyn LogStore>> {
+    let active = versions.shared_active();
+    let options = SegmentLogOptions {
+        is_allowed: Box::new(move || active.load(Ordering::Acquire) >= 14),
+        placed: rocks.placed(),
+        ..SegmentLogOptions::default()
+    };
+    let files = DiskSegments::open(&dir.log())?;
+    Ok(Arc::new(SegmentLog::open(log, files, options)?))
+}
 
 /// Adds the overflow file, which a program before protocol 14 would not replay.
 fn with_overflow(

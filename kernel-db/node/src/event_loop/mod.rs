@@ -10,6 +10,7 @@ pub mod loops;
 pub mod maintenance;
 mod members;
 mod metronome;
+mod postponed;
 mod quarantine;
 mod shrink;
 mod siblings;
@@ -119,6 +120,7 @@ pub struct EventLoop {
     threads: RefCell<Threads>,
     /// What replicas want in the log, until the end of their step.
     writes: RefCell<Vec<WriteJob>>,
+    postponed: postponed::Postponed,
     log: Arc<dyn LogStore>,
     peers: Rc<Peers>,
     clock: Rc<NodeClock>,
@@ -161,6 +163,7 @@ impl EventLoop {
             snapshots: Cell::new(0),
             threads: RefCell::new(threads),
             writes: RefCell::default(),
+            postponed: postponed::Postponed::default(),
             log,
             clock: peers.clock(),
             peers,
@@ -270,10 +273,20 @@ impl EventLoop {
         work: Work,
         cancel: Option<Arc<AtomicBool>>,
     ) -> oneshot::Receiver<Result<Bytes>> {
+        self.submit_task(group, Task::Txn(Arc::new(work)), cancel)
+    }
+
+    /// Submits a task without a session or a place in a pipeline.
+    pub fn submit_task(
+        &self,
+        group: u32,
+        task: Task,
+        cancel: Option<Arc<AtomicBool>>,
+    ) -> oneshot::Receiver<Result<Bytes>> {
         self.request(group, |id| Request {
             id,
             awaits_from: 0,
-            task: Task::Txn(Arc::new(work)),
+            task,
             session: None,
             seen: self.clock.seen(),
             cancel,

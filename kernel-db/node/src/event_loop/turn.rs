@@ -50,6 +50,7 @@ impl EventLoop {
             }
             drop(inbox);
             self.step_all(&mut buffers, end_us);
+            self.postpone_or_release(&mut buffers.outputs);
             // Followers write in parallel with this node.
             self.peers.flush();
             let writes = std::mem::take(&mut *self.writes.borrow_mut());
@@ -91,10 +92,8 @@ impl EventLoop {
             self.step(number, &group, now, input, outputs);
         }
         for number in touched.drain(..) {
-            if let Some(group) = self.group(number)
-                && group.replica.borrow().needs_flush()
-            {
-                self.step(number, &group, self.now(), Input::Flush, outputs);
+            if let Some(group) = self.group(number) {
+                self.flush_unless_postponed(number, &group, outputs);
             }
         }
     }

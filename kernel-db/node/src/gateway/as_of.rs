@@ -4,6 +4,7 @@
 //! thread, over a snapshot, without locks. Unlike the clause, the setting also moves the
 //! statement's clock, and accepts any statement. The executor refuses a write when it meets one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,15 +13,16 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
+use super::past::OpenMoment;
 use super::plans::{CachedPlan, system_tables};
 use super::reads::check_retained;
 use super::submit::{Txn, in_order};
-use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Budget, TxnEnv};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::prepare::Kind;
+use kernel_sql::settings::Moment;
 use kernel_sql::transaction::schema_changed;
 
 impl Gateway {
@@ -40,8 +42,7 @@ impl Gateway {
         let system = self.status.view_with(&system_tables(&txn.plans)).await;
         let mut env = self.cluster.txn_env(Some(txn.context()));
         let groups = self.groups_as_of(txn, &env)?;
-        let mut store = self.store_as_of(ts, &groups, txn).await?;
-        self.snapshots.offer_present(&mut store);
+        let mut read = self.open_as_of(ts, groups.to_vec(), &mut env, txn).await?;
         env.wall_us = i64::try_from(ts).unwrap_or(i64::MAX);
         env.clock = env.clock.in_the_past();
         env.budget =
@@ -55,12 +56,15 @@ impl Gateway {
             for (plan, (statement, _)) in plans.iter().zip(&mut statements) {
                 if !groups.is_empty()
                     && !plan.is_ddl()
-                    && let Some((then, until)) = store.go_back(&groups, plan)?
+                    && let Some((then, until)) = read.go_back(plan)?
                 {
                     (catalog, until_us) = (Arc::clone(then.catalog()), until);
                     *statement = Arc::new(then);
                 }
             }
+            let OpenMoment {
+                mut store, groups, ..
+            } = read;
             let outcomes = in_order(&statements, &unsent, |prepared, params| {
                 prepared.execute_in_the_past(&mut store, &mut env, &catalog, params, Some(&*system))
             });
@@ -90,19 +94,32 @@ impl Gateway {
 
     /// Without a partition to read, any time will do. A session whose time has left the history
     /// window can therefore still call `set_config`.
-    async fn store_as_of(&self, ts: u64, groups: &[u32], txn: &Txn) -> Result<ClusterStore> {
+    async fn open_as_of(
+        &self,
+        ts: u64,
+        groups: Vec<u32>,
+        env: &mut TxnEnv,
+        txn: &Txn,
+    ) -> Result<OpenMoment> {
         // Several attempts fit into the time in which a leader is looked for.
         let patience = Duration::from_millis(self.config.leader_wait_ms) / 4;
-        let deadline = txn.deadline.min(Instant::now() + patience);
-        if !groups.is_empty() {
-            self.snapshots
-                .check_past(ts, crate::clock::wall_us(), deadline)
-                .await?;
+        let (cancel, deadline) = (
+            Arc::clone(&txn.cancel),
+            txn.deadline.min(Instant::now() + patience),
+        );
+        if groups.is_empty() {
+            let (store, then) = (
+                self.cluster.store_for_reads(ts, BTreeMap::new(), cancel),
+                None,
+            );
+            return Ok(OpenMoment {
+                store,
+                groups,
+                then,
+            });
         }
-        let sources = self.snapshots.promised(groups, ts, deadline).await?;
-        Ok(self
-            .cluster
-            .store_for_reads(ts, sources, Arc::clone(&txn.cancel)))
+        self.open_earlier(&Moment::Stamp(ts), groups, env, (cancel, deadline))
+            .await
     }
 }
 

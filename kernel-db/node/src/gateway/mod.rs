@@ -14,6 +14,8 @@ mod forward;
 mod internal;
 mod late_requests;
 mod order;
+mod past;
+mod past_row;
 mod plans;
 mod reads;
 mod reshape;
@@ -127,6 +129,26 @@ impl Gateway {
         }
     }
 
+    /// See [`pg::Backend::prepare_shared`].
+    pub fn prepare_shared(
+        &self,
+        conn: &Rc<ConnInfo>,
+        sql: &Arc<str>,
+    ) -> Option<(pg::Statement, Vec<kernel_sql::Value>)> {
+        // I11: a repeated request must have the same fingerprint, whatever any node has cached.
+        if conn.session.is_some() {
+            return None;
+        }
+        let catalog = self.catalog_of(&self.connection(conn));
+        let (plan, literals) = self
+            .plans
+            .borrow_mut()
+            .shared(&catalog, &conn.scope(), sql)?;
+        let mut statement = statement(&plan).ok()?;
+        statement.params.clear();
+        Some((statement, literals))
+    }
+
     /// Plans a statement again if the connection now resolves names in another scope.
     pub fn replan(
         &self,
@@ -142,7 +164,8 @@ impl Gateway {
             let columns: Vec<_> = columns.map(|c| (c.name.clone(), c.data_type)).collect();
             (s.params.clone(), columns)
         };
-        let (before, planned) = (shape(old), self.prepare(conn, &plan.text, &plan.param_oids));
+        let (text, oids) = plan.source();
+        let (before, planned) = (shape(old), self.prepare(conn, text, oids));
         let check = move |new: pg::Statement| match shape(&new) == before {
             true => Ok(new),
             false => Err(result_type_changed()),
@@ -176,6 +199,17 @@ impl Gateway {
             verify()
         }
         .boxed_local()
+    }
+
+    /// See [`pg::Backend::snapshot_stamp`].
+    pub fn snapshot_stamp(&self, name: &str) -> LocalBoxFuture<'static, Result<Option<u64>>> {
+        let (snapshots, name) = (Rc::clone(&self.snapshots), name.to_owned());
+        let deadline = Instant::now() + Duration::from_millis(self.config.leader_wait_ms);
+        let find = async move {
+            let list = snapshots.kept(deadline).await?;
+            Ok(list.named(&name).and_then(|kept| kept.stamp))
+        };
+        find.boxed_local()
     }
 
     /// The short path for the connection's calls.

@@ -14,6 +14,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::fingerprint::text_hash;
+use kernel_sql::literals::Templates;
 use kernel_sql::prepare::{Kind, Prepared, prepare};
 use kernel_sql::subject::Subject;
 use kernel_sql::transaction::SqlTransaction;
@@ -37,6 +38,8 @@ pub struct CachedPlan {
     pub system_tables: Vec<&'static str>,
     /// What its runs are counted under.
     pub subject: Option<Subject>,
+    /// The client's text, if `text` is a template in which parameters stand for its literals.
+    original: Option<Arc<str>>,
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<CachedPlan>>>,
 }
@@ -51,24 +54,48 @@ impl CachedPlan {
             subject: prepared.subject(),
             catalog: Arc::clone(prepared.catalog()),
             prepared: Arc::new(prepared),
+            original: None,
             next: Mutex::default(),
         }
     }
 
     /// The same plan in `catalog`, if it is valid there.
     fn carried_to(&self, catalog: &Arc<Catalog>) -> Option<Arc<Self>> {
-        self.prepared.dependencies.hold_in(catalog).then(|| {
-            Arc::new(Self {
-                text: Arc::clone(&self.text),
-                text_hash: self.text_hash,
-                param_oids: self.param_oids.clone(),
-                prepared: Arc::clone(&self.prepared),
-                catalog: catalog.scoped(self.scope()),
-                system_tables: self.system_tables.clone(),
-                subject: self.subject,
-                next: Mutex::default(),
-            })
+        let holds = self.prepared.dependencies.hold_in(catalog);
+        holds.then(|| self.copy(catalog.scoped(self.scope()), self.original.clone()))
+    }
+
+    fn copy(&self, catalog: Arc<Catalog>, original: Option<Arc<str>>) -> Arc<Self> {
+        Arc::new(Self {
+            text: Arc::clone(&self.text),
+            text_hash: self.text_hash,
+            param_oids: self.param_oids.clone(),
+            prepared: Arc::clone(&self.prepared),
+            catalog,
+            system_tables: self.system_tables.clone(),
+            subject: self.subject,
+            original,
+            next: Mutex::default(),
         })
+    }
+
+    /// The text and the parameter types to plan again. Another schema may give a literal another
+    /// type, so a template yields to the client's text, whose plan ignores the parameters.
+    pub fn source(&self) -> (&str, &[u32]) {
+        match &self.original {
+            Some(original) => (original, &[]),
+            None => (&self.text, &self.param_oids),
+        }
+    }
+
+    /// As `source`, with each parameter fixed to the type that it has in this plan.
+    pub fn typed_source(&self) -> (&str, Vec<u32>) {
+        let types = self
+            .prepared
+            .params
+            .iter()
+            .filter(|_| self.original.is_none());
+        (self.source().0, types.map(|param| param.oid()).collect())
     }
 
     /// True if it may run DDL or dynamic SQL.
@@ -78,11 +105,8 @@ impl CachedPlan {
 
     /// The same statement over the tables of `catalog`.
     pub fn over(&self, catalog: Catalog) -> Result<Prepared> {
-        prepare(
-            &Arc::new(catalog),
-            &self.text,
-            &param_types(&self.param_oids)?,
-        )
+        let (text, oids) = self.source();
+        prepare(&Arc::new(catalog), text, &param_types(oids)?)
     }
 
     /// Where its names were resolved.
@@ -101,6 +125,12 @@ impl CachedPlan {
     /// A transaction with this statement takes the next number of its session (I11).
     pub fn numbered(&self) -> bool {
         !self.is_ddl() && self.prepared.touches_tables()
+    }
+}
+
+impl AsRef<Prepared> for CachedPlan {
+    fn as_ref(&self) -> &Prepared {
+        &self.prepared
     }
 }
 
@@ -148,6 +178,7 @@ pub struct PlanCache {
     /// Hashes of texts that were planned once. Most texts with literal values never come again, and
     /// their plans would push the others out.
     seen_once: LruCache<u64, ()>,
+    templates: Templates<CachedPlan>,
 }
 
 impl PlanCache {
@@ -156,7 +187,25 @@ impl PlanCache {
         Self {
             plans: LruCache::new(max),
             seen_once: LruCache::new(max),
+            templates: Templates::new(max),
         }
+    }
+
+    /// A plan that `text` shares with statements that differ in their literals, and its parameters.
+    pub fn shared(
+        &mut self,
+        catalog: &Arc<Catalog>,
+        scope: &Arc<NameScope>,
+        text: &Arc<str>,
+    ) -> Option<(Arc<CachedPlan>, Vec<Value>)> {
+        let (mut plan, literals) = self
+            .templates
+            .get((catalog, scope), text, CachedPlan::new)?;
+        if !plan.catalog.is_same(catalog) {
+            plan = self.successor(&plan, catalog).ok()?;
+        }
+        let own = plan.copy(Arc::clone(&plan.catalog), Some(Arc::clone(text)));
+        Some((own, literals))
     }
 
     /// The plan for `text` in `catalog`.
@@ -218,10 +267,10 @@ impl PlanCache {
     /// Returns a copy of the cached plan, so that successors do not form chains.
     fn replanned(&mut self, plan: &CachedPlan, catalog: &Arc<Catalog>) -> Result<Arc<CachedPlan>> {
         let old = &plan.prepared;
-        let mut new = self.get(catalog, plan.scope(), &plan.text, &plan.param_oids)?;
-        if new.prepared.params != old.params {
-            let oids: Vec<u32> = old.params.iter().map(|param| param.oid()).collect();
-            new = self.get(catalog, plan.scope(), &plan.text, &oids)?;
+        let (text, oids) = plan.source();
+        let mut new = self.get(catalog, plan.scope(), text, oids)?;
+        if new.prepared.params != old.params && plan.original.is_none() {
+            new = self.get(catalog, plan.scope(), text, &plan.typed_source().1)?;
         }
         if new.prepared.columns != old.columns {
             return Err(result_type_changed()

@@ -3,18 +3,17 @@
 //! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
 //! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
 //! and the row executor runs on a blocking thread over what was current at T.
-//! Nothing of it occupies an event loop but finding T.
+//! Nothing of it occupies an event loop but finding T, and the read of one unchanged row (`past_row.rs`).
 //!
-//! AS OF SYSTEM TIME names T itself: not in the future, within `history_window_s`, and for today's tables. Stores refuse
-//! a T below their watermark at every read (72000), so a long read is never wrong. If the schema has changed since T, the statement is
-//! planned anew, without the indexes made since, and over the rows that a TRUNCATE has taken since (`Catalog::as_of`).
+//! AS OF SYSTEM TIME names T itself (`past.rs`). Stores refuse a T that they no longer retain at every read (72000), so a long
+//! read is never wrong.
 //!
 //! With a window of 0 history is kept for reads that have begun, and for nobody else. A leader that is asked for its newest timestamp
 //! first begins to keep what is overwritten (`keep_for_reads`): what it has not kept ended at or before the timestamp that it then tells,
 //! so no read at T needs it. It goes on for as long as a statement may run.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,18 +22,20 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::Gateway;
+use super::past::OpenMoment;
+use super::past_row::Ran;
 use super::plans::{CachedPlan, system_tables};
 use super::submit::{Txn, in_order};
 use crate::clock::wall_us;
-use crate::cluster::ClusterStore;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_pg_server::Outcome;
-use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG};
+use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG, TxnEnv};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::prepare::Prepared;
+use kernel_sql::settings::Moment;
 use kernel_sql::transaction::schema_changed;
 
 /// The store of a statement that touches no table.
@@ -84,28 +85,31 @@ impl Gateway {
             let system = gateway.status.view_with(&system).await;
             let mut env = gateway.cluster.txn_env(Some(context));
             let past = gateway.past_of(&statements, env.wall_us)?;
-            let ts = gateway
-                .snapshots
-                .read_ts(past, &groups, env.wall_us, deadline);
-            let ts = ts.await?;
-            let sources = gateway.snapshots.promised(&groups, ts, deadline).await?;
+            let opened = gateway.open_for_reads(
+                past.as_ref(),
+                groups,
+                &mut env,
+                (Arc::clone(&cancel), deadline),
+            );
+            let mut read = opened.await?;
             let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
             let unsent = Arc::clone(&gateway.peers.unsent);
+            let timed = past.as_ref().and(plans.first().cloned());
+            let here = (timed.as_ref())
+                .and_then(|plan| read.read_row_here(plan, &statements, &env, (&unsent, &*system)));
             // Off the event loop the bound is the statement timeout, not the run limit.
-            env.budget = Budget::until(Arc::clone(&cancel)).with_results(config.result_bytes_max);
-            let mut store = gateway.cluster.store_for_reads(ts, sources, cancel);
-            if past.is_some() {
-                gateway.snapshots.offer_present(&mut store);
-            }
-            let timed = past.and(plans.first().cloned());
+            env.budget = Budget::until(cancel).with_results(config.result_bytes_max);
             let run = move || {
                 let mut until_us = i64::MAX;
                 if let (Some(plan), Some((first, _))) = (timed, statements.first_mut())
-                    && let Some((then, until)) = store.go_back(&groups, &plan)?
+                    && let Some((then, until)) = read.go_back(&plan)?
                 {
                     (catalog, until_us) = (Arc::clone(then.catalog()), until);
                     *first = Arc::new(then);
                 }
+                let OpenMoment {
+                    mut store, groups, ..
+                } = read;
                 let outcomes = in_order(&statements, &unsent, |prepared, params| {
                     let before = env.budget.used();
                     let outcome =
@@ -119,20 +123,49 @@ impl Gateway {
                 let (_, version) = store.schemas(&groups)?;
                 Ok((check_retained(until_us).and(outcomes), version))
             };
-            let done = match tokio::task::spawn_blocking(run).await {
-                Ok(Ok((outcomes, version))) => {
-                    let checked = gateway.check_plans(&plans, version).await;
-                    checked.and(outcomes)
-                }
-                Ok(Err(error)) => Err(error),
-                Err(_) => Err(gone()),
-            };
+            let done = gateway.finish_read(here, run, &plans).await;
             done.map_err(|error| match past {
                 None => gateway.fresh_again(error),
                 Some(_) => error,
             })
         }
         .boxed_local()
+    }
+
+    /// Calls `run` on a thread unless the statements have run `here`, and then checks their plans.
+    async fn finish_read(
+        &self,
+        here: Option<Ran>,
+        run: impl FnOnce() -> Result<Ran> + Send + 'static,
+        plans: &[Arc<CachedPlan>],
+    ) -> Result<Vec<Outcome>> {
+        let (outcomes, version) = match here {
+            Some(ran) => ran,
+            None => (tokio::task::spawn_blocking(run).await).map_err(|_| gone())??,
+        };
+        self.check_plans(plans, version).await.and(outcomes)
+    }
+
+    async fn open_for_reads(
+        &self,
+        past: Option<&Moment>,
+        groups: Vec<u32>,
+        env: &mut TxnEnv,
+        (cancel, deadline): (Arc<AtomicBool>, Instant),
+    ) -> Result<OpenMoment> {
+        if let Some(moment) = past {
+            return self
+                .open_earlier(moment, groups, env, (cancel, deadline))
+                .await;
+        }
+        let ts = self.snapshots.newest_of(&groups, deadline).await?;
+        let sources = self.snapshots.promised(&groups, ts, deadline).await?;
+        let (store, then) = (self.cluster.store_for_reads(ts, sources, cancel), None);
+        Ok(OpenMoment {
+            store,
+            groups,
+            then,
+        })
     }
 
     /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
@@ -157,12 +190,12 @@ impl Gateway {
         &self,
         statements: &[(Arc<Prepared>, Vec<Value>)],
         wall_us: i64,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Option<Moment>> {
         let mut past = None;
         for (prepared, params) in statements {
             past = prepared.read_time(params, wall_us)?;
         }
-        let is_now = |ts: &u64| i64::try_from(*ts) == Ok(wall_us);
+        let is_now = |own: &Moment| *own == Moment::Stamp(wall_us.unsigned_abs());
         Ok(past.filter(|ts| self.config.history_window_s > 0 || !is_now(ts)))
     }
 
@@ -175,24 +208,6 @@ impl Gateway {
             ),
             false => error,
         }
-    }
-}
-
-impl ClusterStore {
-    /// If the schema was another at the time that is read: the statement planned for it, and until
-    /// when its rows can be read, in microseconds since the epoch.
-    pub(super) fn go_back(
-        &mut self,
-        groups: &[u32],
-        plan: &CachedPlan,
-    ) -> Result<Option<(Prepared, i64)>> {
-        let (oldest, newest) = self.schemas(groups)?;
-        if oldest >= plan.catalog.version {
-            return Ok(None);
-        }
-        let past = plan.catalog.as_of(oldest, newest);
-        self.refuse(past.without);
-        Ok(Some((plan.over(past.catalog)?, past.until_us)))
     }
 }
 

@@ -30,8 +30,8 @@ impl Gateway {
         if current.is_ok() || described.is_none() {
             return current;
         }
-        let oids: Vec<u32> = plan.prepared.params.iter().map(|p| p.oid()).collect();
-        (self.plans.borrow_mut()).get(catalog, plan.scope(), &plan.text, &oids)
+        let (text, oids) = plan.typed_source();
+        (self.plans.borrow_mut()).get(catalog, plan.scope(), text, &oids)
     }
 }
 

@@ -64,6 +64,8 @@ struct Call {
     /// The digest of a read's last result.
     last: Cell<Option<u64>>,
     credit_end: Arc<AtomicU64>,
+    /// See [`Standing::awaited`].
+    awaited: Arc<AtomicU64>,
     granted: Notify,
     /// The group, request id and cancel flag of its registration on this node.
     local: RefCell<Option<(u32, u64, Arc<AtomicBool>)>>,
@@ -96,6 +98,7 @@ pub fn stand(
         next: Cell::new(first),
         last: Cell::new(None),
         credit_end: Arc::new(AtomicU64::new(first)),
+        awaited: Arc::default(),
         granted: Notify::new(),
         local: RefCell::default(),
     });
@@ -133,13 +136,18 @@ pub(super) fn forwarded(
         session,
         first,
         credit_end: None,
+        awaited: Arc::new(standing.awaited.into()),
         last: standing.last,
         finishes: standing.finishes,
     }))
 }
 
 impl Registration for Handle {
-    fn grant(&self, credit_end: u64, _awaited: u64) {
+    fn confirm(&self, awaited: u64) {
+        self.call.awaited.fetch_max(awaited, Ordering::Relaxed);
+    }
+
+    fn grant(&self, credit_end: u64) {
         let call = &self.call;
         call.credit_end.store(credit_end, Ordering::Release);
         match *call.local.borrow() {
@@ -308,6 +316,7 @@ impl Call {
             session: self.session,
             first: self.next.get(),
             credit_end: Some(Arc::clone(&self.credit_end)),
+            awaited: Arc::clone(&self.awaited),
             last: self.last.get(),
             finishes: self.finishes,
         };
@@ -364,6 +373,7 @@ impl Call {
             standing: Some(peer::Standing {
                 last: self.last.get(),
                 finishes: self.finishes,
+                awaited: self.awaited.load(Ordering::Relaxed),
             }),
             ..Execute::default()
         };

@@ -29,6 +29,7 @@ use kernel_replication::txn_manager::{gone, is_routing};
 use kernel_sql::Value;
 use kernel_sql::exec;
 use kernel_sql::prepare::Prepared;
+use kernel_sql::settings::Moment;
 use kernel_sql::transaction::{Outcomes, SqlTransaction};
 
 /// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
@@ -293,6 +294,8 @@ impl Gateway {
                     Err(error) => std::future::ready(Err(error)).boxed_local(),
                 }
             }
+            // Only the cluster can say whether the snapshot exists.
+            Ok(Target::Here) if names_snapshot(&txn.work) => self.read(vec![1], txn),
             Ok(Target::Here) => {
                 ticket.asks_nobody();
                 self.run_here(txn)
@@ -462,6 +465,12 @@ impl Txn {
     }
 }
 
+fn names_snapshot(work: &SqlTransaction) -> bool {
+    let mut statements = work.statements.iter();
+    statements
+        .any(|(own, params)| matches!(own.read_time(params, 0), Ok(Some(Moment::Snapshot(_)))))
+}
+
 /// Statements that touch no table.
 fn run_nowhere(
     work: &SqlTransaction,
@@ -495,7 +504,7 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
         .map_err(|_| match crate::admin::steps::step_of(bound) {
             Some(_) => Error::new(
                 sqlstate::ACTIVE_SQL_TRANSACTION,
-                "a step of a backup or purge cannot run inside a transaction",
+                "a step of a backup, snapshot or purge cannot run inside a transaction",
             ),
             None if crate::admin::repartition::is_statement(bound) => Error::new(
                 sqlstate::ACTIVE_SQL_TRANSACTION,

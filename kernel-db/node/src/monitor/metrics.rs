@@ -48,6 +48,8 @@ pub struct Counters {
     /// Raft messages, before they are put together per node.
     pub raft_messages: Cell<u64>,
     pub checkpoints: Cell<u64>,
+    /// Runs of statements in explicit and multi-partition transactions, repeated ones too.
+    pub statement_runs: Cell<u64>,
     /// The most processor time that the event loop has used between two ticks.
     pub tick_cpu_max: Cell<Duration>,
 }
@@ -95,7 +97,7 @@ impl Sample {
 type Counter = fn(&Counters) -> &Cell<u64>;
 
 /// Name, help, value. A node reports the sum over its loops.
-const COUNTERS: [(&str, &str, Counter); 8] = [
+const COUNTERS: [(&str, &str, Counter); 9] = [
     (
         "requests_total",
         "Transactions submitted to local replicas",
@@ -125,6 +127,11 @@ const COUNTERS: [(&str, &str, Counter); 8] = [
         "checkpoints_total",
         "Checkpoints made for other nodes",
         |c| &c.checkpoints,
+    ),
+    (
+        "statement_runs_total",
+        "Runs of statements in explicit and multi-partition transactions",
+        |c| &c.statement_runs,
     ),
 ];
 
@@ -272,6 +279,11 @@ impl Metrics {
         let lookups = lookups.map_err(broken)?;
         lookups.inc_by(self.shared.lookups());
         register(registry, lookups)?;
+        let help = "Bytes of large values that were loaded from segment files";
+        let loaded = prometheus::IntCounter::with_opts(options("state_loaded_bytes_total", help));
+        let loaded = loaded.map_err(broken)?;
+        loaded.inc_by(self.shared.loaded_bytes());
+        register(registry, loaded)?;
         for (name, help, count) in COUNTERS {
             let counter = prometheus::IntCounter::with_opts(options(name, help)).map_err(broken)?;
             counter.inc_by(samples.iter().map(|s| count(&s.counters).get()).sum());

@@ -70,6 +70,14 @@ impl Backend for Parts {
         self.gateway.prepare(conn, sql, param_oids)
     }
 
+    fn prepare_shared(
+        &self,
+        conn: &Rc<ConnInfo>,
+        sql: &std::sync::Arc<str>,
+    ) -> Option<(pg::Statement, Vec<kernel_sql::Value>)> {
+        self.gateway.prepare_shared(conn, sql)
+    }
+
     fn prepare_admin(&self, admin: Admin) -> Result<pg::Statement> {
         Ok(match admin {
             Admin::Step(step) => steps::describe(step),
@@ -83,6 +91,10 @@ impl Backend for Parts {
 
     fn denied(&self, conn: &ConnInfo, error: &Error) {
         self.audit.add_denial(conn, error);
+    }
+
+    fn snapshot_stamp(&self, name: &str) -> LocalBoxFuture<'static, Result<Option<u64>>> {
+        self.gateway.snapshot_stamp(name)
     }
 
     fn is_superuser(

@@ -39,8 +39,8 @@ pub struct Parts {
 impl Parts {
     /// Spawns the parts' background tasks on the current `LocalSet`.
     pub fn start(cluster: Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
-        let schema = Schema::new(&cluster, txns);
         let snapshots = Snapshots::new(&cluster, txns);
+        let schema = Schema::new(&cluster, txns, &snapshots);
         let counter = Rc::default();
         let connections = Connections::new(&cluster, &counter);
         let (view, view_jobs) = ClusterView::new(Arc::clone(&cluster.event_loop.loops().history));

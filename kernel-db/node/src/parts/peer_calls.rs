@@ -36,6 +36,9 @@ impl Calls for Parts {
                 Ok(work) => reply(event_loop.submit_work(group, work, None)),
                 Err(error) => failed(error),
             },
+            Body::Statement(Transact { group, work }) => {
+                respond(self.gateway.run_forwarded_statement(group, work))
+            }
             Body::Maintain(Maintain { group, work }) => match work {
                 Some(work) => self.maintain(group, work),
                 None => failed(Error::unsupported("this maintenance")),

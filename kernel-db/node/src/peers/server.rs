@@ -332,6 +332,7 @@ fn is_for_a_partition(body: &call::Body) -> bool {
         body,
         call::Body::Execute(_)
             | call::Body::Transact(_)
+            | call::Body::Statement(_)
             | call::Body::SnapshotTs(_)
             | call::Body::SnapshotAt(_)
     )

@@ -92,6 +92,7 @@ impl SystemTables for ClusterView {
             Ok(match table.as_str() {
                 LOCKS => parts.status.lock_rows().await,
                 BLOCKERS => parts.status.blocker_rows().await,
+                "snapshots" => parts.status.snapshot_rows().await?,
                 table => parts.status.gathered_rows(table).await,
             })
         })

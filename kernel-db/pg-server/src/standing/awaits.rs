@@ -151,6 +151,7 @@ fn put_row(
     out: &mut BytesMut,
 ) -> Result<()> {
     let start = out.len();
+    out.reserve(result.map_or(0, |reply| reply.len() + reply.len() / 8));
     out.extend_from_slice(&[b'D', 0, 0, 0, 0, 0, 3]);
     out.put_u32(call.name.len() as u32);
     out.extend_from_slice(call.name.as_bytes());

@@ -40,8 +40,10 @@ pub struct StandingStart {
 
 /// The backend's side of a standing call. Dropping it ends the call.
 pub trait Registration {
-    /// Allows all results with ids below `credit_end`. The client has those below `awaited`.
-    fn grant(&self, credit_end: u64, awaited: u64);
+    /// Allows all results with ids below `credit_end`.
+    fn grant(&self, credit_end: u64);
+    /// The client has the results with ids below `awaited`, and will not ask for them again.
+    fn confirm(&self, awaited: u64);
 }
 
 /// The results of one standing call that its client has not been sent.
@@ -124,14 +126,22 @@ impl StandingCall {
         Some((self.next.replace(self.next.get() + 1), reply))
     }
 
-    /// The client has the results before `awaited`, and allows `credits` from there on.
+    /// The client says that it has the results before `awaited`. A pipelined `AWAIT name` does not
+    /// prove that.
+    fn confirm(&self, awaited: u64) {
+        if let Some(registration) = self.registration.get() {
+            registration.confirm(awaited.min(self.next.get()));
+        }
+    }
+
+    /// Allows `credits` results from `awaited` on.
     fn grant(&self, awaited: u64, credits: u64) {
         let awaited = awaited.min(self.next.get());
         if awaited + credits > self.credit_end.get()
             && let Some(registration) = self.registration.get()
         {
             self.credit_end.set(awaited + credits);
-            registration.grant(awaited + credits, awaited);
+            registration.grant(awaited + credits);
         }
     }
 }

@@ -125,6 +125,7 @@ pub(crate) fn await_all(reader: &Reader, params: &[Value]) -> Result<Awaited> {
             return Err(wrong());
         };
         if let Some(call) = reader.queue.standing.borrow().get(&name[..]) {
+            call.confirm(id.unsigned_abs());
             call.grant(id.unsigned_abs(), call.credits.max(1));
         }
     }

@@ -22,7 +22,7 @@ impl Reader {
         let oids = self.type_oids(&prepare.types).await?;
         let statement = self.plan_query(&prepare.statement, &oids).await;
         let statement = statement.map_err(|error| shifted(error, self.offset + prepare.offset))?;
-        let mut prepared = PreparedStatement::query(statement, &prepare.statement);
+        let mut prepared = PreparedStatement::query(statement, &*prepare.statement);
         prepared.held = Some(held);
         self.set_name(&prepare.name, Some(Rc::new(prepared)));
         Ok(done("PREPARE", None))

@@ -5,9 +5,12 @@
 
 use raft::eraftpb::{Entry, EntryType};
 
-use super::named::{Named, NamedValues};
+use super::named::{Found, Named, NamedValues};
+use super::patches;
 use kernel_base::error::{Error, Result};
-use kernel_storage::{AppliedEntry, Checkpoint, Op, Section, SessionRecord, StateStore, Versioned};
+use kernel_storage::{
+    AppliedEntry, Checkpoint, Op, Patch, Section, SessionRecord, StateStore, Versioned,
+};
 
 /// A write ends with the entry that brings it to this many changes. The store keeps a whole write
 /// in memory, and a follower that has fallen behind gets jobs of any size.
@@ -95,8 +98,14 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
         // A replay: what it names may be gone.
         let again = entry.index <= applied_index;
         let named = (!again).then_some(&mut values);
-        let (entry, its_floor) = decode(entry, changed.map(|(_, members)| members), named)?;
+        let (mut entry, its_floor) = decode(entry, changed.map(|(_, members)| members), named)?;
         floor = floor.max(its_floor);
+        if !again && !entry.patches.is_empty() {
+            // A patch applies to what all earlier entries have left.
+            store.apply(&std::mem::take(&mut decoded))?;
+            changes = 0;
+            fill_patched(store, &mut entry)?;
+        }
         if !again {
             values.note(&entry.ops);
             changes += entry.ops.len() + entry.sections.iter().map(|s| s.ops.len()).sum::<usize>();
@@ -115,6 +124,26 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
         durable: store.durable_index(),
         floor,
     })
+}
+
+/// Gives the writes that have a patch their values.
+fn fill_patched<S: StateStore>(store: &S, entry: &mut AppliedEntry) -> Result<()> {
+    let settled = entry.sections.iter_mut().flat_map(|s| &mut s.ops);
+    for op in entry.ops.iter_mut().chain(settled) {
+        if let Op::Put { key, value, .. } = op
+            && let Some(patch) = entry.patches.get(key)
+        {
+            *value = patches::apply(patch, store.get(key)?.map(|row| row.value))?;
+        }
+    }
+    Ok(())
+}
+
+/// A write whose value [`fill_patched`] adds.
+fn patched_op(key: bytes::Bytes, patch: Patch, entry: &mut AppliedEntry) -> Op {
+    entry.patches.insert(key.clone(), patch);
+    let (value, fresh) = (bytes::Bytes::new(), false);
+    Op::Put { key, value, fresh }
 }
 
 /// An entry and its floor; without `values`, no changes of settled transactions.
@@ -154,13 +183,15 @@ fn decode<S: StateStore>(
     for payload::Replaced { key, value, ts } in payload.replaced {
         applied.replaced.push((key, Versioned { ts, value }));
     }
+    for payload::Patched { key, patch } in payload.patched {
+        let op = patched_op(key, patches::decode(patch)?, &mut applied);
+        applied.ops.push(op);
+    }
     if let Some(values) = values {
-        for section in payload.sections {
-            let settled = section.ops.into_iter().map(|op| settled_op(op, values));
-            applied.sections.push(Section {
-                ts: section.ts,
-                ops: settled.collect::<Result<_>>()?,
-            });
+        for payload::Section { ts, ops } in payload.sections {
+            let settled = (ops.into_iter()).map(|op| settled_op(op, values, &mut applied));
+            let ops = settled.collect::<Result<_>>()?;
+            applied.sections.push(Section { ts, ops });
         }
     }
     applied.sessions.reserve_exact(payload.sessions.len());
@@ -183,15 +214,18 @@ fn decode<S: StateStore>(
     Ok((applied, payload.floor))
 }
 
-fn settled_op<S: StateStore>(op: payload::Op, values: &mut NamedValues<'_, S>) -> Result<Op> {
+fn settled_op<S: StateStore>(
+    op: payload::Op,
+    values: &mut NamedValues<'_, S>,
+    entry: &mut AppliedEntry,
+) -> Result<Op> {
     let Some(payload::op::Kind::PutPrepared(put)) = op.kind else {
         return self::op(op);
     };
-    let (record, place) = (put.record, put.place);
-    Ok(Op::Put {
-        key: put.key,
-        value: values.find(&Named { record, place })?,
-        fresh: put.fresh,
+    let (key, record, place, fresh) = (put.key, put.record, put.place, put.fresh);
+    Ok(match values.find(&Named { record, place })? {
+        Found::Value(value) => Op::Put { key, value, fresh },
+        Found::Patch(patch) => patched_op(key, patch, entry),
     })
 }
 

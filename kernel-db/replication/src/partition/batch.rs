@@ -14,13 +14,15 @@ use super::named::Named;
 use super::sessions::StoredResponse;
 use crate::txn::messages::{Answer, Write};
 use kernel_base::error::Result;
-use kernel_storage::{Op, Section, Versioned};
+use kernel_storage::{Op, Patch, Section, Versioned};
 
 /// What a held reply rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rests {
     /// Its effect, or its recorded outcome, is in the entry: the entry's commit settles it.
     Effect,
+    /// As `Effect`, of a step that follows a decision. No client waits for it.
+    Resolution,
     /// It saw the state up to the entry, and came before the entry was proposed: the entry's commit shows that this leader
     /// still led when the reply was made.
     Overlay,
@@ -54,6 +56,8 @@ pub struct Batch {
     pub sessions: Vec<SessionReply>,
     /// Old versions of the rows that the batch changes. Set when it is closed.
     pub replaced: Vec<(Bytes, Versioned)>,
+    /// For the large rows that the entry changes a little.
+    pub patches: HashMap<Bytes, Patch>,
     pub evicted: Vec<Bytes>,
     /// The writes of each prepared record of this batch, by the record's key.
     prepared: HashMap<Bytes, Vec<Write>>,
@@ -130,7 +134,7 @@ impl Batch {
     pub fn encode(
         &mut self,
         stamp: &Stamp,
-        ops: Vec<Op>,
+        mut ops: Vec<Op>,
         sections: Vec<Section>,
         named: &HashMap<Bytes, Named>,
     ) -> Vec<u8> {
@@ -146,6 +150,7 @@ impl Batch {
             |(key, Versioned { ts, value }): (Bytes, Versioned)| Replaced { key, value, ts };
         let rare = LogPayload {
             replaced: self.replaced.drain(..).map(replaced).collect(),
+            patched: super::patches::take(&mut ops, std::mem::take(&mut self.patches)),
             ts: stamp.ts,
             ceiling: stamp.ceiling,
             evicted: std::mem::take(&mut self.evicted),

@@ -15,6 +15,7 @@ mod local;
 mod promises;
 mod queueing;
 mod run;
+mod shipped;
 mod staged;
 mod standing;
 mod work;
@@ -68,7 +69,7 @@ pub struct Executor<S: StateStore> {
     reads: Reads,
     snapshots: Vec<SnapshotWait>,
     /// Who asked for the newest timestamp, and the newest prepare at that time, which must be settled first.
-    fresh: VecDeque<(u64, u64)>,
+    fresh: VecDeque<(u64, u64, u64)>,
     locks: Locks,
     leases: Leases,
     local: local::Local,
@@ -363,6 +364,9 @@ impl<S: StateStore> Executor<S> {
                 self.work(config, now, request, &work, out);
                 return true;
             }
+            Task::Shipped(statement) => {
+                return shipped::execute(self, config, now, Arc::clone(statement), request);
+            }
         };
         let mut session = request.session.filter(|_| !txn.read_only());
         let asker = session.and_then(|_| txn.fingerprint());
@@ -427,7 +431,7 @@ impl<S: StateStore> Executor<S> {
             });
         } else if let Some(newest) = self.in_flight.back_mut() {
             let rests = match rests {
-                Rests::Effect => Rests::Effect,
+                Rests::Effect | Rests::Resolution => rests,
                 Rests::Overlay | Rests::OverlayLate => Rests::OverlayLate,
             };
             newest.held.push(Held {
@@ -454,16 +458,20 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Closes the open batch, to be proposed as entry `index`. The caller has made sure that it can be.
-    /// The entry carries the small versions up to `cold_ts` that it replaces.
-    pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: u64) -> Vec<u8> {
+    /// From protocol 14 on, the entry has patches, and the small versions up to `cold_ts` that it replaces.
+    pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: Option<u64>) -> Vec<u8> {
         let ts = self.clock.next(now.wall_us);
         let wall_us = u64::try_from(now.wall_us).unwrap_or(0);
         // I13: an entry raises the ceiling over its own timestamp, which is above every promise that waits for it.
         let ceiling = (wall_us + CEILING_AHEAD_US).max(ts);
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
-        let mut ops = (self.overlay).close_at(index, (ts, cold_ts), &mut self.batch.replaced);
-        self.overlay.journal.seal(ts, &mut ops);
+        let (replaced, patches) = (
+            &mut self.batch.replaced,
+            cold_ts.and(Some(&mut self.batch.patches)),
+        );
+        let mut ops = (self.overlay).close_at(index, (ts, cold_ts.unwrap_or(0)), replaced, patches);
+        self.overlay.journal.seal(ts, cold_ts.is_some(), &mut ops);
         self.change_log
             .extend(index, &mut ops, &self.overlay.stamped);
         let sections = self.overlay.take_sections(&mut ops);
@@ -537,13 +545,6 @@ impl<S: StateStore> Executor<S> {
         self.requests -= self.reads.confirmed(round, self.committed_ts, out);
     }
 
-    /// Asks for an entry that tells the floor, if that has moved since the last one.
-    pub fn tell_floor(&mut self, floor: u64) {
-        if floor > self.floor_told && self.in_flight.is_empty() {
-            self.batch.wanted = true;
-        }
-    }
-
     /// I6: leadership is lost. What was proposed may or may not come true; what was not never will.
     pub fn close(mut self, not_leader: &Error, out: &mut Vec<Output>) {
         let unknown = Error::unknown("leadership was lost before the commit was confirmed").hint(
@@ -553,7 +554,7 @@ impl<S: StateStore> Executor<S> {
             out.push(refusal(id, error.clone()));
         };
         for held in self.in_flight.into_iter().flat_map(|entry| entry.held) {
-            let effect = held.rests == Rests::Effect;
+            let effect = matches!(held.rests, Rests::Effect | Rests::Resolution);
             reply(held.id, if effect { &unknown } else { not_leader });
         }
         for held in self.batch.held {
@@ -563,7 +564,7 @@ impl<S: StateStore> Executor<S> {
         for request in self.queue.into_iter().chain(self.paced).chain(parked) {
             reply(request.id, not_leader);
         }
-        out.extend(self.fresh.into_iter().map(|(id, _)| Output::SnapshotTs {
+        out.extend(self.fresh.into_iter().map(|(id, ..)| Output::SnapshotTs {
             id,
             result: Err(not_leader.clone()),
         }));

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{
     Action, Command, Control, Entry, Mark, Page, PageBuilder, Reader, Rewrite, RewrittenPage,
-    control_key, page_range,
+    StoredShapes, control_key, page_range,
 };
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
 use kernel_storage::{Op, StateStore};
@@ -33,6 +33,7 @@ pub(crate) struct Journal {
     /// Earlier pages that the next entry replaces.
     rewritten: Vec<RewrittenPage>,
     head: Mark,
+    pub shapes: StoredShapes,
     /// `head.bytes` when this leader first sealed an entry of the full journal.
     full_at_bytes: Option<u64>,
     control: Control,
@@ -168,7 +169,8 @@ impl Journal {
     }
 
     /// Adds the open batch's page and the control row to `ops`, which become the entry of `ts`.
-    pub fn seal(&mut self, ts: u64, ops: &mut Vec<Op>) {
+    /// `stores_shapes` from protocol 14 on.
+    pub fn seal(&mut self, ts: u64, stores_shapes: bool, ops: &mut Vec<Op>) {
         self.is_leaving = false;
         if std::mem::take(&mut self.is_due) && self.control != self.sealed {
             if self.control.trimmed_position > self.sealed.trimmed_position {
@@ -211,6 +213,10 @@ impl Journal {
         if page.events() == 0 {
             return;
         }
+        if stores_shapes {
+            let fresh = false;
+            (self.shapes).extract(page, |key, value| ops.push(Op::Put { key, value, fresh }));
+        }
         let value = page.encode();
         self.head = Mark {
             position: self.head.position + page.events(),
@@ -240,7 +246,7 @@ mod tests {
                 shapes: &[],
                 body: b"events",
             });
-            journal.seal(1, &mut Vec::new());
+            journal.seal(1, true, &mut Vec::new());
             journal.head.position - before
         };
         assert_eq!(positions_taken(&mut journal), 3);
@@ -280,7 +286,7 @@ mod tests {
         }))
         .unwrap();
         let mut ops = Vec::new();
-        journal.seal(1, &mut ops);
+        journal.seal(1, true, &mut ops);
         let written = ops.into_iter().filter_map(|op| match op {
             Op::Put { key, .. } => Some(key),
             _ => None,

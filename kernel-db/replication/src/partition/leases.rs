@@ -11,6 +11,12 @@
 //! * A leader that has leases has said so in the log (`records::lease_key`) before a holder hears of its own: the next
 //!   leader, who does not know which they are, changes no row for the longest of them (`Leases::open`). The partition's own
 //!   records are leased to nobody, and so may change.
+//!
+//! From protocol 14 on:
+//! * A lease may cover ranges, and so the absence of rows. Its holder may **renew** it, unless it is wanted back.
+//! * A transaction may **keep** leases of its own client: it passes them, and the client updates its copy.
+//! * A **claim** is a short lease that keeps readers out too. Its holder has changes that it has not sent yet, and sends
+//!   them before it gives the claim back. A new leader does not know of claims.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -18,6 +24,7 @@ use super::locks::{Holder, Locks};
 use super::records::{beside_records, lease_key, recall_key};
 use crate::txn::messages::{LockMode, Span, TxnId};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::CLAIM_US;
 use kernel_storage::StateStore;
 
 /// The log's word that there are leases is taken back when there were none for so long: each change is an entry.
@@ -38,6 +45,11 @@ const fn id(number: u64) -> TxnId {
     }
 }
 
+/// The margin allows for a holder's clock that is slower by an eighth.
+fn end_of(length_us: u64, now_us: u64) -> u64 {
+    now_us + length_us + length_us / 8
+}
+
 struct Lease {
     holder: i64,
     keys: usize,
@@ -55,6 +67,7 @@ pub struct Leases {
     ends: BTreeSet<(u64, u64)>,
     /// Wanted back, by holder.
     wanted: BTreeMap<i64, BTreeSet<u64>>,
+    claims: BTreeSet<u64>,
     /// Of all leases.
     keys: usize,
     /// No lease that may be told is longer, as the log says; 0: there is none.
@@ -81,8 +94,11 @@ impl Leases {
             let length_us = length_us.map(u64::from_be_bytes);
             leases.recorded_us =
                 length_us.ok_or_else(|| Error::internal("the record of leases is damaged"))?;
-            let all = beside_records().to_vec();
-            leases.add(locks, EARLIER, 0, all, leases.recorded_us, now_us);
+            let all = beside_records();
+            leases.add(0, 0, all.len(), end_of(leases.recorded_us, now_us));
+            for span in all {
+                locks.acquire(EARLIER, span, LockMode::Share, u64::MAX);
+            }
         }
         Ok(leases)
     }
@@ -98,15 +114,16 @@ impl Leases {
         (number & i64::MAX as u64) as i64
     }
 
-    /// True if nobody waits to write any of `spans`, or may write it already.
-    pub fn may_grant(&self, locks: &Locks, spans: &[Span]) -> bool {
+    /// True if nobody waits to write any of `spans`, or may write it already. The leases `kept` do not count.
+    pub fn may_grant(&self, locks: &Locks, spans: &[Span], kept: &[TxnId]) -> bool {
         // A key has as many holders as clients keep answers that read it: thousands, which are looked up only while some lease is wanted
         // back. All others share their keys.
         let refuses = |holder: &Holder| {
-            holder.mode.conflicts(LockMode::Share)
+            holder.mode.conflicts(LockMode::Share) && !kept.contains(&holder.txn)
                 || !self.wanted.is_empty() && self.is_wanted(holder.txn)
         };
-        !spans.iter().any(|span| locks.any(span, refuses))
+        let fits = |span: &Span| span.is_key() || locks.admits_leased(span);
+        (spans.iter()).all(|span| fits(span) && !locks.any(span, refuses))
     }
 
     /// Leases `spans`, which `may_grant` allowed, for `length_us` under the number that `next` told.
@@ -120,34 +137,92 @@ impl Leases {
     ) {
         let number = self.next() as u64;
         self.granted += 1;
-        self.add(locks, id(number), holder, spans, length_us, now_us);
+        self.add(number, holder, spans.len(), end_of(length_us, now_us));
+        for span in spans {
+            if span.is_key() {
+                // Never silent: it ends by itself.
+                locks.acquire(id(number), span, LockMode::Share, u64::MAX);
+            } else {
+                locks.acquire_leased(id(number), span, false);
+            }
+        }
     }
 
-    fn add(
-        &mut self,
-        locks: &mut Locks,
-        txn: TxnId,
-        holder: i64,
-        spans: Vec<Span>,
-        length_us: u64,
-        now_us: u64,
-    ) {
-        // The margin: the holder's clock may be slower by an eighth.
-        let until_us = now_us + length_us + length_us / 8;
-        let keys = spans.len();
-        for span in spans {
-            // Never silent: it ends by itself.
-            locks.acquire(txn, span, LockMode::Share, u64::MAX);
-        }
+    fn add(&mut self, number: u64, holder: i64, keys: usize, until_us: u64) {
         self.keys += keys;
-        self.ends.insert((until_us, txn.number));
+        self.ends.insert((until_us, number));
         let lease = Lease {
             holder,
             keys,
             until_us,
             wanted: false,
         };
-        self.leases.insert(txn.number, lease);
+        self.leases.insert(number, lease);
+    }
+
+    /// The owner of a lease's locks, if `holder` has that lease.
+    pub fn of_holder(&self, holder: i64, number: i64) -> Option<TxnId> {
+        // What earlier leaders granted ends by time only.
+        let number = u64::try_from(number).ok().filter(|number| *number > 0)?;
+        (self.leases.get(&number)?.holder == holder).then(|| id(number))
+    }
+
+    /// True if the lease may last `length_us` from now on.
+    pub fn may_renew(&self, txn: TxnId, length_us: u64) -> bool {
+        !self.is_wanted(txn) && !self.is_claim(txn) && !self.must_record(length_us)
+    }
+
+    pub fn renew(&mut self, txn: TxnId, length_us: u64, now_us: u64) {
+        if let Some(lease) = self.leases.get_mut(&txn.number) {
+            self.ends.remove(&(lease.until_us, txn.number));
+            lease.until_us = lease.until_us.max(end_of(length_us, now_us));
+            self.ends.insert((lease.until_us, txn.number));
+        }
+    }
+
+    /// Claims the ranges that a lease has in a table, unless another client has a lock in them.
+    pub fn claim(
+        &mut self,
+        locks: &mut Locks,
+        (holder, lease): (i64, i64),
+        table: u32,
+        now_us: u64,
+    ) -> Option<i64> {
+        let mut ranges = locks.leased_by(self.of_holder(holder, lease)?).to_vec();
+        ranges.retain(|range| range.from.starts_with(&table.to_be_bytes()));
+        let refuses = |other: &Holder| {
+            self.of_holder(holder, other.txn.number as i64) != Some(other.txn)
+                || self.is_wanted(other.txn)
+        };
+        if ranges.is_empty() || ranges.iter().any(|range| locks.any(range, refuses)) {
+            return None;
+        }
+        let number = self.next() as u64;
+        self.granted += 1;
+        self.add(number, holder, ranges.len(), end_of(CLAIM_US, now_us));
+        self.claims.insert(number);
+        for range in ranges {
+            locks.acquire_leased(id(number), range, true);
+        }
+        Some(number as i64)
+    }
+
+    fn is_claim(&self, txn: TxnId) -> bool {
+        txn == id(txn.number) && self.claims.contains(&txn.number)
+    }
+
+    /// The number of the newest claim, or 0.
+    pub fn newest_claim(&self) -> u64 {
+        self.claims.last().copied().unwrap_or(0)
+    }
+
+    pub fn has_claims_up_to(&self, number: u64) -> bool {
+        self.claims.first().is_some_and(|first| *first <= number)
+    }
+
+    /// As [`Leases::want`], for a reader of the whole partition.
+    pub fn want_claims(&mut self) -> Vec<Span> {
+        self.want_all(self.claims.iter().copied().map(id).collect())
     }
 
     /// True if `txn` is a lease.
@@ -166,9 +241,16 @@ impl Leases {
         if !self.is_lease(txn) || self.is_wanted(txn) {
             return Vec::new();
         }
-        let there = spans.iter().flat_map(|span| locks.holders(span));
+        let mut there: Vec<TxnId> = spans.iter().flat_map(|span| locks.holders(span)).collect();
+        // The waiter may be a reader, which the other leases do not hinder.
+        there.retain(|other| !self.is_claim(txn) || self.is_claim(*other));
+        there.push(txn);
+        self.want_all(there)
+    }
+
+    fn want_all(&mut self, owners: Vec<TxnId>) -> Vec<Span> {
         let mut told = BTreeSet::new();
-        for txn in there.chain([txn]).filter(|txn| *txn == id(txn.number)) {
+        for txn in owners.into_iter().filter(|txn| *txn == id(txn.number)) {
             if let Some(lease) = self.leases.get_mut(&txn.number) {
                 lease.wanted = true;
                 self.wanted
@@ -189,10 +271,7 @@ impl Leases {
 
     /// `holder` does not use the lease any more: its lock may go.
     pub fn give_back(&mut self, holder: i64, number: i64) -> Option<TxnId> {
-        // What earlier leaders granted ends by time only.
-        let number = u64::try_from(number).ok().filter(|number| *number > 0)?;
-        let lease = self.leases.get(&number)?;
-        (lease.holder == holder).then(|| self.remove(number))?
+        self.remove(self.of_holder(holder, number)?.number)
     }
 
     /// Leases that have ended: their locks may go.
@@ -209,6 +288,7 @@ impl Leases {
     fn remove(&mut self, number: u64) -> Option<TxnId> {
         let lease = self.leases.remove(&number)?;
         self.keys -= lease.keys;
+        self.claims.remove(&number);
         self.ends.remove(&(lease.until_us, number));
         if let Some(wanted) = self.wanted.get_mut(&lease.holder) {
             wanted.remove(&number);
@@ -260,14 +340,14 @@ mod tests {
         let told = leases.want(&locks, first, &[key("a")]);
         assert_eq!(told, [recall_span(5), recall_span(6)]);
         assert!(leases.want(&locks, first, &[key("a")]).is_empty());
-        assert!(!leases.may_grant(&locks, &[key("b"), key("a")]));
-        assert!(leases.may_grant(&locks, &[key("b")]));
+        assert!(!leases.may_grant(&locks, &[key("b"), key("a")], &[]));
+        assert!(leases.may_grant(&locks, &[key("b")], &[]));
         for (holder, number) in [(5, granted[0]), (6, granted[1]), (6, granted[2])] {
             assert_eq!(leases.recalled(holder), Some(number));
             let lease = leases.give_back(holder, number).unwrap();
             assert!(locks.release(lease));
         }
         assert_eq!(leases.recalled(7), None);
-        assert!(leases.may_grant(&locks, &[key("a")]));
+        assert!(leases.may_grant(&locks, &[key("a")], &[]));
     }
 }

@@ -20,6 +20,7 @@ use bytes::Bytes;
 
 use kernel_base::locks::ADVISORY;
 
+use super::leased_ranges::LeasedRanges;
 use crate::txn::messages::{
     HeldLock, LockMode, Requester, Span, TxnId, locked_table, user_table_of,
 };
@@ -58,6 +59,9 @@ impl Conflict {
 struct Owner {
     keys: Vec<Bytes>,
     ranges: usize,
+    /// Its entries in `Locks::leased`.
+    leased: Vec<Span>,
+    has_written: bool,
     prepared: bool,
     /// When it was last heard of, on the monotonic clock.
     heard_us: u64,
@@ -87,6 +91,9 @@ impl Owner {
 pub struct Locks {
     keys: BTreeMap<Bytes, Vec<Holder>>,
     ranges: Vec<(Span, Holder)>,
+    leased: LeasedRanges,
+    /// The owners with a written key. Without any, a read skips the many leases of a key.
+    writers: usize,
     owners: foldhash::HashMap<TxnId, Owner>,
     /// Spans held by all owners together.
     count: usize,
@@ -119,29 +126,25 @@ impl Locks {
         self.others(me, span, |holder| holder.mode.conflicts(mode))
     }
 
-    /// The first lock that a write of `key` by the partition's own transaction meets.
-    pub fn write_conflict(&self, key: &[u8], mode: LockMode) -> Option<TxnId> {
-        let meets = |holder: &&Holder| holder.mode.conflicts(mode);
+    /// The first lock that a write of `key` by the partition's own transaction meets, apart from the
+    /// leases `kept`.
+    pub fn write_conflict(&self, key: &[u8], mode: LockMode, kept: &[TxnId]) -> Option<TxnId> {
+        let meets = |holder: &&Holder| holder.mode.conflicts(mode) && !kept.contains(&holder.txn);
         let of_key = self.keys.get(key).into_iter().flatten();
-        let of_ranges = || {
-            let around = self.ranges.iter().filter(|(span, _)| span.contains(key));
-            around.map(|(_, holder)| holder)
-        };
-        let found = of_key.chain(of_ranges()).find(meets);
+        let around = self.ranges.iter().filter(|(span, _)| span.contains(key));
+        let of_ranges = around.map(|(_, holder)| holder);
+        let found = (of_key.chain(of_ranges).chain(self.leased.around(key))).find(meets);
         found.map(|holder| holder.txn)
     }
 
-    /// A prepared write of `key` by another than `me`.
-    pub fn read_conflict(&self, me: Option<TxnId>, key: &[u8]) -> Option<TxnId> {
-        let mut of_key = self.keys.get(key).into_iter().flatten();
-        let of_ranges = || {
-            let mut ranges = self.ranges.iter();
-            ranges.find_map(|(span, holder)| {
-                (holder.written && Some(holder.txn) != me && span.contains(key)).then_some(holder)
-            })
-        };
-        let written = |holder: &&Holder| holder.written && Some(holder.txn) != me;
-        let found = of_key.find(written).or_else(of_ranges);
+    /// A prepared write of `key`, or a claim on it that is not among `kept`.
+    pub fn read_conflict(&self, key: &[u8], kept: &[TxnId]) -> Option<TxnId> {
+        let of_key = (self.writers > 0).then(|| self.keys.get(key));
+        let around = (self.ranges.iter()).filter(|(span, by)| by.written && span.contains(key));
+        let claims = self.leased.around(key).iter().take_while(|by| by.written);
+        let all = of_key.flatten().into_iter().flatten();
+        let mut all = all.chain(around.map(|(_, by)| by)).chain(claims);
+        let found = all.find(|holder| holder.written && !kept.contains(&holder.txn));
         found.map(|holder| holder.txn)
     }
 
@@ -152,16 +155,18 @@ impl Locks {
 
     /// True if some lock that has to do with `span` is such a one.
     pub fn any(&self, span: &Span, such: impl Fn(&Holder) -> bool) -> bool {
-        self.of_keys(span).any(&such)
-            || (self.ranges.iter()).any(|(range, holder)| range.overlaps(span) && such(holder))
+        self.of_keys(span).chain(self.of_ranges(span)).any(such)
     }
 
     /// Who holds a lock that has to do with `span`; perhaps named more than once.
     pub fn holders(&self, span: &Span) -> Vec<TxnId> {
-        let ranges = self.ranges.iter().filter(|(range, _)| range.overlaps(span));
-        let of_ranges = ranges.map(|(_, holder)| holder);
-        let all = self.of_keys(span).chain(of_ranges);
+        let all = self.of_keys(span).chain(self.of_ranges(span));
         all.map(|holder| holder.txn).collect()
+    }
+
+    fn of_ranges<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = &'a Holder> {
+        let ranges = self.ranges.iter().filter(|(range, _)| range.overlaps(span));
+        (ranges.map(|(_, holder)| holder)).chain(self.leased.overlapping(span))
     }
 
     /// Who holds `span`, if that is a key, or keys in it.
@@ -194,11 +199,7 @@ impl Locks {
             }
         };
         self.of_keys(span).for_each(|holder| note(holder, true));
-        for (range, holder) in &self.ranges {
-            if range.overlaps(span) {
-                note(holder, false);
-            }
-        }
+        self.of_ranges(span).for_each(|holder| note(holder, false));
         // One entry for each owner, with its lock on a row if it has one.
         found.sort_by_key(|conflict| (conflict.txn, !conflict.on_row));
         found.dedup_by_key(|conflict| conflict.txn);
@@ -261,9 +262,36 @@ impl Locks {
         self.hold(txn, span, LockMode::Update, true, now_us);
     }
 
+    /// True if a lease may lock the range: see [`LeasedRanges::admits`].
+    pub fn admits_leased(&self, range: &Span) -> bool {
+        self.leased.admits(range)
+    }
+
+    /// Locks a range for a lease. A claim keeps readers out too, as a prepared write does.
+    pub fn acquire_leased(&mut self, txn: TxnId, range: Span, is_claim: bool) {
+        let owner = Owner::of(&mut self.owners, &mut self.epochs, txn);
+        owner.heard_us = u64::MAX;
+        owner.leased.push(range.clone());
+        let mode = if is_claim {
+            LockMode::Update
+        } else {
+            LockMode::Share
+        };
+        let written = is_claim;
+        self.leased.insert(range, Holder { txn, mode, written });
+        self.count += 1;
+    }
+
+    pub fn leased_by(&self, txn: TxnId) -> &[Span] {
+        self.owners.get(&txn).map_or(&[], |owner| &owner.leased)
+    }
+
     fn hold(&mut self, txn: TxnId, span: Span, mode: LockMode, written: bool, now_us: u64) {
         let owner = Owner::of(&mut self.owners, &mut self.epochs, txn);
         owner.heard_us = owner.heard_us.max(now_us);
+        if written && !std::mem::replace(&mut owner.has_written, true) {
+            self.writers += 1;
+        }
         let holder = Holder { txn, mode, written };
         if span.is_key() {
             let holders = self.keys.entry(span.from.clone()).or_default();
@@ -357,7 +385,11 @@ impl Locks {
         let Some(owner) = self.owners.remove(&txn) else {
             return false;
         };
-        self.count -= owner.keys.len() + owner.ranges;
+        self.count -= owner.keys.len() + owner.ranges + owner.leased.len();
+        self.writers -= usize::from(owner.has_written);
+        for range in &owner.leased {
+            self.leased.remove(&range.from, txn);
+        }
         for key in owner.keys {
             if let Some(holders) = self.keys.get_mut(&key) {
                 holders.retain(|holder| holder.txn != txn);
@@ -435,163 +467,4 @@ pub fn too_many_locks(max: usize) -> Error {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::LockMode::{KeyShare, NoKeyUpdate, Share, Update};
-    use super::*;
-
-    fn txn(start: u64) -> TxnId {
-        TxnId {
-            start,
-            node: 1,
-            number: 0,
-        }
-    }
-
-    fn key(name: &'static str) -> Span {
-        Span::key(Bytes::from_static(name.as_bytes()))
-    }
-
-    fn range(from: &'static str, to: &'static str) -> Span {
-        Span::range(Bytes::from(from), Bytes::from(to))
-    }
-
-    fn who(conflicts: &[Conflict]) -> Vec<u64> {
-        conflicts
-            .iter()
-            .map(|conflict| conflict.txn.start)
-            .collect()
-    }
-
-    #[test]
-    fn a_rollback_depends_on_the_leader_until_it_is_prepared() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(7), range("b", "d"), Share, 0);
-        assert!(!locks.rolls_back());
-        locks.acquire(txn(TxnId::OLDEST), range("k", "m"), Update, 0);
-        assert!(locks.rolls_back());
-        locks.set_prepared(txn(TxnId::OLDEST));
-        assert!(!locks.rolls_back());
-    }
-
-    #[test]
-    fn a_range_lock_covers_keys_that_are_not_there() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), range("b", "d"), Share, 0);
-        assert_eq!(locks.write_conflict(b"c", NoKeyUpdate), Some(txn(1)));
-        assert_eq!(locks.write_conflict(b"d", NoKeyUpdate), None);
-        assert_eq!(who(&locks.conflicts(Some(txn(2)), &key("b"), Update)), [1]);
-        assert!(locks.conflicts(Some(txn(1)), &key("b"), Update).is_empty());
-        assert!(locks.conflicts(None, &range("c", "e"), Share).is_empty());
-        assert_eq!(who(&locks.conflicts(None, &range("c", "e"), Update)), [1]);
-    }
-
-    #[test]
-    fn a_range_meets_the_keys_in_it() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("c"), Update, 0);
-        locks.acquire(txn(2), key("x"), Update, 0);
-        assert_eq!(who(&locks.conflicts(None, &range("a", "d"), Share)), [1]);
-        assert!(locks.conflicts(None, &range("a", "c"), Share).is_empty());
-    }
-
-    #[test]
-    fn a_lock_held_twice_is_one_of_the_stronger_mode() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("a"), Update, 0);
-        locks.acquire(txn(1), key("a"), KeyShare, 0);
-        assert_eq!(locks.held(txn(1)), [(key("a"), Update)]);
-        assert_eq!(locks.len(), 1);
-        assert!(locks.release(txn(1)));
-        assert_eq!(
-            (locks.len(), locks.keys.len(), locks.is_empty()),
-            (0, 0, true)
-        );
-        assert!(!locks.release(txn(1)));
-    }
-
-    #[test]
-    fn pages_of_a_scan_are_one_lock() {
-        let mut locks = Locks::default();
-        for (from, to) in [("b", "d"), ("d", "f"), ("x", "z"), ("a", "b"), ("c", "e")] {
-            locks.acquire(txn(1), range(from, to), Update, 0);
-        }
-        assert_eq!(
-            locks.held(txn(1)),
-            [(range("a", "f"), Update), (range("x", "z"), Update)]
-        );
-        assert_eq!((locks.len(), locks.count_of(txn(1))), (2, 2));
-        // Another mode is another lock, unless it is within a stronger one.
-        locks.acquire(txn(1), range("b", "c"), Share, 0);
-        locks.acquire(txn(1), range("f", "g"), Share, 0);
-        locks.acquire(txn(2), range("g", "h"), Share, 0);
-        assert_eq!((locks.len(), locks.count_of(txn(1))), (4, 3));
-        locks.acquire_written(txn(1), range("f", "g"), 0);
-        assert_eq!(locks.read_conflict(None, b"f"), Some(txn(1)));
-        assert_eq!(locks.read_conflict(None, b"e"), None);
-        assert!(locks.release(txn(1)));
-        assert_eq!((locks.len(), locks.ranges.len()), (1, 1));
-    }
-
-    #[test]
-    fn only_prepared_writes_are_in_the_way_of_reads() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("a"), Update, 0);
-        assert_eq!(locks.read_conflict(None, b"a"), None);
-        locks.acquire_written(txn(1), key("a"), 0);
-        locks.set_prepared(txn(1));
-        assert_eq!(locks.read_conflict(None, b"a"), Some(txn(1)));
-        assert_eq!(locks.read_conflict(Some(txn(1)), b"a"), None);
-        let undecided = locks.undecided(None, &range("a", "b"));
-        assert!(undecided[0].prepared && undecided.len() == 1);
-    }
-
-    #[test]
-    fn a_range_that_may_be_written_is_read_by_nobody() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), range("b", "d"), Update, 0);
-        assert_eq!(locks.read_conflict(None, b"c"), None);
-        locks.acquire_written(txn(1), range("b", "d"), 0);
-        assert_eq!(locks.read_conflict(None, b"c"), Some(txn(1)));
-        assert_eq!(locks.read_conflict(Some(txn(1)), b"c"), None);
-        assert_eq!(locks.read_conflict(None, b"d"), None);
-        assert_eq!(who(&locks.undecided(None, &range("a", "c"))), [1]);
-    }
-
-    #[test]
-    fn silence_ends_locks_that_are_not_prepared() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("a"), Update, 10);
-        locks.acquire(txn(2), key("b"), Update, 10);
-        locks.acquire(txn(3), key("c"), Update, 10);
-        locks.set_prepared(txn(2));
-        assert!(locks.keep_alive(txn(3), 60));
-        assert_eq!(locks.silent(50), [txn(1)]);
-        assert!(!locks.keep_alive(txn(9), 60));
-    }
-
-    #[test]
-    fn an_owner_that_comes_again_is_another() {
-        let mut locks = Locks::default();
-        assert_eq!(locks.epoch(txn(1)), 0);
-        locks.acquire(txn(1), key("a"), Update, 0);
-        let first = locks.epoch(txn(1));
-        locks.acquire(txn(1), key("b"), Update, 0);
-        assert_eq!((first, locks.epoch(txn(1))), (1, 1));
-        locks.release(txn(1));
-        locks.acquire(txn(1), key("b"), Update, 0);
-        assert_eq!(locks.epoch(txn(1)), 2);
-    }
-
-    #[test]
-    fn sharers_are_all_named() {
-        let mut locks = Locks::default();
-        locks.acquire(txn(1), key("a"), Share, 0);
-        locks.acquire(txn(2), key("a"), Share, 0);
-        assert_eq!(
-            who(&locks.conflicts(Some(txn(3)), &key("a"), Update)),
-            [1, 2]
-        );
-        locks.release(txn(1));
-        assert_eq!(who(&locks.conflicts(Some(txn(3)), &key("a"), Update)), [2]);
-    }
-}
+mod tests;

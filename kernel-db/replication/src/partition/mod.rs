@@ -18,11 +18,13 @@ mod executor;
 mod fence;
 mod in_doubt;
 mod journal;
+mod leased_ranges;
 mod leases;
 mod lines;
 mod locks;
 mod named;
 mod overlay;
+mod patches;
 mod pipelines;
 mod queues;
 mod reads;
@@ -36,8 +38,8 @@ mod watches;
 pub use fence::Fence;
 pub use journal::AppliedRows;
 pub use kernel_base::transaction::{
-    Budget, LEASE_US_MAX, Lease, LeaseAsk, RowLock, RowStore, SLOTS, Scan, Slot, Store, TOO_LONG,
-    Transaction, TxnEnv, WAITS, Wait,
+    Budget, LEASE_US_MAX, Lease, LeaseAsk, LeaseLists, RowLock, RowStore, SLOTS, Scan, Slot, Store,
+    TOO_LONG, Transaction, TxnEnv, WAITS, Wait,
 };
 pub use kernel_base::unsent::{Taken, Unsent};
 pub use locks::too_many_locks;

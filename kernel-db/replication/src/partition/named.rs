@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::records::{PreparedRecord, is_prepared_key};
 use kernel_base::error::{Error, Result};
-use kernel_storage::{Op, StateStore};
+use kernel_storage::{Op, Patch, StateStore};
 
 /// Shorter values are repeated: to name one takes some forty bytes, and a look-up on every replica.
 pub const NAMED_BYTES_MIN: usize = 64;
@@ -20,6 +20,11 @@ pub const NAMED_BYTES_MIN: usize = 64;
 pub struct Named {
     pub record: Bytes,
     pub place: u32,
+}
+
+pub enum Found {
+    Value(Bytes),
+    Patch(Patch),
 }
 
 /// Finds named values while the entries of one job are decoded.
@@ -52,7 +57,7 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
         }
     }
 
-    pub fn find(&mut self, named: &Named) -> Result<Bytes> {
+    pub fn find(&mut self, named: &Named) -> Result<Found> {
         let known = self.last.take().filter(|(key, _)| *key == named.record);
         let record = match known {
             Some((_, record)) => record,
@@ -60,8 +65,9 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
         };
         let write = record.writes.get(named.place as usize);
         let value = write.and_then(|write| write.value.clone());
+        let patch = record.patch_at(named.place)?;
         self.last = Some((named.record.clone(), record));
-        value.ok_or_else(missing)
+        (patch.map(Found::Patch).or(value.map(Found::Value))).ok_or_else(missing)
     }
 
     fn read(&self, key: &Bytes) -> Result<PreparedRecord> {

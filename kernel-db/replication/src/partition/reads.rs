@@ -65,6 +65,10 @@ impl Reads {
         &mut self.lease
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     pub fn push(&mut self, answer: Answer) {
         self.waiting.push_back(Waiting {
             round: self.round + 1,

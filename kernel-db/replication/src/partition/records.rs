@@ -50,6 +50,9 @@ pub struct PreparedRecord {
     /// What it writes is in staged rows.
     #[prost(bool, tag = "5")]
     pub staged: bool,
+    /// The places of the writes whose value is a patch, in ascending order. Since protocol 14.
+    #[prost(uint32, repeated, tag = "6")]
+    pub patched: Vec<u32>,
 }
 
 /// A decision. The row's own timestamp is that of the decision: the commit timestamp, if it is one to commit.

@@ -9,6 +9,9 @@
 //! the same, so the call rests without one. A consumer therefore runs once for each result: the row
 //! that woke it is gone again.
 //!
+//! A write only marks a call as woken. The executor runs it when the batch is about to close, so one
+//! run serves all writes of that batch.
+//!
 //! Nothing here is replicated. A new leader knows no standing call (I6), and the client registers it
 //! again with its first missing id.
 
@@ -48,6 +51,9 @@ pub struct Standing {
     /// The first request id that has no credit. It only grows, and `Input::Resume` follows each
     /// change. `None`: the first result also ends the call, as a gateway on another node needs it.
     pub credit_end: Option<Arc<AtomicU64>>,
+    /// The client has confirmed the results with lower ids. The next result releases their stored
+    /// responses.
+    pub awaited: Arc<AtomicU64>,
     /// The [`Standing::digest`] of the result that the client of a read has already.
     pub last: Option<u64>,
     /// The call sends its stored responses, and then stores an error under the next id. That error
@@ -98,6 +104,8 @@ struct Call {
 pub(super) struct StandingCalls {
     calls: BTreeMap<u64, Call>,
     watches: Watches,
+    /// The resting calls that a write has woken.
+    woken: BTreeSet<u64>,
     results: u64,
     touched_us: u64,
 }
@@ -143,6 +151,7 @@ impl StandingCalls {
     pub fn remove(&mut self, id: u64) {
         self.unwatch(id);
         self.calls.remove(&id);
+        self.woken.remove(&id);
     }
 
     /// The call has sent a result.
@@ -221,23 +230,32 @@ impl StandingCalls {
         is_unchanged
     }
 
-    /// Notes writes, and appends the requests that they wake. The longest unserved comes first.
-    pub fn changed(&mut self, written: &[Span], woken: &mut Vec<Request>) {
-        if self.watches.is_empty() {
-            return;
-        }
-        let start = woken.len();
-        for span in written {
-            let mut ids = BTreeSet::new();
-            self.watches.met(span, &mut ids);
-            for id in ids {
+    /// Notes writes, and marks the resting calls that they wake.
+    pub fn changed(&mut self, written: &[Span]) {
+        for span in written.iter().filter(|_| !self.watches.is_empty()) {
+            self.watches.for_each_watcher(span, |id| {
                 if let Some(call) = self.calls.get_mut(&id) {
                     call.note(span);
-                    woken.extend(call.resting.take());
+                    if call.resting.is_some() {
+                        self.woken.insert(id);
+                    }
                 }
-            }
+            });
         }
-        woken[start..].sort_by_key(|request| self.calls.get(&request.id).map(|call| call.served));
+    }
+
+    pub fn has_woken(&self) -> bool {
+        !self.woken.is_empty()
+    }
+
+    /// Takes the requests of the woken calls. The longest unserved comes first.
+    pub fn take_woken(&mut self) -> impl Iterator<Item = Request> {
+        let served = |id| Some((self.calls.get(&id)?.served, id));
+        let mut woken: Vec<_> = std::iter::from_fn(|| self.woken.pop_first())
+            .filter_map(served)
+            .collect();
+        woken.sort_unstable();
+        (woken.into_iter()).filter_map(|(_, id)| self.calls.get_mut(&id)?.resting.take())
     }
 
     /// Returns the requests whose timers have run out. Forgets the calls that ended elsewhere.

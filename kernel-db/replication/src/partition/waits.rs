@@ -102,14 +102,16 @@ impl Waits {
 
     /// `written` was written: who waited for it, in order.
     pub fn changed(&mut self, written: &[Span], now_us: u64) -> Vec<Request> {
+        self.standing.changed(written);
+        if self.watches.is_empty() {
+            return Vec::new();
+        }
         let mut woken = BTreeSet::new();
-        for span in written.iter().filter(|_| !self.watches.is_empty()) {
+        for span in written {
             self.watches.met(span, &mut woken);
         }
         let woken = woken.into_iter().filter_map(|n| self.stop_watching(n));
-        let mut woken = woken.map(|w| w.waited_until(now_us).0).collect();
-        self.standing.changed(written, &mut woken);
-        woken
+        woken.map(|w| w.waited_until(now_us).0).collect()
     }
 
     /// The requests that wait for a change, and the keys that they have read.

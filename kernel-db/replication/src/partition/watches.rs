@@ -81,16 +81,21 @@ impl Watches {
 
     /// Adds those who watch anything in `span`.
     pub fn met(&self, span: &Span, watchers: &mut BTreeSet<u64>) {
+        self.for_each_watcher(span, |watcher| _ = watchers.insert(watcher));
+    }
+
+    /// As `met`. It visits a watcher once for each of its segments.
+    pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
         let (from, to) = (&span.from, &span.to);
         if let Some((_, here)) = self.segments.range::<Bytes, _>(..=from).next_back() {
-            watchers.extend(here);
+            here.iter().copied().for_each(&mut visit);
         }
         if span.is_key() || from >= to {
             return;
         }
         let within = (Bound::Excluded(from), Bound::Excluded(to));
         for (_, here) in self.segments.range::<Bytes, _>(within) {
-            watchers.extend(here);
+            here.iter().copied().for_each(&mut visit);
         }
     }
 

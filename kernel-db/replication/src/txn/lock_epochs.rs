@@ -34,6 +34,13 @@ impl LockEpochs {
         self.by_group.entry(group).or_default();
     }
 
+    /// The only request to `group` has turned out to need no lock.
+    pub fn unask(&mut self, group: u32) {
+        if !self.has(group) {
+            self.by_group.remove(&group);
+        }
+    }
+
     /// Locks were given; 40001 if some were given in another epoch, because those are lost.
     pub fn given(&mut self, group: u32, epoch: LockEpoch) -> Result<()> {
         let known = self.by_group.entry(group).or_default();

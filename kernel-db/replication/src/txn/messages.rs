@@ -33,6 +33,7 @@ mod counters;
 mod export;
 mod queues;
 mod span;
+mod statement;
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -42,6 +43,7 @@ pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
 pub use export::{CopyCursor, Export, Exported};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
 pub use queues::*;
+pub use statement::*;
 
 use kernel_base::error::{Error, Result};
 
@@ -105,6 +107,9 @@ pub struct Lock {
     /// It goes ahead of requests that wait for single keys, as FOR SHARE does in PostgreSQL.
     #[prost(bool, tag = "10")]
     pub overtakes: bool,
+    /// A large row may come as its head (`kernel_base::head`). Older leaders ignore this.
+    #[prost(bool, tag = "11")]
+    pub accepts_heads: bool,
 }
 
 /// The newest rows of a range, which is locked as far as it was read. Answer: `Rows`.
@@ -134,6 +139,9 @@ pub struct Read {
     pub tables: Vec<u32>,
     #[prost(message, required, tag = "9")]
     pub requester: Requester,
+    /// As in `Lock`.
+    #[prost(bool, tag = "10")]
+    pub accepts_heads: bool,
 }
 
 /// A new row, or without value a deletion.

@@ -5,6 +5,7 @@
 mod clock;
 pub mod lock_epochs;
 pub mod messages;
+pub mod shipping;
 pub mod two_phase;
 
 pub use clock::{HybridClock, OFFSET_MAX_US};

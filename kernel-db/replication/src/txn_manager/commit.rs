@@ -30,6 +30,7 @@ const FORGET_PAUSE: Duration = Duration::from_millis(10);
 const FORGET_MAX: usize = 4096;
 
 /// What the partitions are to record with the commit (I11).
+#[derive(Clone)]
 pub struct Recorded {
     /// Session and number.
     pub request: (u128, u64),
@@ -71,7 +72,7 @@ impl TxnManager {
         }
         let mut parts = parts(holds, work, wrote)?;
         if work.buffer.is_large() {
-            return self.commit_large(holds, work, parts, record).await;
+            return Box::pin(self.commit_large(holds, work, parts, record)).await;
         }
         let coordinator = match &record {
             Some(record) => record.home,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
 use futures::{FutureExt, StreamExt};
 
@@ -14,9 +15,10 @@ use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
-use super::{Overtime, SnapshotScans, TxnManager, gone};
+use super::{Config, Overtime, SnapshotScans, TxnManager, gone, shipping};
 use crate::txn::messages::Write;
 use kernel_base::error::{Error, Result, caught};
+use kernel_base::scratch::Scratch;
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
 
 /// Runs on the event loop at most; then the statement gets a thread.
@@ -33,6 +35,26 @@ pub trait Body: Send + Sync + 'static {
     /// True if it may write. Such a body may read any number of rows.
     fn writes(&self) -> bool {
         false
+    }
+
+    /// The group that probably has all its rows. Its leader may then run it (`shipping`).
+    fn group(&self) -> Option<u32> {
+        None
+    }
+
+    /// The body for a leader on another node. None: it runs only on this node.
+    fn encode_body(&self) -> Option<Bytes> {
+        None
+    }
+
+    /// The output for the gateway's node. None: the gateway must run the body again.
+    fn encode_output(&self, _output: &Self::Output) -> Option<Bytes> {
+        None
+    }
+
+    /// Reverses `encode_output`.
+    fn decode_output(&self, _bytes: Bytes) -> Result<Self::Output> {
+        Err(Error::internal("output of a body that was not forwarded"))
     }
 }
 
@@ -117,21 +139,39 @@ impl<B: Body> Job<B> {
     }
 }
 
-impl TxnManager {
-    pub(super) fn new_work(&self) -> Work {
-        Work {
+/// True if a run has used up its steps on the event loop.
+pub(super) fn is_too_long<T>(result: &Result<T>) -> bool {
+    result.as_ref().is_err_and(|error| error.is_retry(TOO_LONG))
+}
+
+impl Work {
+    pub fn new(config: &Config, scratch: Scratch) -> Self {
+        Self {
             buffer: Buffer::new(BufferLimits {
-                memory_bytes: self.config.write_set_bytes_max,
-                memory_writes: self.config.limits.locks,
-                entry_writes: self.config.limits.locks / 2,
-                scratch_bytes: self.config.transaction_bytes_max,
-                scratch: self.env.scratch(),
+                memory_bytes: config.write_set_bytes_max,
+                memory_writes: config.limits.locks,
+                entry_writes: config.limits.locks / 2,
+                scratch_bytes: config.transaction_bytes_max,
+                scratch,
             }),
-            known: Known::new(self.config.limits),
+            known: Known::new(config.limits),
             extra: Vec::new(),
             owned: Owned::default(),
             lost: false,
         }
+    }
+}
+
+impl Config {
+    /// Of one run on an event loop.
+    pub(super) fn inline_budget(&self) -> Budget {
+        Budget::new(self.run_limit_steps).with_results(self.limits.bytes)
+    }
+}
+
+impl TxnManager {
+    pub(super) fn new_work(&self) -> Work {
+        Work::new(&self.config, self.env.scratch())
     }
 
     /// Runs `job` to its end, reading through `view`.
@@ -151,8 +191,8 @@ impl TxnManager {
             let locked = self.lock_written_tables(holds, work, &job.bounds);
             holds.failure = locked.await.err();
         }
-        if ran.is_ok() && holds.failure.is_none() {
-            let owned = self.own_large_tables(holds, work, &job.bounds).await;
+        if ran.is_ok() && holds.failure.is_none() && work.buffer.is_large() {
+            let owned = Box::pin(self.own_large_tables(holds, work, &job.bounds)).await;
             holds.failure = owned.err();
         }
         match holds.failure.take() {
@@ -171,7 +211,32 @@ impl TxnManager {
         work: &mut Work,
         job: &Arc<Job<B>>,
     ) -> Result<B::Output> {
-        let config = &self.config;
+        if let Some(group) = shipping::leader_for(self, holds, work, &job.body) {
+            // A read of the transaction's own rows needs no request.
+            if !job.body.writes() && holds.epochs(|epochs| epochs.has(group)) {
+                let result = self.run_inline(work, job);
+                if work.known.take_needs().is_empty() && !is_too_long(&result) {
+                    return result;
+                }
+            }
+            if let Some(result) = shipping::ship(self, holds, work, job, group).await {
+                return result;
+            }
+        }
+        Box::pin(self.drive_with_fetches(holds, work, job)).await
+    }
+
+    fn run_inline<B: Body>(&self, work: &mut Work, job: &Job<B>) -> Result<B::Output> {
+        self.env.count_runs(1);
+        job.run(work, self.partitions(), self.config.inline_budget())
+    }
+
+    async fn drive_with_fetches<B: Body>(
+        self: &Rc<Self>,
+        holds: &mut Holds,
+        work: &mut Work,
+        job: &Arc<Job<B>>,
+    ) -> Result<B::Output> {
         // The buffer of a large transaction may have to read files.
         let rounds = if work.buffer.is_large() {
             0
@@ -179,8 +244,7 @@ impl TxnManager {
             ROUNDS_INLINE
         };
         for _ in 0..rounds {
-            let budget = Budget::new(config.run_limit_steps).with_results(config.limits.bytes);
-            let result = job.run(work, self.partitions(), budget);
+            let result = self.run_inline(work, job);
             let needs = work.known.take_needs();
             if needs.is_empty() {
                 match result {
@@ -195,7 +259,8 @@ impl TxnManager {
             let needs = vec![Need::Snapshot];
             self.fetch_into(holds, &mut work.known, job, needs).await?;
         }
-        self.drive_on_thread(holds, work, job).await
+        self.env.count_runs(1);
+        Box::pin(self.drive_on_thread(holds, work, job)).await
     }
 
     async fn fetch_into<B>(

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
 use super::{Bounds, Far, Page, PageRequest, SnapshotScans, Source, TxnManager};
 use crate::txn::messages::{Answer, Work};
+use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{self, Scratch};
 
@@ -30,6 +32,14 @@ pub trait Env {
     fn send_at_once(&self, _group: u32, work: Work) -> Option<Work> {
         Some(work)
     }
+    /// As `call`, for a statement that is to run at the leader of `group` on this node.
+    fn ship(&self, group: u32, statement: Arc<dyn ShippedStatement>) -> Task<Result<Answer>>;
+    /// True if the other nodes understand `forward`.
+    fn may_forward(&self) -> bool;
+    /// As `call`, for a statement that the leader's node passes to [`super::Received`].
+    fn forward(&self, group: u32, statement: Bytes) -> Task<Result<Bytes>>;
+    /// Counts runs of statements, for metrics.
+    fn count_runs(&self, _runs: u64) {}
     /// After a routing error: notes the leader that it names, and waits a little.
     fn pause(&self, group: u32, error: &Error) -> Task<()>;
     /// True if the leader of `group` is on this node.
@@ -119,7 +129,7 @@ impl TxnManager {
                 self.env.sleep_until(next).await;
             }
         };
-        before(work, over)
+        before(pin!(work), pin!(over))
             .await
             .unwrap_or_else(|| Err(Error::cancelled()))
     }

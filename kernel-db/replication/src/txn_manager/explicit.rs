@@ -5,6 +5,9 @@
 //! snapshot per statement, and runs the statement again after such a change. It keeps the lock
 //! meanwhile, so it does not starve.
 
+mod relock;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,6 +42,8 @@ pub struct Explicit {
     snapshot: Option<Snapshot>,
     /// The mark of the newest savepoint, or 0.
     savepoint: usize,
+    /// How often it may still take lost locks again (`relock`).
+    relocks_left: Cell<u8>,
 }
 
 impl TxnManager {
@@ -53,6 +58,7 @@ impl TxnManager {
             work: self.new_work(),
             snapshot: None,
             savepoint: 0,
+            relocks_left: Cell::new(0),
         }
     }
 }
@@ -70,6 +76,9 @@ impl Explicit {
             Err(_) => self.work.buffer.rollback_to(mark),
         }
         (self.manager).return_unused(&self.holds, &mut self.work.known);
+        if self.holds.has_any() && self.work.known.has_relied_on_more_than_locks() {
+            self.relocks_left.set(0);
+        }
         self.work.known.end_statement();
         result
     }
@@ -88,6 +97,9 @@ impl Explicit {
                 Err(Failure::Body(error)) => return Err(error),
                 Err(Failure::Fetch(error)) => error,
             };
+            if self.holds.lost.get() && Box::pin(self.relock(&job.bounds)).await {
+                continue;
+            }
             if self.work.lost || self.holds.lost.get() || manager.is_over(&job.bounds) {
                 return Err(error);
             }
@@ -116,7 +128,7 @@ impl Explicit {
         let snapshot = Snapshot {
             first_updater_wins: true,
             validated: isolation == Isolation::Serializable && !job.read_only,
-            ..manager.within(&job.bounds, fresh).await?
+            ..manager.within(&job.bounds, Box::pin(fresh)).await?
         };
         self.snapshot = Some(snapshot.clone());
         Ok(View::Snapshot(snapshot))
@@ -132,13 +144,15 @@ impl Explicit {
         lock: RowLock,
         bounds: &Bounds,
     ) -> Result<Vec<Option<Bytes>>> {
+        // The cache has no record of these locks.
+        self.relocks_left.set(0);
         let request = Lock {
             keys,
             ranges,
             ..lock_request(&self.holds, lock)
         };
         let locked = self.manager.lock(&self.holds, group, request, bounds);
-        let (rows, _) = self.manager.within(bounds, locked).await?;
+        let (rows, _) = self.manager.within(bounds, Box::pin(locked)).await?;
         Ok(rows.into_iter().map(|row| row.value).collect())
     }
 
@@ -177,6 +191,14 @@ impl Explicit {
     /// The highest schema version that a leader has reported along with locks or rows.
     pub fn schema_version(&self) -> u64 {
         self.holds.schema_version.get()
+    }
+
+    /// True if `schema_version` covers all that the last statement has read: a leader has reported
+    /// a version, and the statement has read no replica's snapshot.
+    pub fn has_current_version(&self) -> bool {
+        let known = &self.work.known;
+        self.schema_version() > 0
+            && (known.at_leader.is_some() || matches!(known.view, View::Latest))
     }
 
     pub fn owned(&self) -> &Owned {
@@ -223,8 +245,31 @@ impl Explicit {
     /// happened, unless its class is Unknown.
     pub async fn commit(mut self, guards: &[Guard], bounds: &Bounds) -> Result<u64> {
         self.lock_writes(bounds).await?;
-        let ended = self.manager.commit(&self.holds, &self.work, guards, None);
-        ended.await?.timestamp()
+        self.commit_or_relock(guards, None, bounds)
+            .await?
+            .timestamp()
+    }
+
+    /// As `commit_locked`. After a commit that has failed for lost locks, it takes them again if
+    /// that is allowed, and repeats the commit.
+    pub async fn commit_or_relock(
+        mut self,
+        guards: &[Guard],
+        record: Option<Recorded>,
+        bounds: &Bounds,
+    ) -> Result<Ended> {
+        loop {
+            let ended = (self.manager).commit(&self.holds, &self.work, guards, record.clone());
+            match ended.await {
+                Err(error) if error.is_retry(sqlstate::SERIALIZATION_FAILURE) => {
+                    if !Box::pin(self.relock(bounds)).await {
+                        return Err(error);
+                    }
+                }
+                ended => return ended,
+            }
+            self.lock_writes(bounds).await?;
+        }
     }
 
     /// The rest of `commit` after `lock_writes`. It can store the response to a request (I11).
@@ -235,6 +280,15 @@ impl Explicit {
     /// Locks the keys that were written without a lock, such as index entries. A commit does not
     /// wait for other transactions, so it would fail on the range lock of a concurrent scan.
     pub async fn lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
+        loop {
+            let locked = self.try_lock_writes(bounds).await;
+            if locked.is_ok() || !self.holds.lost.get() || !Box::pin(self.relock(bounds)).await {
+                return locked;
+            }
+        }
+    }
+
+    async fn try_lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
         let mut unlocked: BTreeMap<u32, Vec<Bytes>> = BTreeMap::new();
         for (key, written) in self.work.direct_writes()? {
             if !self.work.owned.contains(&key)
@@ -243,6 +297,9 @@ impl Explicit {
             {
                 unlocked.entry(written.group).or_default().push(key);
             }
+        }
+        if unlocked.is_empty() {
+            return Ok(());
         }
         let need = |(group, keys)| Need::Lock {
             group,
@@ -255,6 +312,7 @@ impl Explicit {
         };
         let needs: Vec<Need> = unlocked.into_iter().map(need).collect();
         let fetched = (self.manager).fetch(&mut self.holds, &View::Latest, &[], &needs, bounds);
-        fetched.await?.iter().try_for_each(|got| got.granted())
+        let fetched = Box::pin(fetched).await?;
+        fetched.iter().try_for_each(|got| got.granted())
     }
 }

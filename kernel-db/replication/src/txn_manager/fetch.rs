@@ -1,6 +1,7 @@
 //! Fetches what a transaction needs: locks and newest rows from the leaders, and rows of a snapshot
 //! from the replica that promised it.
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -67,7 +68,7 @@ impl TxnManager {
             return Err(Error::cancelled());
         }
         let fetched = self.fetch_all(holds, view, scope, needs, bounds);
-        let result = self.within(bounds, fetched).await;
+        let result = self.within(bounds, pin!(fetched)).await;
         let changed = |got: &Got| matches!(got, Got::Locked(_, true));
         holds.failure = match &result {
             Err(error) => Some(error.clone()),
@@ -125,7 +126,9 @@ impl TxnManager {
         need: &Need,
         bounds: &Bounds,
     ) -> Result<Got> {
-        Ok(match need {
+        let accepts_heads = matches!(need, Need::Heads(_));
+        Ok(match need.plain() {
+            Need::Heads(_) => return Err(Error::internal("a need accepts heads twice")),
             Need::Lock {
                 group,
                 keys,
@@ -137,18 +140,23 @@ impl TxnManager {
                     (request.since, request.changed_too) = (Some(at.ts), !at.first_updater_wins);
                 }
                 request.overtakes = !holds.requester.implicit && !lock.mode.is_exclusive();
+                request.accepts_heads = accepts_heads;
                 self.lock_keys(holds, *group, keys, request, bounds).await?
             }
             Need::Range { range, limit } => Got::Rows(match range.how {
-                How::Snapshot => self.snapshot_range(view, range, *limit).await?,
+                How::Snapshot => {
+                    self.snapshot_range(view, range, *limit, accepts_heads)
+                        .await?
+                }
                 How::Newest(lock) => {
-                    (self.newest_range(holds, range, *limit, lock, bounds)).await?
+                    (self.newest_range(holds, range, (*limit, accepts_heads), lock, bounds)).await?
                 }
             }),
             Need::Point { group, key } if matches!(view, View::Latest) => {
                 let read = Read {
                     from: key.clone(),
                     limit: 1,
+                    accepts_heads,
                     ..Read::default()
                 };
                 let page = self.read(holds, *group, read, bounds).await?;
@@ -158,6 +166,7 @@ impl TxnManager {
                 let request = PageRequest {
                     group: *group,
                     from: key.clone(),
+                    accepts_heads,
                     ..PageRequest::default()
                 };
                 let page = self.snapshot_page(view, request).await?;
@@ -188,7 +197,7 @@ impl TxnManager {
     }
 
     /// Takes the shared table locks that the transaction lacks, in `group`.
-    async fn lock_tables(
+    pub(super) async fn lock_tables(
         self: &Rc<Self>,
         holds: &Holds,
         group: u32,
@@ -215,11 +224,11 @@ impl TxnManager {
         bounds: &Bounds,
     ) -> Result<()> {
         for (table, writes) in work.buffer.tables() {
-            if work.owned.has_table(table) {
+            if holds.has_table(table) || work.owned.has_table(table) {
                 continue;
             }
             let locked = self.lock_tables(holds, writes.group, std::iter::once(table), bounds);
-            self.within(bounds, locked).await?;
+            self.within(bounds, Box::pin(locked)).await?;
         }
         Ok(())
     }
@@ -303,7 +312,7 @@ impl TxnManager {
         Ok(page)
     }
 
-    fn requester(&self, holds: &Holds) -> Requester {
+    pub(super) fn requester(&self, holds: &Holds) -> Requester {
         Requester {
             request: self.registry.number(),
             since_us: self.env.wall_us(),
@@ -320,6 +329,19 @@ impl TxnManager {
         requester: Requester,
         bounds: &Bounds,
     ) -> Result<Answer> {
+        let asked = pin!(self.ask_leader(holds, group, work, bounds));
+        (self.await_in_queue(holds, group, requester, bounds.lock_wait, asked)).await
+    }
+
+    /// Waits for the response to a request that is sent when `asked` is first polled.
+    pub(super) async fn await_in_queue<T>(
+        self: &Rc<Self>,
+        holds: &Holds,
+        group: u32,
+        requester: Requester,
+        lock_wait: Option<Duration>,
+        asked: impl Future<Output = Result<T>> + Unpin,
+    ) -> Result<T> {
         let mut queued = Queued {
             manager: self,
             group,
@@ -328,9 +350,9 @@ impl TxnManager {
                 request: requester.request,
             }),
         };
-        let until = bounds.lock_wait.map(|wait| self.now() + wait);
+        let until = lock_wait.map(|wait| self.now() + wait);
         let watch = self.watch_for_deadlock(holds.has_any(), until);
-        if let Some(result) = before(self.ask_leader(holds, group, work, bounds), watch).await {
+        if let Some(result) = before(asked, watch).await {
             if !result.as_ref().is_err_and(is_routing) {
                 queued.withdraw = None;
             }
@@ -341,7 +363,7 @@ impl TxnManager {
             // The transaction may go on and take other locks, so the wait must be gone first.
             let deadline = self.now() + WITHDRAW_WITHIN;
             let withdrawn = self.call_until(group, Work::Withdraw(withdraw), deadline);
-            withdrawn.await.map_err(|_| holds.lose())?;
+            Box::pin(withdrawn).await.map_err(|_| holds.lose())?;
         }
         queued.withdraw = None;
         Err(lock_timeout())
@@ -377,7 +399,7 @@ impl TxnManager {
         self: &Rc<Self>,
         holds: &Holds,
         range: &Range,
-        limit: usize,
+        (limit, accepts_heads): (usize, bool),
         lock: Option<(LockMode, bool)>,
         bounds: &Bounds,
     ) -> Result<Vec<Row>> {
@@ -395,6 +417,7 @@ impl TxnManager {
                 limit: u32::try_from(limit - rows.len()).unwrap_or(u32::MAX),
                 mode: lock.map(|(mode, _)| mode.into()),
                 wait: wait.into(),
+                accepts_heads,
                 ..Read::default()
             };
             let page = self.read(holds, range.group, read, bounds).await?;

@@ -109,6 +109,11 @@ impl Registry {
 }
 
 impl Holds {
+    /// True if it has sent a lock request to `group`, granted or not.
+    pub fn has_asked(&self, group: u32) -> bool {
+        self.epochs(|epochs| epochs.groups().any(|other| other == group))
+    }
+
     fn update<T>(&self, change: impl FnOnce(&mut LockEpochs) -> T) -> T {
         let mut open = self.registry.open.borrow_mut();
         let new = || LockEpochs::with(self.registry.injected);
@@ -118,6 +123,11 @@ impl Holds {
     /// A lock is being requested: it may be held from now on.
     pub fn ask(&self, group: u32) {
         self.update(|epochs| epochs.ask(group));
+    }
+
+    /// The only request to `group` has turned out to need no lock.
+    pub fn unask(&self, group: u32) {
+        self.update(|epochs| epochs.unask(group));
     }
 
     /// Locks were granted. 40001 if earlier ones are of another lock epoch, and so are lost.
@@ -144,6 +154,15 @@ impl Holds {
     /// True if it may hold locks: some were requested.
     pub fn has_any(&self) -> bool {
         self.epochs(|epochs| !epochs.is_empty())
+    }
+
+    /// The tables whose shared table lock it holds.
+    pub fn tables(&self) -> Vec<u32> {
+        self.tables.borrow().iter().copied().collect()
+    }
+
+    pub fn has_table(&self, table: u32) -> bool {
+        self.tables.borrow().contains(&table)
     }
 
     /// Those of `tables` whose table lock it does not hold yet, each once.

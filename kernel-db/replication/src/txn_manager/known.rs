@@ -6,7 +6,11 @@
 //! there for each row instead. What is read at a snapshot is forgotten after the statement; what is
 //! read under a lock stays true until the transaction ends, and is kept.
 
+mod at_leader;
 mod escalation;
+mod excerpt;
+mod locked;
+mod lookups;
 mod needs;
 mod numbers;
 mod quota;
@@ -24,13 +28,15 @@ use foldhash::HashMap;
 use super::store::Row;
 use super::{Far, Limits, SnapshotScans, Source};
 use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
+pub(super) use at_leader::{LeaderRows, Sender, Stop};
 use escalation::{Escalation, RANGE_WEIGHT};
 use kernel_base::error::{Error, Result};
+use kernel_base::head;
 use kernel_base::transaction::{RowLock, Scan};
+use lookups::is_same_row;
 pub(super) use needs::{Got, How, Need, Range};
 use numbers::Drawn;
 use quota::Quota;
-use read_set::covered;
 use sequences::Sequences;
 
 /// Of a key, a row or a span that is kept, beside its bytes.
@@ -67,13 +73,26 @@ pub(super) struct Snapshot {
     pub validated: bool,
 }
 
+impl View {
+    fn snapshot_ts(&self) -> Option<u64> {
+        match self {
+            Self::Snapshot(at) => Some(at.ts),
+            Self::Latest | Self::Newest { .. } => None,
+        }
+    }
+}
+
 impl Snapshot {
+    pub fn is_fresh(&self, wall_us: u64) -> bool {
+        wall_us <= self.ts + FRESH_US
+    }
+
     /// A read at an old snapshot walks what was changed since: from then on a thread of its own
     /// does it, not the event loop of `node`.
     pub fn leave_event_loop(&mut self, node: u64, wall_us: u64) {
-        let Self { ts, sources, .. } = self;
+        let (is_fresh, sources) = (self.is_fresh(wall_us), &mut self.sources);
         let is_here = |source: &Source| matches!(source, Source::Here(_));
-        if wall_us > *ts + FRESH_US && sources.values().any(is_here) {
+        if !is_fresh && sources.values().any(is_here) {
             let there = |(group, source): (&u32, &Source)| {
                 let source = match source {
                     Source::Here(_) => Source::Node(Far { node, applied: 0 }),
@@ -119,6 +138,8 @@ pub(super) struct Known {
     pub sequences: Sequences,
     /// A run has used SKIP LOCKED or NOWAIT.
     pub avoids_waits: bool,
+    /// The statement's last run was at a leader, and had these findings besides its locks.
+    pub at_leader: Option<at_leader::Summary>,
     points: HashMap<(u32, Bytes), Option<Bytes>>,
     /// Rows, and the limit they were asked with.
     ranges: HashMap<Range, (Vec<Row>, usize)>,
@@ -126,6 +147,8 @@ pub(super) struct Known {
     unlocked: usize,
     /// Some of those have changed: they are read anew by the next scan.
     outdated: bool,
+    /// As `RowStore::accept_heads`.
+    accepts_heads: bool,
     needs: Vec<Need>,
     ask: Option<Fetcher>,
     /// Present while a thread runs a statement that only reads a snapshot.
@@ -151,10 +174,12 @@ impl Known {
             drawn: HashMap::default(),
             sequences: Sequences::default(),
             avoids_waits: false,
+            at_leader: None,
             points: HashMap::default(),
             ranges: HashMap::default(),
             unlocked: 0,
             outdated: false,
+            accepts_heads: false,
             needs: Vec::new(),
             ask: None,
             scans: None,
@@ -171,6 +196,7 @@ impl Known {
     pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, writes: bool) {
         self.view = view;
         self.cancel = cancel;
+        self.at_leader = None;
         self.quota = Quota::new(self.limits, writes);
         self.forget_unlocked();
         self.skipped.clear();
@@ -188,7 +214,7 @@ impl Known {
 
     /// A statement runs, perhaps not for the first time.
     pub fn begin_run(&mut self) {
-        self.calls = 0;
+        (self.calls, self.accepts_heads) = (0, false);
         self.quota.begin_run();
         self.drawn.values_mut().for_each(Drawn::begin_run);
         self.sequences.begin_run();
@@ -273,7 +299,7 @@ impl Known {
 
     pub fn learn(&mut self, needs: Vec<Need>, answers: Vec<Got>) -> Result<()> {
         for (need, got) in needs.into_iter().zip(answers) {
-            match (need, got) {
+            match (need.into_plain(), got) {
                 (
                     Need::Lock {
                         group,
@@ -354,7 +380,7 @@ impl Known {
             self.points.clear();
         }
         // Found without a lock and changed before it was locked: the statement looks again.
-        let differs = |(k, v): &Row| *k == key && Some(v) != value.as_ref();
+        let differs = |(k, v): &Row| *k == key && !is_same_row(Some(v), value.as_ref());
         let stale = self.unlocked > 0
             && self.ranges.iter().any(|(range, (rows, _))| {
                 (range.group, range.how) == (group, How::Newest(None)) && rows.iter().any(differs)
@@ -371,6 +397,11 @@ impl Known {
         }
         let before = self.held.get(&(group, key.clone()));
         let mode = before.map_or(lock.mode, |held| held.mode.max(lock.mode));
+        // A head does not replace its row.
+        let is_head = value.as_ref().is_some_and(|row| head::is_head(row));
+        let same =
+            before.filter(|held| is_head && is_same_row(held.value.as_ref(), value.as_ref()));
+        let value = same.map_or(value, |held| held.value.clone());
         let held = Held {
             mode,
             checked: checked || before.is_some_and(|held| held.checked),
@@ -389,8 +420,12 @@ impl Known {
     /// Asks for what is missing: waits for it, or ends the run.
     fn miss(&mut self, needs: Vec<Need>) -> Result<()> {
         self.check_refused(&needs)?;
+        let mut asked = needs.clone();
+        if self.accepts_heads {
+            asked = Vec::from_iter(asked.into_iter().map(Box::new).map(Need::Heads));
+        }
         let Some(ask) = &self.ask else {
-            self.needs.extend(needs);
+            self.needs.extend(asked);
             return Err(Error::internal("a row that is not here yet was read"));
         };
         if self.cancel.load(Ordering::Relaxed) {
@@ -399,7 +434,7 @@ impl Known {
         // A thread does not come to earlier calls again.
         let now = self.calls;
         self.refused.retain(|(call, ..)| *call == now);
-        let got = ask(needs.clone())?;
+        let got = ask(asked)?;
         self.learn(needs.clone(), got)?;
         self.check_refused(&needs)
     }
@@ -436,125 +471,6 @@ impl Known {
     fn skips(&self, place: &(u32, Bytes), lock: RowLock) -> bool {
         lock.wait == WaitPolicy::SkipLocked && self.skipped.contains(&(self.calls, place.clone()))
     }
-
-    /// The row of a key that must be locked first.
-    fn locked(&mut self, group: u32, key: &[u8], lock: RowLock) -> Result<Option<Bytes>> {
-        let place = (group, Bytes::copy_from_slice(key));
-        loop {
-            if self.skips(&place, lock) {
-                return Ok(None);
-            }
-            if let Some(held) = self.held.get(&place).filter(|h| h.mode >= lock.mode) {
-                return Ok(held.value.clone());
-            }
-            self.miss(vec![Need::Lock {
-                group,
-                keys: vec![place.1.clone()],
-                lock,
-                checked: false,
-            }])?;
-        }
-    }
-
-    fn latest_row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
-        let place = (group, Bytes::copy_from_slice(key));
-        // FOR KEY SHARE does not keep the row from changing.
-        if let Some(held) = self.held.get(&place).filter(|h| h.mode >= LockMode::Share) {
-            return Ok(held.value.clone());
-        }
-        if let Some(found) = self.points.get(&place) {
-            return Ok(found.clone());
-        }
-        let key = place.1;
-        self.start_over(match self.points.is_empty() {
-            true => Need::Point { group, key },
-            false => Need::Snapshot,
-        })
-    }
-
-    /// Ends a run of `View::Latest`, which never happens on a thread.
-    fn start_over<T>(&mut self, need: Need) -> Result<T> {
-        self.miss(vec![need])?;
-        Err(Error::internal("a thread reads without a snapshot"))
-    }
-
-    fn snapshot_row(&mut self, group: u32, key: &[u8], at: &Snapshot) -> Result<Option<Bytes>> {
-        let key = Bytes::copy_from_slice(key);
-        if at.validated {
-            self.look_at(group, Span::key(key.clone()));
-        }
-        match at.sources.get(&group) {
-            Some(Source::Here(state)) => {
-                let found = state.get_at(&key, at.ts)?.map(|row| row.value);
-                self.quota.read(1)?;
-                Ok(found)
-            }
-            Some(Source::Node(_)) => {
-                let place = (group, key);
-                loop {
-                    if let Some(found) = self.points.get(&place) {
-                        return Ok(found.clone());
-                    }
-                    let key = place.1.clone();
-                    self.miss(vec![Need::Point { group, key }])?;
-                }
-            }
-            None => Err(not_part(group)),
-        }
-    }
-
-    /// The known rows of ranges, after asking for those that are not known.
-    fn ranges(&mut self, ranges: Vec<Range>, limit: usize) -> Result<Vec<Vec<Row>>> {
-        loop {
-            let known = |r: &&Range| {
-                let found = self.ranges.get(*r);
-                found.is_none_or(|(rows, asked)| *asked < limit && rows.len() == *asked)
-            };
-            let missing: Vec<Range> = ranges.iter().filter(known).cloned().collect();
-            if missing.is_empty() {
-                break;
-            }
-            let need = |range| Need::Range { range, limit };
-            self.miss(missing.into_iter().map(need).collect())?;
-        }
-        let rows = |r| {
-            let found = self.ranges.get(r).map(|(rows, _)| rows.as_slice());
-            let found = found.unwrap_or_default();
-            found[..found.len().min(limit)].to_vec()
-        };
-        Ok(ranges.iter().map(rows).collect())
-    }
-
-    fn snapshot_rows(
-        &mut self,
-        groups: &[u32],
-        scan: Scan<'_>,
-        at: &Snapshot,
-    ) -> Result<Vec<Vec<Row>>> {
-        let mut parts = Vec::with_capacity(groups.len());
-        let far = |g: &&u32| matches!(at.sources.get(*g), Some(Source::Node(_)));
-        let remote: Vec<u32> = groups.iter().filter(far).copied().collect();
-        let asked = remote.iter().map(|g| range(*g, scan, How::Snapshot));
-        let mut fetched = self.ranges(asked.collect(), scan.limit)?.into_iter();
-        for group in groups {
-            let rows: Vec<Row> = match at.sources.get(group) {
-                None => return Err(not_part(*group)),
-                Some(Source::Node(_)) => fetched.next().unwrap_or_default(),
-                Some(Source::Here(state)) => {
-                    let (ts, mut rows) = (at.ts, Vec::new());
-                    state.scan_at(scan.from, scan.to, scan.reverse, scan.limit, ts, &mut rows)?;
-                    self.quota.read(rows.len())?;
-                    let rows = rows.into_iter().map(|(key, row)| (key, row.value));
-                    rows.collect()
-                }
-            };
-            if at.validated {
-                self.look_at(*group, covered(scan, &rows));
-            }
-            parts.push(rows);
-        }
-        Ok(parts)
-    }
 }
 
 fn range(group: u32, scan: Scan<'_>, how: How) -> Range {
@@ -565,8 +481,4 @@ fn range(group: u32, scan: Scan<'_>, how: How) -> Range {
         reverse: scan.reverse,
         how,
     }
-}
-
-fn not_part(group: u32) -> Error {
-    Error::internal(format!("group {group} is not part of this read"))
 }

@@ -115,9 +115,6 @@ impl TxnManager {
         work: &mut Work,
         bounds: &Bounds,
     ) -> Result<()> {
-        if !work.buffer.is_large() {
-            return Ok(());
-        }
         let tables = work
             .buffer
             .tables()

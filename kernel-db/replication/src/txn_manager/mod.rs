@@ -6,6 +6,7 @@
 //!
 //! * An implicit transaction reads under locks, and is repeated after a conflict (`implicit`).
 //! * An [`Explicit`] transaction reads snapshots, and locks what it writes.
+//!   A statement of one partition runs at its leader (`shipping`).
 //! * Both commit in one step in one partition, or by two-phase commit in several (`commit`).
 //! * A large transaction spills its `buffer`, locks whole tables, and commits in chunks (`large`).
 //! * Lock requests wait in the leaders' queues, and `deadlock` breaks the cycles among them.
@@ -30,6 +31,7 @@ mod owned;
 mod recovery;
 mod rollback;
 mod schema;
+mod shipping;
 mod slot_copy;
 mod snapshot;
 mod store;
@@ -52,6 +54,7 @@ pub use overtime::Overtime;
 pub use owned::Owned;
 pub use recovery::RecoveryTask;
 pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
+pub use shipping::{Received, declined};
 pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Page, PageRequest, SnapshotScans, Source, rest};
 
@@ -125,6 +128,10 @@ impl TxnManager {
     /// Routes by this number from now on. The caller must repeat or abort what began before.
     pub fn set_partitions(&self, partitions: u32) {
         self.partitions.set(partitions);
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     fn partitions(&self) -> u32 {

@@ -101,6 +101,10 @@ impl Rows for OwnedRows<'_> {
         }
     }
 
+    fn accept_heads(&mut self, accepts: bool) {
+        self.rows.accept_heads(accepts);
+    }
+
     fn expect(&mut self, keys: &[Key]) -> Result<()> {
         let stored = keys.iter().filter(|k| self.owned.claim(&k.1) != Claim::New);
         self.rows.expect(&stored.cloned().collect::<Vec<_>>())

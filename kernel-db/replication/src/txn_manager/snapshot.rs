@@ -39,6 +39,8 @@ pub struct PageRequest {
     pub to: Option<Bytes>,
     pub reverse: bool,
     pub limit: u32,
+    /// A large row may come as its head.
+    pub accepts_heads: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -93,6 +95,7 @@ impl TxnManager {
         view: &View,
         range: &Range,
         limit: usize,
+        accepts_heads: bool,
     ) -> Result<Vec<Row>> {
         let (mut from, mut to) = (range.from.clone(), range.to.clone());
         let mut rows: Vec<Row> = Vec::new();
@@ -105,6 +108,7 @@ impl TxnManager {
                 to: Some(to.clone()),
                 reverse: range.reverse,
                 limit: u32::try_from(left).unwrap_or(u32::MAX),
+                accepts_heads,
             };
             let page = self.snapshot_page(view, request).await?;
             if page.rows.len() > left {

@@ -42,6 +42,8 @@ pub(super) trait Rows {
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>>;
     /// Of each group up to `scan.limit` rows of the range in its order; fewer only where the range ends.
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>>;
+    /// As `RowStore::accept_heads`.
+    fn accept_heads(&mut self, _accepts: bool) {}
     /// These are going to be read with `Intent::Write`.
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()>;
     /// As `expect`, of ranges, all of one limit.
@@ -285,6 +287,12 @@ impl RowStore for TxnStore<'_> {
         self.scan_as(scan, self.intent, out)
     }
 
+    fn accept_heads(&mut self, accepts: bool) {
+        // A row that is read apart from its index entry is compared with that entry.
+        let accepts = accepts && !self.reads_apart();
+        self.rows.accept_heads(accepts);
+    }
+
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
         self.write(key, None, Some(value), false)
     }
@@ -456,12 +464,18 @@ impl LockStore for TxnStore<'_> {
                     places.push(place);
                 }
             }
-            let answers = match written {
-                _ if asked.is_empty() => continue,
-                true => self.rows.strengthen(&asked, lock)?,
-                false => self.rows.lock(&asked, lock)?,
+            if asked.is_empty() {
+                continue;
+            }
+            // The statement has read what it needs of these rows.
+            self.rows.accept_heads(true);
+            let answers = if written {
+                self.rows.strengthen(&asked, lock)
+            } else {
+                self.rows.lock(&asked, lock)
             };
-            for (place, answer) in places.into_iter().zip(answers) {
+            self.rows.accept_heads(false);
+            for (place, answer) in places.into_iter().zip(answers?) {
                 taken[place] = answer;
             }
         }

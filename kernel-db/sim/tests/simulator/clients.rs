@@ -17,10 +17,11 @@ use super::recalls::Recalls;
 use super::rng::Rng;
 use draw::{Active, LISTS, REGISTERS};
 use kept::Kept;
-pub use kept::lease_told;
+pub use kept::{RENEWAL_US, lease_told};
 use kernel_base::error::{Class, Error};
 use kernel_replication::partition::{Fence, WAITS, Waited};
 use kernel_replication::txn::messages::Work;
+use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{Far, Isolation, Page, PageRequest};
 use kernel_storage::memory::MemState;
 
@@ -61,6 +62,7 @@ pub enum What {
     },
     /// Of a transaction that a gateway runs.
     Work(Work),
+    Shipped(Arc<dyn ShippedStatement>),
     SnapshotTs,
     SnapshotAt {
         ts: u64,
@@ -183,6 +185,7 @@ pub struct Clients {
     /// As in `Plan`.
     ordered_permille: u64,
     crossing_permille: u64,
+    payment_permille: u64,
     focus_permille: (u64, u64),
     /// False: a crossing operation reads both lists, or writes both.
     mixes_steps: bool,
@@ -247,6 +250,7 @@ impl Clients {
             conflicts: 0,
             ordered_permille: plan.ordered_permille(),
             crossing_permille: plan.crossing_permille(),
+            payment_permille: plan.payment_permille(),
             focus_permille: plan.focus_permille(),
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
@@ -404,6 +408,9 @@ impl Clients {
         }
         // The total of the accounts is right at every level.
         Some(match (job, rng.range(0, 6)) {
+            (Job::Transfer { .. }, _) if self.payment_permille > 0 => {
+                Mode::Explicit(Isolation::ReadCommitted)
+            }
             (Job::Transfer { .. }, 0 | 2) => Mode::Explicit(Isolation::ReadCommitted),
             (Job::Transfer { .. } | Job::Audit(_), 1) => Mode::Explicit(Isolation::RepeatableRead),
             (_, 0 | 1 | 3) => Mode::Explicit(Isolation::Serializable),

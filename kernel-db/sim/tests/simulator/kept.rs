@@ -109,6 +109,7 @@ fn of_groups() -> Vec<Kept> {
         kept("opened-early", 0, true, true, 200, &[]),
         kept("prepare-without-read-locks", 0, true, true, 6000, &[]).at(8),
         kept("lease-not-awaited", 0, false, false, 1407, &[]).at(4),
+        kept("renewal-forgotten", 0, false, true, 4000, &[]),
         kept("seen-forgotten", 0, true, true, 1500, &[]),
         kept("lost-wake-up", 0, false, true, 4219, &[]),
         kept("standing-call-rests-early", 0, true, true, 3000, &[]),
@@ -123,6 +124,10 @@ fn of_groups() -> Vec<Kept> {
         kept("log-head-shared", 0, true, true, 3000, &[]),
         kept("snapshot-before-last-holder", 0, true, true, 3000, &[]),
         kept("resolved-writes-not-copied", 0, true, true, 6000, &[]),
+        kept("shipped-run-kept", 0, true, true, 3000, &[]),
+        kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),
+        kept("segment-not-synced", 1, true, true, 12000, FIRST),
+        kept("relocked-unchecked", 1, true, true, 12000, FIRST),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept("locks-not-looked-at", 4, true, true, 12000, FIRST).at(1),
     ]

@@ -407,6 +407,17 @@ pub fn reads(steps: &[Step], told: &[u64]) -> Vec<Vec<u64>> {
     found
 }
 
+impl Serial {
+    /// Locks all rows that a run writes.
+    pub fn lock_rows(&self, store: &mut dyn Store) -> Result<()> {
+        lock(store, (DONE, self.op))?;
+        let written = self.job.rows().into_iter().filter(|(_, writes)| *writes);
+        written
+            .map(|(row, _)| row)
+            .try_for_each(|row| lock(store, row))
+    }
+}
+
 impl Transaction for Serial {
     fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
         env.budget.step(1)?;
@@ -449,14 +460,13 @@ pub fn rows_at(store: &dyn StateSnapshot, rows: &[Row], ts: u64) -> Result<Pictu
 pub type Versions = BTreeMap<Row, Vec<(u64, Option<u64>)>>;
 
 /// The versions of all rows of `BACK`.
-pub fn all_versions(store: &dyn StateSnapshot) -> Result<Versions> {
+pub fn all_versions(store: &kernel_storage::memory::MemState) -> Result<Versions> {
     let (from, to) = (key((BACK, 0)), key((BACK + 1, 0)));
     let mut times: BTreeMap<Row, BTreeSet<u64>> = BTreeMap::new();
     let mut note = |key: &[u8], ts: u64| {
         times.entry(row_of(key)).or_default().insert(ts);
     };
-    let mut ended = Vec::new();
-    store.ended_after(0, None, usize::MAX, &mut ended)?;
+    let ended = store.history();
     for version in ended.iter().filter(|v| v.key >= from && v.key < to) {
         note(&version.key, version.row.ts);
         note(&version.key, version.end);

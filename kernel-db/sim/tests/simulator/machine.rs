@@ -6,11 +6,12 @@ use std::sync::Arc;
 use super::member::{Member, WaitingWrite};
 use kernel_base::error::Result;
 use kernel_replication::partition::{Durability, ReplicaConfig};
+use kernel_sim::log::{self, Log};
 use kernel_storage::LogStore;
-use kernel_storage::memory::{LogLoss, MemLog};
+use kernel_storage::memory::LogLoss;
 
 pub struct Machine {
-    pub log: Arc<MemLog>,
+    pub log: Arc<Log>,
     /// By group, from 1.
     members: Vec<Member>,
     /// For the log writer, of all groups.
@@ -22,8 +23,7 @@ pub struct Machine {
 
 impl Machine {
     /// With an empty disk; one configuration for each group, in order.
-    pub fn new(configs: Vec<ReplicaConfig>, durability: Durability) -> Result<Self> {
-        let log = Arc::new(MemLog::new());
+    pub fn new(configs: Vec<ReplicaConfig>, durability: Durability, log: Arc<Log>) -> Result<Self> {
         let members = configs.into_iter().map(|c| Member::on(c, log.clone()));
         Ok(Self {
             members: members.collect::<Result<_>>()?,
@@ -83,12 +83,19 @@ impl Machine {
         // The log writer may have got any part of its work done.
         let writes = std::mem::take(&mut self.writes);
         let reached = seed as usize % (writes.len() + 1);
-        for (_, waiting) in writes.into_iter().take(reached) {
-            self.log.append(vec![waiting.write], false)?;
+        for (place, (_, waiting)) in writes.into_iter().enumerate() {
+            let mut writes = vec![waiting.write];
+            // The segments of a synced append come first, so they may exist without their entries.
+            if waiting.sync {
+                self.log.write_segments(&mut writes)?;
+            }
+            if place < reached {
+                self.log.append(writes, false)?;
+            }
         }
         let fsync = self.durability == Durability::Fsync;
         let loss = if machine || fsync {
-            self.log.crash(seed >> 8)
+            log::crash(&self.log, seed >> 8)?
         } else {
             LogLoss::default()
         };

@@ -99,6 +99,10 @@ impl Links {
     }
 }
 
+fn is_local_commit(what: &What, node: u64) -> bool {
+    matches!(what, What::Work(Work::Commit(commit)) if commit.local_to == node)
+}
+
 impl World {
     pub fn change_links(&mut self, event: &Event) {
         match event {
@@ -208,8 +212,7 @@ impl World {
             self.answer(question, Heard::Reply(Err(error), 0));
             return Ok(());
         }
-        let is_local = matches!(&what, What::Work(Work::Commit(commit)) if commit.local_to == node);
-        if is_local && !self.links.questions.contains_key(&question) {
+        if is_local_commit(&what, node) && !self.links.questions.contains_key(&question) {
             // A call within a process does not outlive it.
             return Ok(());
         }
@@ -233,6 +236,7 @@ impl World {
                 waited,
             } => request(Task::Run(Arc::new(task)), session, waited),
             What::Work(work) => plain(Task::Txn(Arc::new(work)), Waited::default()),
+            What::Shipped(statement) => plain(Task::Shipped(statement), Waited::default()),
             What::Fence(fence) => plain(Task::Run(Arc::new(fence)), Waited::default()),
             What::Recalls(recalls) => {
                 let waited = Waited {

@@ -157,6 +157,14 @@ impl Plan {
         }
     }
 
+    /// Clients renew their read leases.
+    pub fn renews_leases(&self) -> bool {
+        match self.sought {
+            None => self.fault_seed % 2 == 1,
+            Some(bug) => bug == InjectedBug::RenewalForgotten,
+        }
+    }
+
     /// A leader may be lost while a checkpoint is installed, not only before and after.
     pub fn installs_slowly(&self) -> bool {
         self.sought == Some(InjectedBug::CampaignAmidCheckpoint)
@@ -183,11 +191,52 @@ impl Plan {
                 InjectedBug::LocalDeadlocksOnly
                 | InjectedBug::PrepareWithoutReadLocks
                 | InjectedBug::SettlementRefused
+                | InjectedBug::ShippedRunKept
                 | InjectedBug::LocksNotLookedAt,
             ) => 800,
             _ if self.fault_seed % 4 == 2 => 200,
             _ => 0,
         }
+    }
+
+    /// Thousandths of operations that move money between two groups. Only transfers run at READ
+    /// COMMITTED.
+    pub fn payment_permille(&self) -> u64 {
+        match self.sought {
+            Some(InjectedBug::RelockedUnchecked) => 900,
+            _ => 0,
+        }
+    }
+
+    /// Explicit transactions run their statements at a leader on their node. The runs in `kept.rs`
+    /// for other bugs do not, because those bugs show in runs at the gateway.
+    pub fn ships_statements(&self) -> bool {
+        self.sought == Some(InjectedBug::ShippedRunKept) || self.forwards_statements()
+    }
+
+    /// They also run them at leaders on other nodes.
+    pub fn forwards_statements(&self) -> bool {
+        matches!(
+            self.sought,
+            None | Some(InjectedBug::ForwardedWithoutWrites)
+        )
+    }
+
+    /// A machine's log. Half of the ordinary runs have segments.
+    pub fn log(&self) -> kernel_base::error::Result<std::sync::Arc<kernel_sim::log::Log>> {
+        let has_segments = match self.sought {
+            None => self.fault_seed.is_multiple_of(2),
+            Some(bug) => bug == InjectedBug::SegmentNotSynced,
+        };
+        kernel_sim::log::new_log(
+            has_segments,
+            kernel_base::injected_bugs::Injection::new(self.bug),
+        )
+    }
+
+    /// READ COMMITTED transactions take lost locks again. Those of other bugs' runs do not.
+    pub fn relocks(&self) -> bool {
+        matches!(self.sought, None | Some(InjectedBug::RelockedUnchecked))
     }
 
     /// A table's schema changes beside its writers.
@@ -239,6 +288,7 @@ impl Plan {
             Some(
                 InjectedBug::LeasesForgotten
                 | InjectedBug::ForgottenReadCeiling
+                | InjectedBug::RelockedUnchecked
                 | InjectedBug::LocksNotLookedAt,
             ) => 900,
             _ => 0,

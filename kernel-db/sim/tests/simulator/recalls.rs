@@ -1,10 +1,10 @@
 //! What leaders want back of the registers that lanes keep: one call for each lane and group that waits at its leader, again
 //! and again, as long as the lane has something of it. As in `dbos-client`, nothing rests on it but how long writers wait; it
-//! ends with the first error, and begins again with the next register that is kept.
+//! ends with the first error, and begins again with the next register that is kept. In some runs, every other call renews a lease.
 
 use bytes::Bytes;
 
-use super::clients::{Heard, What, lease_told};
+use super::clients::{Heard, RENEWAL_US, What, lease_told};
 use super::load::{decode, encode};
 use super::network::Owner;
 use super::world::{Event, World};
@@ -19,10 +19,19 @@ const LISTEN_US: u64 = 300_000;
 pub struct Recalls {
     holder: i64,
     returned: i64,
+    /// Set: it only renews this lease, and replies with its number if that has worked.
+    renewed: Option<i64>,
 }
 
 impl Transaction for Recalls {
     fn run(&self, _store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
+        if let (Some(number), Some(lease)) = (self.renewed, &mut env.lease) {
+            let (holder, length_us) = (self.holder, RENEWAL_US);
+            lease.asked = Some(LeaseAsk::Renewal { holder, length_us });
+            let lists = lease.lists.get_or_insert_default();
+            lists.named = vec![number];
+            return Ok(encode(&[lists.renewed.first().map_or(0, |n| *n as u64)]));
+        }
         let ask = LeaseAsk::Recalls {
             holder: self.holder,
             returned: self.returned,
@@ -60,9 +69,11 @@ impl World {
             kept.listening.remove(&group);
             return;
         }
+        let may_renew = returned == 0 && self.plan.renews_leases();
         let recalls = Recalls {
             holder: kept.holder,
             returned,
+            renewed: kept.next_renewal((group, groups), may_renew, now),
         };
         let ask = of_lane.ask(group, What::Recalls(recalls));
         let question = self.question(Owner::Listener(lane, group), *ask, true);
@@ -85,7 +96,11 @@ impl World {
             kept.listening.remove(&group);
             return Ok(());
         };
-        let wanted = decode(&reply).first().copied().unwrap_or(0);
+        let mut wanted = decode(&reply).first().copied().unwrap_or(0);
+        if kept.note_renewal((group, self.plan.groups), wanted) {
+            self.totals.add("leases renewed", u64::from(wanted > 0));
+            wanted = 0;
+        }
         let used = wanted > 0 && kept.recall(wanted);
         kept.listening.insert(group, (0, wanted as i64));
         self.totals.add("kept rows recalled", u64::from(used));

@@ -16,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 41] = [
+const EXPECTED: [&str; 42] = [
     "acknowledged",
     "conflicts",
     "deadlocks broken",
@@ -56,6 +56,7 @@ const EXPECTED: [&str; 41] = [
     "retries",
     "snapshot reads",
     "snapshots installed",
+    "statements forwarded",
     "statements on threads",
     "statements timed out",
 ];
@@ -267,6 +268,7 @@ fn plan_for(bug: InjectedBug) -> fn(u64) -> Plan {
         | InjectedBug::RollbackBeforeDecided
         | InjectedBug::LateStepTaken
         | InjectedBug::LeaseNotAwaited
+        | InjectedBug::RenewalForgotten
         | InjectedBug::LeaderStays
         | InjectedBug::RangeNotLocked
         | InjectedBug::EmptyVoter

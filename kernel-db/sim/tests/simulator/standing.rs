@@ -5,6 +5,7 @@
 //! grow from result to result. A run comes to rest only when both have seen the last message.
 //!
 //! Clients lose their connections, and leave registrations behind that go on using their credits.
+//! They release the stored responses of the results that they have.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,6 +91,7 @@ struct Registration {
     next: u64,
     /// `None`: it ends with its first result.
     credit_end: Option<Arc<AtomicU64>>,
+    awaited: Arc<AtomicU64>,
     cancel: Arc<AtomicBool>,
 }
 
@@ -219,6 +221,7 @@ impl World {
         let Some(end) = registration.credit_end.as_ref().filter(is_due) else {
             return Ok(());
         };
+        registration.awaited.store(next, Ordering::Relaxed);
         end.store(next + CREDITS, Ordering::Relaxed);
         self.input(leader, group, Input::Resume { id })
     }
@@ -233,12 +236,14 @@ impl World {
         } else {
             Work::Count
         };
+        let awaited = Arc::new(AtomicU64::new(next));
         let standing = Standing {
             txn: Arc::new(work),
             has_rows: |reply| !reply.is_empty(),
             session: FIRST_SESSION + index as u128,
             first: next,
             credit_end: credit_end.clone(),
+            awaited: Arc::clone(&awaited),
             last: (subscriber.last).map(|last| Standing::digest(&encode(&[last]))),
             finishes: false,
         };
@@ -247,6 +252,7 @@ impl World {
             node: (node, self.term_at(node, group)),
             next,
             credit_end,
+            awaited,
             cancel: Arc::default(),
         };
         let mut request = self.request_of(Task::Stand(Arc::new(standing)));

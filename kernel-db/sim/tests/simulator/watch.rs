@@ -109,7 +109,7 @@ impl Watch {
     fn promise(&self, group: u32, machine: &Machine, message: &Message) -> Result<(), String> {
         match message.get_msg_type() {
             MessageType::MsgRequestVoteResponse if !message.reject => {
-                let held = machine.log.synced_hard_state(group);
+                let held = machine.log.inner().synced_hard_state(group);
                 let kept = held.term == message.term && held.vote == message.to;
                 // A later term's vote, or what the node has learned since, says as much.
                 if kept || held.term > message.term {
@@ -126,7 +126,11 @@ impl Watch {
             MessageType::MsgAppendResponse if !message.reject => {
                 let index = message.index;
                 let (first, _, _) = machine.log.load(group).map_err(|e| e.to_string())?;
-                let held = machine.log.term_of(group, index, self.fsync).is_some();
+                let held = machine
+                    .log
+                    .inner()
+                    .term_of(group, index, self.fsync)
+                    .is_some();
                 // A checkpoint that is installed holds it too.
                 let durable = machine.member(group).state().durable_index();
                 if held || index < first || index <= durable {
@@ -184,7 +188,7 @@ impl Watch {
         for entry in &job.entries {
             let (index, this) = (entry.index, (entry.term, xxh3_64(&entry.data)));
             // I9: committed and persisted here.
-            let held = machine.log.term_of(group, index, self.fsync);
+            let held = machine.log.inner().term_of(group, index, self.fsync);
             if held != Some(entry.term) {
                 return Err(format!("I9: entry {index} is applied, on disk is {held:?}"));
             }

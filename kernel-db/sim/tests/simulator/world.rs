@@ -147,7 +147,7 @@ impl Node {
     pub fn new(plan: &Plan, node: u64, seed: u64, rng: &mut Rng) -> Result<Self, Error> {
         let configs = (1..=plan.all_groups()).map(|group| plan.config(node, group, seed));
         Ok(Self {
-            machine: Machine::new(configs.collect(), plan.durability)?,
+            machine: Machine::new(configs.collect(), plan.durability, plan.log()?)?,
             paused_until: 0,
             slow_until: 0,
             disk_fails: false,

@@ -124,16 +124,26 @@ impl Change<'_> {
         catalog: &Catalog,
         edit: impl FnOnce(&mut Change<'_>) -> Result<()>,
     ) -> Result<Catalog> {
+        Change::apart(catalog, &mut NoStore, &mut exec::detached_env(), edit)
+    }
+
+    /// As `detached`, over the rows of `store`.
+    pub(super) fn apart(
+        catalog: &Catalog,
+        store: &mut dyn Store,
+        env: &mut TxnEnv,
+        edit: impl FnOnce(&mut Change<'_>) -> Result<()>,
+    ) -> Result<Catalog> {
         // No stored object has an id this high.
         let mut catalog = catalog.clone();
         catalog.next_id = u32::MAX - 1024;
         let mut change = Change {
             access: &mut SchemaAccess::single_user(catalog.next_id),
             catalog,
-            env: &mut exec::detached_env(),
+            env,
             state: &mut TxnState::default(),
             kept_until_us: None,
-            store: &mut NoStore,
+            store,
             system: None,
             params: (&ParamScope::default(), &[]),
             notices: Vec::new(),

@@ -12,6 +12,7 @@ mod dependents;
 mod enums;
 mod erase;
 mod erase_restored;
+mod erase_snapshot;
 mod function;
 mod lock_table;
 mod namespace;

@@ -53,6 +53,7 @@ mod explain;
 pub mod extensions;
 pub mod fingerprint;
 pub mod functions;
+pub mod literals;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;

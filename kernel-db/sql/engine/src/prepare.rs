@@ -18,6 +18,7 @@ use super::exec::{self, Done, ExecCtx, Notice, StatementResult, SystemTables};
 use super::extensions::{DdlPlan, SchemaChange};
 use super::plan::{Expr, Origin, Plan, Routing, Tables};
 use super::{DataType, Value};
+use crate::settings::Moment;
 use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
@@ -270,9 +271,9 @@ impl Prepared {
         self.routing.may_leave()
     }
 
-    /// The commit stamp (microseconds since the epoch) that AS OF SYSTEM TIME means when it is `wall_us`; none if the statement
+    /// The moment that AS OF SYSTEM TIME means when it is `wall_us`; none if the statement
     /// reads what is current. Errors: no time (22023, 22007).
-    pub fn read_time(&self, params: &[Value], wall_us: i64) -> Result<Option<u64>> {
+    pub fn read_time(&self, params: &[Value], wall_us: i64) -> Result<Option<Moment>> {
         let as_of = self.as_of.as_ref();
         as_of
             .map(|e| super::bind::stamp(e, params, wall_us))

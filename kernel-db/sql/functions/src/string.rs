@@ -274,7 +274,8 @@ fn rpad(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// concat(any...): NULLs are skipped.
 fn concat(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let mut out = String::new();
+    // Most results fit, and so need no second allocation.
+    let mut out = String::with_capacity(64);
     for arg in args {
         text::write_text(arg, &mut out);
         check_size(out.len())?;

@@ -16,7 +16,7 @@ use kernel_base::transaction::{
     Budget, JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, StoreKind, Transaction,
     TxnEnv,
 };
-use kernel_base::{Error, Result};
+use kernel_base::{Error, Result, head};
 
 pub struct Database {
     pub system: Memory,
@@ -114,6 +114,17 @@ pub struct Memory {
     pub scanned: usize,
     /// Statements run in the general executor, even if they have a compiled form.
     pub interprets: bool,
+    accepts_heads: bool,
+}
+
+impl Memory {
+    /// A node has heads only of large rows. Here all rows have one, so that every test meets them.
+    fn read(&self, row: &Bytes) -> Bytes {
+        if self.accepts_heads {
+            return head::encode(0, &row[..row.len().min(head::BYTES)]);
+        }
+        row.clone()
+    }
 }
 
 impl RowStore for Memory {
@@ -126,7 +137,7 @@ impl RowStore for Memory {
     }
 
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
-        Ok(self.rows.get(key).cloned())
+        Ok(self.rows.get(key).map(|row| self.read(row)))
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -134,7 +145,7 @@ impl RowStore for Memory {
         let range = self
             .rows
             .range::<[u8], _>((Bound::Included(scan.from), Bound::Excluded(scan.to)));
-        let copy = |(k, v): (&Bytes, &Bytes)| (k.clone(), v.clone());
+        let copy = |(k, v): (&Bytes, &Bytes)| (k.clone(), self.read(v));
         let before = out.len();
         match scan.reverse {
             true => out.extend(range.rev().take(scan.limit).map(copy)),
@@ -142,6 +153,14 @@ impl RowStore for Memory {
         }
         self.scanned += out.len() - before;
         Ok(())
+    }
+
+    fn accept_heads(&mut self, accepts: bool) {
+        self.accepts_heads = accepts;
+    }
+
+    fn allows_blind_writes(&self) -> bool {
+        true
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {

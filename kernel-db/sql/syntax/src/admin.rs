@@ -8,7 +8,7 @@ use kernel_sql_types::admin::Step;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admin {
-    /// A step of a backup, a restore, a purge or a check.
+    /// A step of a backup, a restore, a snapshot, a purge or a check.
     Step(Step),
     Repartition(Repartition),
 }
@@ -31,7 +31,7 @@ const REPARTITION: [(&str, Repartition); 3] = [
 pub(crate) fn parse(first: &str, words: &mut Words<'_>) -> Option<Admin> {
     if !matches!(
         first,
-        "BACKUP" | "CHECK" | "PURGE" | "REPARTITION" | "RESTORE"
+        "BACKUP" | "CHECK" | "PURGE" | "REPARTITION" | "RESTORE" | "SNAPSHOT"
     ) {
         return None;
     }

@@ -31,11 +31,16 @@ pub fn statements(text: &str) -> Vec<(usize, &str)> {
 }
 
 /// End of the white space or comment at `at`, if there is one. An unclosed comment is a token.
+#[inline]
 pub fn blank(text: &str, at: usize) -> Option<usize> {
-    let rest = &text.as_bytes()[at..];
-    if rest.first().is_some_and(u8::is_ascii_whitespace) {
-        return Some(at + 1);
+    match text.as_bytes().get(at)? {
+        b'-' | b'/' => comment(text, at),
+        byte => byte.is_ascii_whitespace().then_some(at + 1),
     }
+}
+
+fn comment(text: &str, at: usize) -> Option<usize> {
+    let rest = &text.as_bytes()[at..];
     if rest.starts_with(b"--") {
         return Some(
             rest.iter()
@@ -86,7 +91,7 @@ pub fn token(text: &str, at: usize) -> usize {
     }
 }
 
-fn word(byte: u8) -> bool {
+pub(crate) fn word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
 }
 

@@ -17,6 +17,7 @@ pub mod clauses;
 pub mod ddl;
 mod dialect;
 pub mod lexer;
+pub mod literals;
 mod long_chains;
 mod names;
 mod operand;

@@ -2,7 +2,7 @@
 //! DEALLOCATE, LISTEN, UNLISTEN, and those of [`crate::transaction`].
 
 use crate::transaction::{self, Modes, TransactionCommand};
-use crate::words::{Words, end, syntax};
+use crate::words::{Words, end, string_value, syntax};
 use kernel_base::error::Result;
 
 /// A statement about the connection.
@@ -258,7 +258,7 @@ fn unquoted(word: &str) -> String {
     }
     match word.strip_prefix('\'').and_then(|w| w.strip_suffix('\'')) {
         Some(inner) => inner.replace("''", "'"),
-        None => word.to_owned(),
+        None => string_value(word).unwrap_or_else(|| word.to_owned()),
     }
 }
 

@@ -21,13 +21,19 @@ const SCHEMA: &str = "
     ALTER TABLE altered DROP gone, ADD a int2 CHECK (a < 5), ADD b int NOT NULL DEFAULT 1, ADD t text;
     CREATE TABLE short (k int, j int8, b int NOT NULL, PRIMARY KEY (k, j));
     INSERT INTO short VALUES (1, 1, 1), (1, 2, 2);
-    ALTER TABLE short ADD a int2 CHECK (a < 5), ADD t text";
+    ALTER TABLE short ADD a int2 CHECK (a < 5), ADD t text;
+    CREATE FUNCTION mixed(low int, high int) RETURNS TABLE (a int, b text) LANGUAGE plpgsql AS $$ BEGIN
+        RETURN NEXT;
+        RETURN QUERY SELECT n, 'n' || n FROM generate_series(low, high) n;
+        a := high;
+        RETURN NEXT;
+    END $$";
 const TABLES: [&str; 5] = ["plain", "indexed", "child", "altered", "short"];
 const NEW_ROW: &str =
     "INSERT INTO @ AS x (k, j, a, b, t) VALUES (1, $1::int, $2::int, $3::int, 'v' || $2)";
 
 /// `@` is a table. Each statement takes three integers.
-const STATEMENTS: [&str; 16] = [
+const STATEMENTS: [&str; 28] = [
     "{new}",
     "{new} RETURNING *",
     "{new} ON CONFLICT DO NOTHING RETURNING j",
@@ -44,6 +50,18 @@ const STATEMENTS: [&str; 16] = [
     "SELECT (SELECT j FROM @ WHERE k = 1 AND b = $1::int), EXISTS (SELECT FROM @ WHERE k = $2::int AND a = $3::int)",
     "SELECT FROM @ WHERE k = 1 AND j = ANY (ARRAY[$1::int, $2::int, $3::int])",
     "SELECT n * 2147483647 FROM generate_series($1::int, $2::int) n LIMIT $3::int",
+    "INSERT INTO @ (k, j, a, b) VALUES (1, $1::int, $2::int, 1), (1, $3::int, 0, 2) RETURNING j",
+    "INSERT INTO @ (k, j, a, b) SELECT 1, n, n - $3::int, 1 FROM generate_series($1::int, $2::int) n",
+    "INSERT INTO @ (k, j, b, t) SELECT 1, $1::int + n, 0, t FROM unnest(ARRAY[$2::int, $3::int]) WITH ORDINALITY u (t, n) ON CONFLICT DO NOTHING RETURNING *",
+    "INSERT INTO @ (k, j, b) SELECT k, j + $1::int, $2::int FROM @ WHERE k = 1 ORDER BY a DESC LIMIT $3::int",
+    "INSERT INTO @ (k, j, b) SELECT 1, max(j) + $1::int, $2::int FROM @ WHERE k = 1 AND b <> $3::int",
+    "SELECT j FROM @ WHERE k = 1 AND b >= $1::int ORDER BY b % $2::int DESC, a NULLS FIRST LIMIT $3::int",
+    "SELECT n % 3, n FROM generate_series($1::int, 200) n ORDER BY 1, n * $2::int % 7 LIMIT $3::int * 40",
+    "SELECT (SELECT j FROM @ WHERE k = 1 AND b <> $1::int ORDER BY a + $2::int LIMIT $3::int)",
+    "SELECT * FROM mixed($1::int, $2::int + $3::int)",
+    "SELECT b, a FROM mixed($1::int, $2::int) WHERE a > $3::int",
+    "SELECT * FROM mixed($1::int, $2::int) LIMIT $3::int",
+    "SELECT * FROM unnest((ARRAY[1, 2, 3, 4])[$1::int:$2::int], ARRAY[$3::int])",
 ];
 
 fn text(statement: usize, table: usize) -> String {

@@ -8,6 +8,7 @@ mod executors;
 mod explain;
 mod functions;
 mod limits;
+mod literals;
 mod lookups;
 mod origins;
 mod plans;

@@ -1,7 +1,5 @@
 //! PostgreSQL's text representation of values, in and out.
 
-use std::fmt::Write;
-
 use super::types::temporal;
 use super::{DataType, Value, array, numeric};
 use kernel_base::error::{Error, Result};
@@ -59,8 +57,27 @@ pub fn write_text(value: &Value, out: &mut String) {
 }
 
 fn write_int(value: i64, out: &mut String) {
-    // Writing to a String cannot fail.
-    let _ = write!(out, "{value}");
+    let mut buffer = [0; 20];
+    out.extend(
+        int_digits(value, &mut buffer)
+            .iter()
+            .map(|byte| char::from(*byte)),
+    );
+}
+
+/// The sign and the digits of an integer. This takes a fraction of the time of `Display`.
+pub fn int_digits(value: i64, buffer: &mut [u8; 20]) -> &[u8] {
+    let (mut rest, mut start) = (value.unsigned_abs(), buffer.len());
+    while rest > 0 || start == buffer.len() {
+        start -= 1;
+        buffer[start] = b'0' + (rest % 10) as u8;
+        rest /= 10;
+    }
+    if value < 0 {
+        start -= 1;
+        buffer[start] = b'-';
+    }
+    &buffer[start..]
 }
 
 pub fn write_hex(bytes: &[u8], out: &mut String) {

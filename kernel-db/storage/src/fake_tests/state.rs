@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -26,6 +28,9 @@ enum StateStep {
     Restart,
     Crash,
     DropHistory(u8),
+    /// Protocol 14 becomes active.
+    Upgrade,
+    Reclaim,
 }
 
 fn state_step() -> impl Strategy<Value = StateStep> {
@@ -37,6 +42,8 @@ fn state_step() -> impl Strategy<Value = StateStep> {
         1 => (0..12u8, 0..12u8).prop_map(|(from, to)| StateStep::DropRange(from, to)),
         1 => (0..4u8).prop_map(StateStep::EvictSession),
         2 => Just(StateStep::Flush),
+        2 => Just(StateStep::Upgrade),
+        1 => Just(StateStep::Reclaim),
         1 => Just(StateStep::Restart),
         1 => Just(StateStep::Crash),
         1 => (0..30u8).prop_map(StateStep::DropHistory),
@@ -49,6 +56,7 @@ fn key(number: u8) -> Bytes {
 
 struct StateStores {
     shared: RocksShared,
+    protocol: Arc<AtomicU32>,
     files: bool,
     dir: tempfile::TempDir,
     runs: u32,
@@ -60,13 +68,15 @@ struct StateStores {
 impl StateStores {
     /// `files`: each spill of the real store is a file.
     fn new(files: bool) -> Self {
-        let shared = RocksShared::new(8 << 20, 4 << 20);
+        let protocol = Arc::default();
+        let shared = RocksShared::new(8 << 20, 4 << 20).with_protocol(Arc::clone(&protocol));
         let mut stores = Self {
             shared: if files {
                 shared.with_files_only()
             } else {
                 shared
             },
+            protocol,
             files,
             dir: tempfile::tempdir().unwrap(),
             runs: 0,
@@ -163,6 +173,11 @@ impl StateStores {
             StateStep::Flush => {
                 self.real.as_ref().unwrap().flush().unwrap();
                 self.fake.flush().unwrap();
+            }
+            StateStep::Upgrade => self.protocol.store(14, Ordering::SeqCst),
+            StateStep::Reclaim => {
+                self.real.as_ref().unwrap().reclaim().unwrap();
+                self.step(&StateStep::Flush);
             }
             StateStep::Restart => {
                 drop(self.real.take());
@@ -288,16 +303,18 @@ fn batched(
     Ok(all)
 }
 
-/// What stopped being current after `ts`, asked for in small pieces.
+/// The versions of `ts` that have ended since, asked for in small pieces.
 pub(crate) fn ended(store: &dyn StateSnapshot, ts: u64) -> kernel_base::error::Result<Vec<Ended>> {
-    let mut all: Vec<Ended> = Vec::new();
+    let (mut all, mut place): (Vec<Ended>, Option<(u64, Bytes)>) = (Vec::new(), None);
     loop {
-        let (before, last) = (all.len(), all.last().cloned());
-        let after = last.as_ref().map(|last| (last.end, &last.key[..]));
-        store.ended_after(ts, after, 3, &mut all)?;
+        let (before, after) = (all.len(), place.as_ref().map(|(end, key)| (*end, &key[..])));
+        let order = store.ended_after(ts, after, 3, &mut all)?;
         if all.len() < before + 3 {
+            all.retain(|version| version.row.ts <= ts);
+            all.sort_by(|a, b| a.key.cmp(&b.key));
             return Ok(all);
         }
+        place = all.last().map(|last| order.place_after(ts, last));
     }
 }
 
@@ -308,7 +325,10 @@ fn to_ops(changes: &[(u8, Option<u8>)], present: &mut BTreeSet<Bytes>) -> Vec<Op
     let op = |&(number, value): &(u8, Option<u8>)| match value {
         Some(value) => Op::Put {
             key: key(number),
-            value: Bytes::from(vec![value; usize::from(value % 5)]),
+            value: Bytes::from(vec![
+                value % 200;
+                [0, 1, 2, 3, 700, 1500][usize::from(value % 6)]
+            ]),
             fresh: present.insert(key(number)),
         },
         None => {
@@ -320,7 +340,7 @@ fn to_ops(changes: &[(u8, Option<u8>)], present: &mut BTreeSet<Bytes>) -> Vec<Op
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 30, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
     #[test]
     fn state_store_and_fake_agree(

@@ -4,16 +4,14 @@
 //! recent changes is held for short pieces only.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
 
 use super::RocksState;
+use super::amended::Amendments;
 use super::keys::{be_u64, current_bounds, rocks_error};
 use super::past::AsOf;
+use super::reference::{head_of, is_reference};
 use super::rows::page_bounds;
 use crate::gaps::successor;
-use crate::state::Versioned;
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 
@@ -36,8 +34,18 @@ impl RocksState {
         let end = resume.clone().unwrap_or_else(|| to.to_vec());
         let as_of = AsOf::new(from, &end, ts, false, limit).within(BATCH_BYTES);
         let (past, last) = self.replaced(as_of)?;
-        if !past.is_empty() {
-            merge(batch, &past, last.as_deref());
+        let end = last.as_deref().map_or(end, successor);
+        let mut changes = Amendments::new();
+        for mut past in past {
+            match shortened(batch, &past.row.value) {
+                Some(short) => past.row.value = past.row.value.slice_ref(short),
+                None => self.values.resolve(&mut past.row.value)?,
+            }
+            changes.insert(past.key, Some(past.row.value));
+        }
+        changes.append(&mut self.amendments(ts, from, &end)?);
+        if !changes.is_empty() {
+            merge(batch, &changes, &end);
         }
         Ok(last.map(|last| successor(&last)).or(resume))
     }
@@ -103,13 +111,13 @@ impl RocksState {
             if order.is_ge() {
                 let row = slot.and_then(|(_, slot)| slot.row.as_ref());
                 if let Some(row) = row.filter(|row| row.ts <= ts) {
-                    batch.push(key, &row.value);
+                    self.push(batch, key, &row.value)?;
                 }
                 (slot, *was_stored) = (slots.next(), false);
             } else if let Some((_, row)) = head
                 && be_u64(row, 0)? <= ts
             {
-                batch.push(key, &row[8..]);
+                self.push(batch, key, &row[8..])?;
             }
             left -= 1;
             if left == 0 || batch.bytes() >= BATCH_BYTES {
@@ -121,23 +129,42 @@ impl RocksState {
             }
         }
     }
+
+    #[inline]
+    fn push(&self, batch: &mut RowBatch, key: &[u8], stored: &[u8]) -> Result<()> {
+        if !is_reference(stored) {
+            batch.push(key, stored);
+        } else if let Some(short) = shortened(batch, stored) {
+            batch.push(key, short);
+        } else {
+            batch.push(key, &self.values.load(stored)?);
+        }
+        Ok(())
+    }
 }
 
-/// Adds old versions to a batch, and cuts the batch after `last`.
-fn merge(batch: &mut RowBatch, past: &BTreeMap<Bytes, Versioned>, last: Option<&[u8]>) {
-    let current = std::mem::take(batch);
-    let mut past = past.iter().peekable();
-    for (key, value) in current.rows() {
-        if last.is_some_and(|last| key > last) {
-            break;
+/// The first bytes of the value that `stored` refers to, if they are enough for the batch's reader.
+fn shortened<'s>(batch: &RowBatch, stored: &'s [u8]) -> Option<&'s [u8]> {
+    let ((_, first_bytes), shorten) = (head_of(stored)?, batch.shorten.as_ref()?);
+    first_bytes.get(..shorten(first_bytes)?)
+}
+
+/// Lays old versions and amendments over a batch, and cuts the batch before `end`.
+fn merge(batch: &mut RowBatch, changes: &Amendments, end: &[u8]) {
+    let mut current = std::mem::take(batch);
+    batch.shorten = current.shorten.take();
+    let mut changes = changes.iter().peekable();
+    for (key, value) in current.rows().take_while(|(key, _)| *key < end) {
+        let mut is_replaced = false;
+        while let Some((changed, value)) = changes.next_if(|(changed, _)| changed[..] <= *key) {
+            value.iter().for_each(|value| batch.push(changed, value));
+            is_replaced = changed[..] == *key;
         }
-        // A version that ended during the read is in both.
-        while let Some((old, row)) = past.next_if(|(old, _)| old[..] <= *key) {
-            if old[..] < *key {
-                batch.push(old, &row.value);
-            }
+        if !is_replaced {
+            batch.push(key, value);
         }
-        batch.push(key, value);
     }
-    past.for_each(|(old, row)| batch.push(old, &row.value));
+    for (changed, value) in changes {
+        value.iter().for_each(|value| batch.push(changed, value));
+    }
 }

@@ -1,6 +1,7 @@
 //! Whole copies of a RocksDB state store: made, looked into, and read through.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
@@ -8,6 +9,8 @@ use rocksdb::{DB, IteratorMode, Options, ReadOptions, WriteBatch};
 
 use super::RocksState;
 use super::keys::{MEMBERS, read_meta, rocks_error};
+use super::sweep::each_reference;
+use super::values::Values;
 use super::write::write;
 use crate::state::{StateMeta, StateStore};
 use kernel_base::error::Result;
@@ -20,9 +23,13 @@ impl RocksState {
 
     /// Flushes, and makes a copy in `to`, which must not exist: hard links where the file system has them.
     pub(crate) fn copy_to(&self, to: &Path) -> Result<()> {
+        let _no_sweep = self.sweeps.exclude();
         self.flush()?;
         let checkpoint = Checkpoint::new(&self.db).map_err(rocks_error)?;
-        checkpoint.create_checkpoint(to).map_err(rocks_error)
+        checkpoint.create_checkpoint(to).map_err(rocks_error)?;
+        // Afterwards, so that every reference has its segment. One that still grows is sent up to
+        // the length in the manifest.
+        self.values.files.link_all(to)
     }
 
     /// What a copy says about itself.
@@ -40,7 +47,8 @@ impl RocksState {
         for row in db.iterator_opt(IteratorMode::Start, options) {
             row.map_err(rocks_error)?;
         }
-        Ok(())
+        let values = Values::open(path, Arc::default(), Arc::default())?;
+        each_reference(&db, |reference, _| values.load(reference).map(drop))
     }
 
     /// Members of the group, for a state that knows none itself: durable when this returns.

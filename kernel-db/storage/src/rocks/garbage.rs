@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use rocksdb::{DB, ReadOptions};
 
-use super::keys::{HISTORY, PAGE, current_key, history_key, rocks_error};
+use super::keys::{HISTORY, PAGE, RUN, current_key, history_key, rocks_error};
 use super::shared::BLOB_BYTES_MIN;
 use crate::recent::Superseded;
 use crate::state::{AppliedEntry, Op};
@@ -97,7 +97,7 @@ impl Estimate {
                     history_after(space, watermark),
                 )
             };
-            ranges.extend([HISTORY, PAGE].map(range));
+            ranges.extend([HISTORY, PAGE, RUN].map(range));
         }
         ranges
     }

@@ -1,7 +1,7 @@
-//! The history in RocksDB: versions that stopped being current, in pages of many.
+//! The history as release ee1f47e2 reads it: in order of time, in pages of many versions.
 //!
-//! RocksDB's work, when it writes a file and each time that it merges it, goes by records more than by bytes; and the history has as many
-//! versions as rows were changed. Versions are only ever read in a walk by time, so they need no records of their own.
+//! A store writes it until protocol 14 is active, and reads it until it has expired. A read has to
+//! walk all of it from its time on.
 //!
 //! A page is stored under the place (end and key) of its last version. What holds: pages are sorted and do
 //! not overlap, so that a seek finds the first that counts. A version that would break this (a transaction that is settled late), a
@@ -14,7 +14,6 @@ use super::keys::{HISTORY, PAGE, be_u64, corrupt, decode_row, history_key, rocks
 use super::shared::BLOB_BYTES_MIN;
 use super::write::{Record, fill_row};
 use crate::recent::Past;
-use crate::state::Ended;
 use kernel_base::error::Result;
 
 /// Less than a value that gets a file of its own.
@@ -72,6 +71,13 @@ fn last_paged(db: &DB) -> Result<(u64, Bytes)> {
     }
 }
 
+pub(super) fn is_empty(db: &DB) -> Result<bool> {
+    let mut records = super::runs::pages(db, vec![HISTORY], vec![PAGE + 1]);
+    records.seek_to_first();
+    records.status().map_err(rocks_error)?;
+    Ok(!records.valid())
+}
+
 /// Records of `space` from one place on, and before another one.
 fn bounds<'p>(space: u8, from: Place<'p>, to: Option<Place<'p>>) -> ReadOptions {
     let key = |(end, key)| history_key(space, end, key);
@@ -121,8 +127,8 @@ impl<'a> Stored<'a> {
         Ok(Self { end, key, row })
     }
 
-    pub(crate) fn decode(self) -> Result<Ended> {
-        Ok(Ended {
+    pub(crate) fn decode(self) -> Result<Past> {
+        Ok(Past {
             end: self.end,
             key: Bytes::copy_from_slice(self.key),
             row: decode_row(self.row)?,

@@ -1,7 +1,7 @@
 //! Keys and records of the state store in RocksDB.
 //!
-//! Key spaces by first byte: `m` meta, `c` current rows (`c key -> ts value`), `h` history (`h end_ts key -> start_ts value`),
-//! `i` pages of history (`rocks/history.rs`), `n` the newest request of each session (`n session -> number`), `s` session replies
+//! Key spaces by first byte: `m` meta, `c` current rows (`c key -> ts value`), `v` history (`rocks/runs.rs`),
+//! `h` and `i` history from before protocol 14 (`rocks/history.rs`), `n` the newest request of each session (`n session -> number`), `s` session replies
 //! (`s session place -> number reply`), `e` evicted sessions.
 
 use bytes::Bytes;
@@ -16,6 +16,10 @@ pub(crate) const WATERMARK: &[u8] = b"mw";
 pub(crate) const MEMBERS: &[u8] = b"mc";
 /// There if history was forgotten as it came: some of it may be missing up to the last timestamp.
 pub(crate) const FORGETFUL: &[u8] = b"mf";
+/// The pins that this replica can serve.
+pub(crate) const PINS: &[u8] = b"mp";
+/// There once no current row holds a large value itself.
+pub(crate) const MIGRATED: &[u8] = b"mv";
 pub(crate) const CURRENT: u8 = b'c';
 pub(crate) const HISTORY: u8 = b'h';
 pub(crate) const PAGE: u8 = b'i';
@@ -23,6 +27,7 @@ pub(crate) const PAGE: u8 = b'i';
 pub(crate) const NEWEST: &[u8] = b"n";
 pub(crate) const SESSION: u8 = b's';
 pub(crate) const EVICTED: u8 = b'e';
+pub(crate) const RUN: u8 = b'v';
 
 pub(crate) fn current_bounds(from: &[u8], to: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();

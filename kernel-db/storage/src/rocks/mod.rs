@@ -10,64 +10,73 @@
 //! Memory: up to `RECENT_BYTES_MAX` per partition and `buffer_bytes` over all partitions of the node (and
 //! `RECENT_BYTES_MIN` per partition beyond that), plus one `apply` call each.
 //!
-//! Left out on purpose: snapshot objects (reads take a timestamp instead) and an index of history by key: a read at `ts`
-//! walks what stopped being current since, which is short for the fresh snapshots that statements use.
+//! Reads take a timestamp, so there are no snapshot objects. `runs.rs` has the old versions, `expiry.rs`
+//! their end, and `values.rs` the large values.
 
+mod amended;
+mod apply;
 mod batch;
 mod copy;
+mod expiry;
 mod garbage;
 mod history;
 mod keys;
 mod past;
+#[cfg(test)]
+mod pin_tests;
 mod purge;
 mod reclaim;
 #[cfg(test)]
 mod reclaim_tests;
+pub(crate) mod reference;
 mod rows;
+mod runs;
 mod sessions;
 mod shared;
 pub(crate) mod sizes;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod torn_blobs;
+mod values;
 pub(crate) mod write;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 use rocksdb::{DB, ReadOptions, ReadTier, WriteBatch};
 
-use self::history::delete_history;
+use self::expiry::Retention;
 use self::keys::{
     FORGETFUL, META, WATERMARK, be_u64, current_bounds, decode_meta, evicted_key, read_meta,
     rocks_error, session_key,
 };
-use self::past::AsOf;
 use self::reclaim::Reclaim;
-use self::rows::{Merged, ended, read_row, read_rows, scan};
+use self::reference::{is_reference, value_len};
+use self::rows::{Merged, scan};
 use self::sessions::{complete_newest, note, read_newest};
-use self::shared::BLOB_BYTES_MIN;
 pub use self::shared::RocksShared;
-use self::write::{apply_rare, is_rare, spill_as_batch, spill_as_file, write};
+use self::sweep::Sweeps;
+use self::values::Values;
+use self::write::write;
 use crate::format::{Identity, open_directory};
-use crate::gaps::Gaps;
 use crate::recent::Recent;
 use crate::state::{
-    AppliedEntry, Ended, Op, SESSION_RING, StateMeta, StateSnapshot, StateStore, Versioned,
-    has_history,
+    AppliedEntry, Ended, Order, Reading, SESSION_RING, StateMeta, StateSnapshot, StateStore,
+    Versioned,
 };
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
+use kernel_base::transaction::Scan;
 
 /// Memory of one partition's recent changes: past it they are spilled. A larger one spares more rewrites of hot rows, and
 /// makes the log that a restart replays longer.
 const RECENT_BYTES_MAX: usize = 32 << 20;
-/// While all partitions together are over their bound, those with more than this spill.
-const RECENT_BYTES_MIN: usize = 1 << 20;
-/// Changes written under one lock of the recent ones, which readers on the event loop may wait for.
-const LOCK_OPS: usize = 16;
+
+/// `scan_whole` reads at most this much from segments. Its caller may need none of those values.
+const LOADED_BYTES_MAX: usize = 256 << 10;
 
 /// See the module's description. Locks are taken in the order of the fields.
 pub struct RocksState {
@@ -92,6 +101,13 @@ pub struct RocksState {
     forgetful: AtomicBool,
     /// The last timestamp whose changes left no history.
     forgotten: AtomicU64,
+    /// RocksDB may hold history in the format of `history.rs`.
+    has_time_ordered: AtomicBool,
+    /// False if RocksDB holds no amendment. Raised before a write.
+    has_amendments: AtomicBool,
+    retention: Retention,
+    values: Values,
+    sweeps: Sweeps,
     reclaim: Reclaim,
     unflushed: Mutex<sizes::Unflushed>,
 }
@@ -137,6 +153,11 @@ impl RocksState {
         let state = Self {
             path: path.to_path_buf(),
             purged_ts: AtomicU64::new(purge::read_purge_watermark(&db)?),
+            has_time_ordered: AtomicBool::new(!history::is_empty(&db)?),
+            has_amendments: AtomicBool::new(amended::has_any(&db)?),
+            retention: Retention::load(&db)?,
+            values: Values::open(path, shared.placed(), Arc::clone(&shared.loaded_bytes))?,
+            sweeps: Sweeps::new(),
             db,
             shared: shared.clone(),
             spill_path,
@@ -155,60 +176,14 @@ impl RocksState {
             reclaim: Reclaim::new(),
             unflushed: Mutex::default(),
         };
-        if forgetful {
-            state.drop_history(last_ts)?;
+        if forgetful && !state.expire(last_ts)? {
+            state.forgotten.store(last_ts, Ordering::SeqCst);
+        } else if forgetful {
             let mut batch = WriteBatch::default();
             batch.delete(FORGETFUL);
             write(&state.db, batch)?;
         }
         Ok(state)
-    }
-
-    /// Gives the recent changes to RocksDB; they are then durable if they went as a file.
-    fn spill(&self, writer: &mut Writer) -> Result<()> {
-        if writer.broken {
-            return Err(Error::internal(
-                "the state store cannot flush after a failed apply",
-            ));
-        }
-        if !writer.forgetful && self.forgotten.load(Ordering::SeqCst) > 0 {
-            let mut batch = WriteBatch::default();
-            batch.put(FORGETFUL, []);
-            write(&self.db, batch)?;
-            (writer.forgetful, writer.unflushed) = (true, true);
-        }
-        let recent = self.read_recent();
-        let meta = self.meta();
-        self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
-        // I8: rows, history, sessions and the applied index are one atomic write.
-        // A flush gives large values files of their own at once; out of a file of all records they would be copied once more.
-        let by_flush =
-            recent.bytes() < self.shared.file_bytes_min || recent.is_of_large(BLOB_BYTES_MIN);
-        if by_flush {
-            if recent.bytes() > 0 {
-                spill_as_batch(&self.db, &recent, &meta)?;
-                self.spilled.store(meta.applied_index, Ordering::SeqCst);
-                writer.unflushed = true;
-            }
-        } else {
-            if std::mem::take(&mut writer.unflushed) {
-                self.db.flush().map_err(rocks_error)?;
-            }
-            let options = self.shared.options();
-            spill_as_file(&self.db, &options, &self.spill_path, &recent, &meta)?;
-            self.spilled.store(meta.applied_index, Ordering::SeqCst);
-        }
-        drop(recent);
-        // Freed behind the lock: readers on the event loop would wait for it.
-        let spilled = std::mem::take(&mut *self.write_recent());
-        self.reclaim.estimate().add_spill(spilled.superseded());
-        if by_flush && !spilled.growth().is_empty() {
-            let growth = spilled.growth().clone();
-            self.unflushed().push_back((meta.applied_index, growth));
-        }
-        drop(spilled);
-        self.count(writer, 0);
-        Ok(())
     }
 
     /// Keeps the sum over all partitions.
@@ -230,72 +205,9 @@ impl RocksState {
         self.watermark.load(Ordering::SeqCst).max(forgotten)
     }
 
-    fn apply_entry(&self, entry: &AppliedEntry) -> Result<()> {
-        for versions in entry.replaced.chunks(LOCK_OPS) {
-            let mut recent = self.write_recent();
-            for (key, row) in versions {
-                recent.learn(key, row);
-            }
-        }
-        let own = std::iter::once((entry.ts, &entry.ops));
-        let settled = entry
-            .sections
-            .iter()
-            .map(|section| (section.ts, &section.ops));
-        let pieces = own
-            .chain(settled)
-            .flat_map(|(ts, ops)| ops.chunks(LOCK_OPS).map(move |ops| (ts, ops)));
-        for (ts, ops) in pieces {
-            let mut unread = Vec::new();
-            let mut recent = self.write_recent();
-            // Under the lock: whoever reads next knows what is gone.
-            let history = !self.forgetful.load(Ordering::SeqCst);
-            if !history {
-                self.forgotten.fetch_max(ts, Ordering::SeqCst);
-            }
-            for op in ops {
-                let (key, value, fresh) = match op {
-                    Op::Put { key, value, fresh } => (key, Some(value), *fresh),
-                    Op::Delete { key } => (key, None, false),
-                    Op::DeleteRange { .. } => {
-                        return Err(Error::internal(
-                            "a range deletion cannot be buffered with row changes",
-                        ));
-                    }
-                };
-                let stored = match (fresh, history && has_history(key)) {
-                    (true, _) => Some(None),
-                    (false, true) => None,
-                    // That there may be one is enough.
-                    (false, false) => Some(Some(Versioned {
-                        ts,
-                        value: Bytes::new(),
-                    })),
-                };
-                if !recent.write(key, value, (ts, history), stored) {
-                    unread.push((key, value));
-                }
-            }
-            drop(recent);
-            if unread.is_empty() {
-                continue;
-            }
-            self.shared.count_lookups(unread.len());
-            // Without the lock: readers on the event loop would wait for the disk.
-            let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
-            let mut recent = self.write_recent();
-            for ((key, value), stored) in unread.into_iter().zip(stored) {
-                recent.write(key, value, (ts, history), Some(stored));
-            }
-        }
-        let mut recent = self.write_recent();
-        for record in &entry.sessions {
-            recent.keep_reply(record);
-        }
-        for &(session, below) in &entry.released {
-            recent.release(session, below);
-        }
-        Ok(())
+    /// A pin needs the old versions, whatever `StateStore::keep_history` was told.
+    fn keeps_history(&self) -> bool {
+        !self.forgetful.load(Ordering::SeqCst) || !self.retention.pins().is_empty()
     }
 
     fn lock_writer(&self) -> MutexGuard<'_, Writer> {
@@ -318,11 +230,54 @@ impl RocksState {
 
 impl StateSnapshot for RocksState {
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>> {
-        if let Some(row) = self.read_recent().get(key) {
-            return Ok(row.clone());
+        self.get_as(key, Reading::default())
+    }
+
+    fn get_as(&self, key: &[u8], reading: Reading) -> Result<Option<Versioned>> {
+        self.values.reading(|| {
+            let mut row = match reading.ts {
+                Some(ts) => self.stored_row_at(key, ts)?,
+                None => self.stored_row(key)?,
+            };
+            if let Some(row) = &mut row {
+                self.values.resolve_as(&mut row.value, reading.heads)?;
+            }
+            Ok(row)
+        })
+    }
+
+    fn get_unchanged(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+        self.values.reading(|| {
+            let mut row = self.unchanged_row(key, ts)?;
+            (row.iter_mut()).try_for_each(|row| self.values.resolve(&mut row.value))?;
+            Ok(row)
+        })
+    }
+
+    fn scan_as(
+        &self,
+        range: Scan<'_>,
+        reading: Reading,
+        out: &mut Vec<(Bytes, Versioned)>,
+    ) -> Result<()> {
+        let (keys, reverse, limit) = ((range.from, range.to), range.reverse, range.limit);
+        if range.from >= range.to || limit == 0 {
+            return Ok(());
         }
-        self.shared.count_lookups(1);
-        read_row(&self.db, key)
+        let start = out.len();
+        self.values.reading(|| {
+            out.truncate(start);
+            if let Some(ts) = reading.ts {
+                // Rows of entries that are half applied are above `ts`, what they replace is in the history.
+                out.append(&mut self.read_past(keys, reverse, limit, ts)?);
+            } else {
+                self.shared.count_lookups(1);
+                // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
+                scan(&self.db, &self.read_recent(), keys, reverse, limit, out)?;
+            }
+            let mut rows = out[start..].iter_mut();
+            rows.try_for_each(|(_, row)| self.values.resolve_as(&mut row.value, reading.heads))
+        })
     }
 
     fn scan(
@@ -333,13 +288,8 @@ impl StateSnapshot for RocksState {
         limit: usize,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()> {
-        if from >= to || limit == 0 {
-            return Ok(());
-        }
-        self.shared.count_lookups(1);
-        // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
-        let recent = self.read_recent();
-        scan(&self.db, &recent, (from, to), reverse, limit, out)
+        let range = Scan::forward(from, to, limit, None);
+        self.scan_as(Scan { reverse, ..range }, Reading::default(), out)
     }
 
     fn scan_whole(
@@ -350,26 +300,28 @@ impl StateSnapshot for RocksState {
         bytes_max: usize,
     ) -> Result<Option<Vec<(Bytes, Versioned)>>> {
         self.shared.count_lookups(1);
-        let bounds = current_bounds(from, to);
-        let recent = self.read_recent();
-        let stored = self.db.raw_iterator_opt(bounds);
-        let mut merged = Merged::start(stored, &recent, from, to, false);
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        while let Some((key, row)) = merged.next()? {
-            bytes += key.len() + row.value.len();
-            if rows.len() == rows_max || bytes > bytes_max {
-                return Ok(None);
+        self.values.reading(|| {
+            let recent = self.read_recent();
+            let stored = self.db.raw_iterator_opt(current_bounds(from, to));
+            let mut merged = Merged::start(stored, &recent, from, to, false);
+            let (mut rows, mut bytes, mut loaded) = (Vec::new(), 0, 0);
+            while let Some((key, row)) = merged.next()? {
+                bytes += key.len() + value_len(&row.value);
+                loaded += usize::from(is_reference(&row.value)) * value_len(&row.value);
+                if rows.len() == rows_max || bytes > bytes_max || loaded > LOADED_BYTES_MAX {
+                    return Ok(None);
+                }
+                rows.push((key, row));
             }
-            rows.push((key, row));
-        }
-        Ok(Some(rows))
+            drop(merged);
+            drop(recent);
+            (rows.iter_mut()).try_for_each(|(_, row)| self.values.resolve(&mut row.value))?;
+            Ok(Some(rows))
+        })
     }
 
     fn get_at(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
-        let to = [key, &[0]].concat();
-        let mut rows = Vec::new();
-        self.scan_at(key, &to, false, 1, ts, &mut rows)?;
-        Ok(rows.pop().map(|(_, row)| row))
+        self.get_as(key, Reading::at(ts, false))
     }
 
     fn scan_at(
@@ -381,11 +333,8 @@ impl StateSnapshot for RocksState {
         ts: u64,
         out: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<()> {
-        if from >= to || limit == 0 {
-            return Ok(());
-        }
-        // Rows of entries that are half applied are above `ts`, what they replace is in the history.
-        self.read_past(AsOf::new(from, to, ts, reverse, limit), out)
+        let range = Scan::forward(from, to, limit, None);
+        self.scan_as(Scan { reverse, ..range }, Reading::at(ts, false), out)
     }
 
     fn scan_batch(
@@ -396,7 +345,7 @@ impl StateSnapshot for RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        self.read_batch((from, to), limit, ts, batch)
+        (self.values).reading(|| self.read_batch((from, to), limit, ts, batch))
     }
 
     fn scan_unchanged(
@@ -407,7 +356,7 @@ impl StateSnapshot for RocksState {
         ts: u64,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
-        self.read_unchanged((from, to), limit, ts, batch)
+        (self.values).reading(|| self.read_unchanged((from, to), limit, ts, batch))
     }
 
     fn ended_after(
@@ -416,56 +365,24 @@ impl StateSnapshot for RocksState {
         after: Option<(u64, &[u8])>,
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<()> {
-        // As in `scan`.
-        let recent = self.read_recent();
-        let found = ended(&self.db, &recent, ts, after, limit)?;
-        // Behind the read: history may have been dropped meanwhile.
-        self.check_history(ts)?;
-        out.extend(found);
-        Ok(())
+    ) -> Result<Order> {
+        self.values.reading(|| {
+            let (mut found, order) = self.read_ended(ts, after, limit)?;
+            for version in &mut found {
+                match version.row.ts <= ts {
+                    true => self.values.resolve(&mut version.row.value)?,
+                    false => version.row.value.clear(),
+                }
+            }
+            out.append(&mut found);
+            Ok(order)
+        })
     }
 }
 
 impl StateStore for RocksState {
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()> {
-        let mut writer = self.lock_writer();
-        let mut meta = self.meta();
-        let start = meta.applied_index;
-        let new: Vec<&AppliedEntry> = entries.iter().filter(|e| e.index > start).collect();
-        for entry in &new {
-            meta.advance(entry);
-        }
-        if new.iter().any(|entry| is_rare(entry)) {
-            self.spill(&mut writer)?;
-            self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
-            self.raise_purge_watermark(&new)?;
-            apply_rare(&self.db, &new, &meta)?;
-            self.reclaim.estimate().add_entries(&new);
-            // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.
-            *self.write_recent().gaps() = Gaps::default();
-            self.spilled.store(meta.applied_index, Ordering::SeqCst);
-            writer.unflushed = true;
-            *self.lock_meta() = meta;
-            return Ok(());
-        }
-        // Until the applied index is there too: I8.
-        writer.broken = true;
-        for entry in &new {
-            self.apply_entry(entry)?;
-        }
-        *self.lock_meta() = meta;
-        writer.broken = false;
-        let own = self.read_recent().bytes();
-        self.reclaim.wrote(own.saturating_sub(writer.counted));
-        let all = self.count(&mut writer, own);
-        let bound = self.shared.buffer_bytes;
-        let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
-        if own > own_max || (all > bound && own > RECENT_BYTES_MIN) {
-            writer.head_start = 0;
-            self.spill(&mut writer)?;
-        }
-        Ok(())
+        self.apply_all(entries)
     }
 
     fn meta(&self) -> StateMeta {
@@ -489,8 +406,7 @@ impl StateStore for RocksState {
     }
 
     fn cold_ts(&self) -> u64 {
-        let keeps_history = !self.forgetful.load(Ordering::SeqCst);
-        u64::from(keeps_history) * self.stored_ts.load(Ordering::SeqCst)
+        u64::from(self.keeps_history()) * self.stored_ts.load(Ordering::SeqCst)
     }
 
     fn flush(&self) -> Result<()> {
@@ -554,17 +470,7 @@ impl StateStore for RocksState {
     }
 
     fn drop_history(&self, ts: u64) -> Result<()> {
-        let mut writer = self.lock_writer();
-        let before = self.watermark.fetch_max(ts, Ordering::SeqCst);
-        if ts <= before {
-            return Ok(());
-        }
-        self.write_recent().drop_history(ts);
-        let mut batch = WriteBatch::default();
-        delete_history(&mut batch, before, ts);
-        batch.put(WATERMARK, ts.to_be_bytes());
-        writer.unflushed = true;
-        write(&self.db, batch)
+        self.expire(ts).map(drop)
     }
 
     fn keep_history(&self, keep: bool) {
@@ -575,6 +481,7 @@ impl StateStore for RocksState {
         self.property("rocksdb.total-sst-files-size")
             + self.property("rocksdb.total-blob-file-size")
             + self.property("rocksdb.cur-size-all-mem-tables")
+            + self.values.files.bytes()
             + self.read_recent().bytes() as u64
     }
 }

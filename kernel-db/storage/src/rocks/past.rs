@@ -5,32 +5,41 @@
 //! first and the history last, so a version that ends meanwhile is found in one of them at least.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use rocksdb::DB;
 
 use super::RocksState;
-use super::history::walk;
+use super::history::{Stored, walk};
 use super::keys::be_u64;
-use super::rows::{Merged, page_bounds};
-use crate::state::Versioned;
+use super::reference::value_len;
+use super::rows::{Merged, ended, page_bounds, read_row};
+use super::runs;
+use crate::gaps::successor;
+use crate::recent::Past;
+use crate::state::{Ended, KEYS_END, Order, Versioned};
 use kernel_base::error::Result;
 
-/// Rows too new, or past versions, that are looked at under one lock of the recent changes.
+/// Rows too new that are looked at under one lock of the recent changes.
 const LOCK_ROWS: usize = 256;
+
+type Rows = Vec<(Bytes, Versioned)>;
 
 /// Rows of a range as they were at `ts`, the first `limit` of them: more are not kept.
 pub(crate) struct AsOf<'r> {
-    from: &'r [u8],
-    to: &'r [u8],
-    ts: u64,
-    reverse: bool,
+    pub(super) from: &'r [u8],
+    pub(super) to: &'r [u8],
+    pub(super) ts: u64,
+    pub(super) reverse: bool,
     limit: usize,
+    /// Also takes the first later version of a key that had no row at `ts`.
+    takes_later: bool,
     /// Those that are current still, in the direction of the read.
-    current: Vec<(Bytes, Versioned)>,
-    /// Others; some may be among `current` too.
-    past: BTreeMap<Bytes, Versioned>,
-    /// Only rows before this one can be among the first.
+    current: Rows,
+    /// Others, with their ends; some may be among `current` too.
+    past: BTreeMap<Bytes, (u64, Versioned)>,
+    /// Only rows up to this one can be among the first.
     edge: Option<Bytes>,
     /// When past versions of this size were added, `limit` shrinks to their number.
     bytes_left: usize,
@@ -45,6 +54,7 @@ impl<'r> AsOf<'r> {
             ts,
             reverse,
             limit,
+            takes_later: false,
             current: Vec::new(),
             past: BTreeMap::new(),
             edge: None,
@@ -60,19 +70,52 @@ impl<'r> AsOf<'r> {
         }
     }
 
-    /// True if a row of `key` would be among the first.
-    fn takes(&self, key: &[u8]) -> bool {
-        let is_before = |edge: &Bytes| match self.reverse {
-            true => key > &edge[..],
-            false => key < &edge[..],
+    /// True if a version of `key` could change the result.
+    pub(super) fn takes(&self, key: &[u8]) -> bool {
+        // The edge has the version of the time. A later one may yet give way to that.
+        let is_within = |edge: &Bytes| match key.cmp(edge) {
+            std::cmp::Ordering::Equal => self.takes_later,
+            order => order.is_gt() == self.reverse,
         };
-        key >= self.from && key < self.to && self.edge.as_ref().is_none_or(is_before)
+        key >= self.from && key < self.to && self.edge.as_ref().is_none_or(is_within)
     }
 
-    /// Adds a past version that `takes` has let in.
-    fn insert(&mut self, key: Bytes, row: Versioned) {
-        self.bytes_left = self.bytes_left.saturating_sub(row.value.len());
-        self.past.insert(key, row);
+    /// For a reverse read: true if it takes some key below `bound`.
+    pub(super) fn wants_up_to(&self, bound: &[u8]) -> bool {
+        bound > self.from && self.edge.as_ref().is_none_or(|edge| bound > &edge[..])
+    }
+
+    /// True if no further version can change the result, as after a point read has found its row.
+    fn is_complete(&self) -> bool {
+        !self.reverse && !self.takes(self.from)
+    }
+
+    fn wants(&self, key: &[u8], start: u64, end: u64) -> bool {
+        end > self.ts && (start <= self.ts || self.takes_later) && self.takes(key)
+    }
+
+    pub(super) fn offer_stored(&mut self, version: Stored<'_>) -> Result<()> {
+        if self.wants(version.key, be_u64(version.row, 0)?, version.end) {
+            self.insert(version.decode()?);
+        }
+        Ok(())
+    }
+
+    fn offer(&mut self, past: &Past) {
+        if self.wants(&past.key, past.row.ts, past.end) {
+            self.insert(past.clone());
+        }
+    }
+
+    fn insert(&mut self, Past { end, key, row }: Past) {
+        match self.past.entry(key) {
+            Entry::Occupied(mut known) if end < known.get().0 => drop(known.insert((end, row))),
+            Entry::Occupied(_) => {}
+            Entry::Vacant(place) => {
+                self.bytes_left = self.bytes_left.saturating_sub(value_len(&row.value));
+                place.insert((end, row));
+            }
+        }
         if self.bytes_left == 0 {
             self.limit = self.limit.min(self.past.len());
         }
@@ -91,62 +134,152 @@ impl<'r> AsOf<'r> {
         }
     }
 
-    /// Adds the versions in RocksDB that ended after `ts`.
-    fn add_stored(&mut self, db: &DB) -> Result<()> {
-        let since = (self.ts.saturating_add(1), &[][..]);
-        walk(db, since, usize::MAX, |version| {
-            if be_u64(version.row, 0)? <= self.ts && self.takes(version.key) {
-                let past = version.decode()?;
-                self.insert(past.key, past.row);
-            }
-            Ok(())
-        })
-    }
-
-    /// Appends the first rows, in the direction of the read.
-    fn finish(mut self, out: &mut Vec<(Bytes, Versioned)>) {
+    /// The first rows, in the direction of the read.
+    fn finish(self) -> Rows {
         if self.past.is_empty() {
-            out.append(&mut self.current);
-            return;
+            return self.current;
         }
-        self.past.append(&mut self.current.into_iter().collect());
-        let rows = self.past.into_iter();
+        let past = self.past.into_iter().map(|(key, (_, row))| (key, row));
+        let rows = BTreeMap::from_iter(past.chain(self.current)).into_iter();
         match self.reverse {
-            true => out.extend(rows.rev().take(self.limit)),
-            false => out.extend(rows.take(self.limit)),
+            true => rows.rev().take(self.limit).collect(),
+            false => rows.take(self.limit).collect(),
         }
     }
 }
 
 impl RocksState {
-    /// Appends the rows that `as_of` asks for.
-    pub(crate) fn read_past(
+    /// See `StateSnapshot::scan_at`. The rows still have references.
+    pub(super) fn read_past(
         &self,
-        mut as_of: AsOf<'_>,
-        out: &mut Vec<(Bytes, Versioned)>,
-    ) -> Result<()> {
-        self.check_history(as_of.ts)?;
+        (from, to): (&[u8], &[u8]),
+        reverse: bool,
+        limit: usize,
+        ts: u64,
+    ) -> Result<Rows> {
+        self.check_history(ts)?;
+        let (mut from, mut to, mut found) = (from.to_vec(), to.to_vec(), Rows::new());
+        while from < to && found.len() < limit {
+            let wanted = limit - found.len();
+            let mut as_of = AsOf::new(&from, &to, ts, reverse, wanted);
+            self.add_current(&mut as_of)?;
+            self.add_history(&mut as_of)?;
+            let mut rows = as_of.finish();
+            // The part of the range that these rows are all of, and then the rest.
+            let last = rows.last().filter(|_| rows.len() == wanted);
+            let (start, end) = match last.map(|(key, _)| key) {
+                Some(key) if reverse => (key.to_vec(), std::mem::replace(&mut to, key.to_vec())),
+                Some(key) => (std::mem::replace(&mut from, successor(key)), successor(key)),
+                None => (std::mem::replace(&mut from, to.clone()), to.clone()),
+            };
+            let amendments = self.amendments(ts, &start, &end)?;
+            if !amendments.is_empty() {
+                rows.retain(|(key, _)| !amendments.contains_key(key));
+                let row =
+                    |(key, value): (_, Option<_>)| Some((key, Versioned { ts, value: value? }));
+                rows.extend(amendments.into_iter().filter_map(row));
+                rows.sort_by(|a, b| {
+                    if reverse {
+                        b.0.cmp(&a.0)
+                    } else {
+                        a.0.cmp(&b.0)
+                    }
+                });
+            }
+            found.append(&mut rows);
+        }
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    /// See `StateSnapshot::get_unchanged`. The row still has its reference.
+    pub(super) fn unchanged_row(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+        if self.may_be_amended(ts) {
+            return Ok(None);
+        }
+        let recent = self.read_recent().get(key).cloned();
+        let current = recent.map_or_else(|| read_row(&self.db, key), Ok)?;
+        self.check_history(ts)?;
+        Ok(current.filter(|row| row.ts <= ts))
+    }
+
+    /// As `read_past`, for one key.
+    pub(super) fn stored_row_at(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+        if let Some(row) = self.unchanged_row(key, ts)? {
+            return Ok(Some(row));
+        }
+        let mut rows = self.read_past((key, &successor(key)), false, 1, ts)?;
+        Ok(rows.pop().map(|(_, row)| row))
+    }
+
+    /// True if the store has a version of `key` that was current at `ts`, whatever amends it.
+    pub(super) fn had_row(&self, key: &[u8], ts: u64) -> Result<bool> {
+        let to = successor(key);
+        let mut as_of = AsOf::new(key, &to, ts, false, 1);
         self.add_current(&mut as_of)?;
         self.add_history(&mut as_of)?;
-        as_of.finish(out);
-        Ok(())
+        Ok(!as_of.finish().is_empty())
     }
 
     /// The first versions that `as_of` asks for and that have ended since. Also returns the last of
     /// their keys if more may follow.
-    pub(super) fn replaced(
-        &self,
-        mut as_of: AsOf<'_>,
-    ) -> Result<(BTreeMap<Bytes, Versioned>, Option<Bytes>)> {
+    pub(super) fn replaced(&self, mut as_of: AsOf<'_>) -> Result<(Vec<Past>, Option<Bytes>)> {
         self.add_history(&mut as_of)?;
-        Ok((as_of.past, as_of.edge))
+        let past = |(key, (end, row))| Past { end, key, row };
+        Ok((as_of.past.into_iter().map(past).collect(), as_of.edge))
+    }
+
+    /// See `StateSnapshot::ended_after`. The rows still have references.
+    pub(super) fn read_ended(
+        &self,
+        ts: u64,
+        after: Option<(u64, &[u8])>,
+        limit: usize,
+    ) -> Result<(Vec<Ended>, Order)> {
+        // The lock comes first: no spill writes a run while it is held.
+        let recent = self.read_recent();
+        if !self.shared.has_new_formats() && Order::last_key(ts, after).is_none() {
+            let found = ended(&self.db, &recent, ts, after, limit)?;
+            // Behind the read: history may have been dropped meanwhile.
+            self.check_history(ts)?;
+            return Ok((found.into_iter().map(Ended::from).collect(), Order::ByEnd));
+        }
+        drop(recent);
+        let from = Order::last_key(ts, after).map_or(Vec::new(), successor);
+        let as_of = AsOf {
+            takes_later: true,
+            ..AsOf::new(&from, KEYS_END, ts, false, limit)
+        };
+        let (found, last) = self.replaced(as_of)?;
+        let to = last.map_or(KEYS_END.to_vec(), |key| successor(&key));
+        let keyed = found
+            .into_iter()
+            .map(|past| (past.key.clone(), past.into()));
+        let mut found: BTreeMap<Bytes, Ended> = keyed.collect();
+        for (key, value) in self.amendments(ts, &from, &to)? {
+            let ended = Ended {
+                end: ts + 1,
+                key: key.clone(),
+                is_hidden: value.is_none(),
+                row: Versioned {
+                    ts,
+                    value: value.unwrap_or_default(),
+                },
+            };
+            found.insert(key, ended);
+        }
+        Ok((found.into_values().take(limit).collect(), Order::ByKey))
     }
 
     fn add_history(&self, as_of: &mut AsOf<'_>) -> Result<()> {
         self.add_recent(as_of);
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
-        if self.may_have_stored_after(as_of.ts) {
-            as_of.add_stored(&self.db)?;
+        if self.may_have_stored_after(as_of.ts) && !as_of.is_complete() {
+            if self.has_time_ordered.load(Ordering::SeqCst) {
+                let since = (as_of.ts.saturating_add(1), &[][..]);
+                walk(&self.db, since, usize::MAX, |past| as_of.offer_stored(past))?;
+            }
+            runs::read(&self.db, as_of, self.retention.pins().contains(as_of.ts))?;
         }
         // Once more: history may have been dropped meanwhile.
         self.check_history(as_of.ts)
@@ -190,20 +323,13 @@ impl RocksState {
 
     /// Versions that ended after the time and that RocksDB may not have yet.
     fn add_recent(&self, as_of: &mut AsOf<'_>) {
-        let mut since = as_of.ts;
-        loop {
-            let recent = self.read_recent();
-            let ended = recent.ended_after(since);
-            let Some(last) = ended.get(LOCK_ROWS).or(ended.last()) else {
-                return;
-            };
-            // All of one end: the next piece begins behind it.
-            since = last.end;
-            for past in ended.iter().take_while(|past| past.end <= since) {
-                if past.row.ts <= as_of.ts && as_of.takes(&past.key) {
-                    as_of.insert(past.key.clone(), past.row.clone());
-                }
-            }
+        let mut since = Some(as_of.ts);
+        while let Some(ts) = since.filter(|_| !as_of.is_complete()) {
+            let (range, reverse) = ((as_of.from, as_of.to), as_of.reverse);
+            since = self.read_recent().visit_ended(ts, range, reverse, |past| {
+                as_of.offer(past);
+                as_of.takes(&past.key)
+            });
         }
     }
 }
@@ -217,11 +343,9 @@ mod tests {
         for (reverse, expected) in [(false, [10, 11, 12]), (true, [87, 88, 89])] {
             let mut as_of = AsOf::new(&[10], &[90], 1, reverse, 3);
             for number in 0..100 {
-                let key = [(number * 37 % 100) as u8];
-                if as_of.takes(&key) {
-                    let value = Bytes::new();
-                    as_of.insert(Bytes::copy_from_slice(&key), Versioned { ts: 1, value });
-                }
+                let (key, value) = (vec![(number * 37 % 100) as u8].into(), Bytes::new());
+                let row = Versioned { ts: 1, value };
+                as_of.offer(&Past { end: 2, key, row });
                 assert!(as_of.past.len() <= 3);
             }
             let kept: Vec<u8> = as_of.past.keys().map(|key| key[0]).collect();

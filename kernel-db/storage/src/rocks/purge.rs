@@ -35,8 +35,11 @@ impl RocksState {
     /// 72000 if a read at `ts` may have missed rows. Call it after the read.
     pub(super) fn check_history(&self, ts: u64) -> Result<()> {
         let purged = self.purged_ts.load(Ordering::SeqCst);
-        if ts >= purged {
-            return snapshot_too_old(ts, self.history_start());
+        let start = self.history_start();
+        if ts >= purged.max(start) || self.retention.pins().contains(ts) {
+            return Ok(());
+        } else if ts >= purged {
+            return snapshot_too_old(ts, start);
         }
         let message = format!("snapshot too old: the history before stamp {purged} was purged");
         Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message).hint(
@@ -58,11 +61,18 @@ impl RocksState {
     }
 
     /// Rewrites all files without deleted records, stored responses, and the history up to the
-    /// purge watermark. It blocks, and apply continues meanwhile.
+    /// purge watermark that no pin sees. It blocks, and apply continues meanwhile.
     pub(crate) fn purge(&self) -> Result<()> {
         let watermark = self.purged_ts.load(Ordering::SeqCst);
-        self.drop_history(watermark)?;
         self.flush()?;
+        if !self.expire(watermark)? {
+            let message = "a snapshot is being created";
+            return Err(Error::retry(sqlstate::OBJECT_IN_USE, message));
+        }
+        self.trim_runs(watermark)?;
+        self.retention.request_sweep();
+        self.sweep_kept()?;
+        self.sweep_all()?;
         self.edit(|batch| trim_page(&self.db, batch, watermark))?;
         let mut next = Some(vec![SESSION]);
         while let Some(from) = next {
@@ -84,12 +94,14 @@ impl RocksState {
     }
 
     /// Writes the batch that `fill` makes, and keeps apply out from its reads to that write.
-    fn edit<T>(&self, fill: impl FnOnce(&mut WriteBatch) -> Result<T>) -> Result<T> {
+    pub(super) fn edit<T>(&self, fill: impl FnOnce(&mut WriteBatch) -> Result<T>) -> Result<T> {
         let mut writer = self.lock_writer();
         let mut batch = WriteBatch::default();
         let result = fill(&mut batch)?;
-        writer.unflushed = true;
-        write(&self.db, batch)?;
+        if !batch.is_empty() {
+            writer.unflushed = true;
+            write(&self.db, batch)?;
+        }
         Ok(result)
     }
 

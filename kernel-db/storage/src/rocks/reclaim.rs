@@ -17,16 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use rocksdb::WriteBatch;
-
 use super::RocksState;
 use super::garbage::{Estimate, Scan};
-use super::history::delete_history;
 use super::keys::rocks_error;
 use super::shared::BLOB_GC_AGE_CUTOFF;
-use super::write::write;
 use crate::files::require_free_bytes;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 /// A store is compacted when one part in this many is garbage.
 const GARBAGE_PARTS: u64 = 10;
@@ -80,6 +76,16 @@ impl Reclaim {
         self.cancelled.load(Ordering::SeqCst)
     }
 
+    pub(super) fn check_cancelled(&self) -> Result<()> {
+        match self.is_cancelled() {
+            true => Err(Error::retry(
+                sqlstate::OBJECT_IN_USE,
+                "the store is being closed",
+            )),
+            false => Ok(()),
+        }
+    }
+
     pub(super) fn wrote(&self, bytes: usize) {
         self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -98,6 +104,19 @@ impl RocksState {
     ///
     /// 53100 if the disk has no room for the compaction's output; a later call tries again.
     pub fn reclaim(&self) -> Result<bool> {
+        if self.reclaim.is_cancelled() {
+            return Ok(false);
+        }
+        self.migrate_values()?;
+        if self.sweep_kept()? {
+            self.reclaim.estimate().add_bytes(u64::MAX);
+            self.sweeps.note_unknown();
+        }
+        // `|` runs both.
+        Ok(self.sweep_if_due()? | self.compact_if_due()?)
+    }
+
+    fn compact_if_due(&self) -> Result<bool> {
         let previous = self.reclaim.previous.lock();
         let mut previous = previous.unwrap_or_else(PoisonError::into_inner);
         let allowance = self.reclaim.write_allowance(&mut previous);
@@ -172,9 +191,7 @@ impl RocksState {
     fn compact(&self, blob_age_cutoff: f64) -> Result<()> {
         // A replay or a late commit can write history below the watermark, which no range deletion
         // has covered.
-        let mut batch = WriteBatch::default();
-        delete_history(&mut batch, 0, self.watermark.load(Ordering::SeqCst));
-        write(&self.db, batch)?;
+        self.delete_expired_time_ordered()?;
         self.set_blob_age_cutoff(blob_age_cutoff)?;
         // `cancel_reclaim` uses the two flags in the opposite order, so one side sees the other.
         self.reclaim.compacting.store(true, Ordering::SeqCst);

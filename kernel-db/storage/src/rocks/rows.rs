@@ -8,8 +8,8 @@ use rocksdb::{DB, DBRawIterator, ErrorKind, ReadOptions};
 use super::history::walk;
 use super::keys::{current_bounds, current_key, decode_row, rocks_error};
 use crate::gaps::successor;
-use crate::recent::{Recent, Slot};
-use crate::state::{Ended, Versioned};
+use crate::recent::{Past, Recent, Slot};
+use crate::state::Versioned;
 use kernel_base::error::Result;
 
 /// A step to the next row that passes this many deleted rows is recorded as a gap.
@@ -246,7 +246,7 @@ pub(crate) fn ended(
     ts: u64,
     after: Option<(u64, &[u8])>,
     limit: usize,
-) -> Result<Vec<Ended>> {
+) -> Result<Vec<Past>> {
     let (end, key) = match after {
         Some((end, key)) => (end, [key, &[0]].concat()),
         None => (ts.saturating_add(1), Vec::new()),
@@ -257,11 +257,7 @@ pub(crate) fn ended(
         Ok(())
     })?;
     let newer = recent.ended_behind(ts, after, limit).into_iter();
-    found.extend(newer.map(|past| Ended {
-        end: past.end,
-        key: past.key.clone(),
-        row: past.row.clone(),
-    }));
+    found.extend(newer.cloned());
     found.sort_by(|a, b| (a.end, &a.key).cmp(&(b.end, &b.key)));
     // During a spill both have them.
     found.dedup_by(|a, b| (a.end, &a.key) == (b.end, &b.key));

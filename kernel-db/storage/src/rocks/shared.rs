@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompactionStyle, DBCompressionType, Env,
@@ -10,6 +10,7 @@ use rocksdb::{
 };
 
 use super::keys::rocks_error;
+use crate::segments::Placed;
 use kernel_base::error::Result;
 
 /// Spills of less go through the memtable: a file is not worth its fsync.
@@ -45,9 +46,13 @@ pub struct RocksShared {
     /// Recent changes of all partitions.
     pub(crate) recent_bytes: Arc<AtomicUsize>,
     lookups: Arc<AtomicUsize>,
+    pub(super) loaded_bytes: Arc<AtomicU64>,
     /// Databases opened.
     opened: Arc<AtomicUsize>,
     pub(crate) file_bytes_min: usize,
+    placed: Arc<Placed>,
+    /// The active protocol version.
+    protocol: Arc<AtomicU32>,
 }
 
 impl RocksShared {
@@ -66,9 +71,28 @@ impl RocksShared {
             buffer_bytes,
             recent_bytes: Arc::default(),
             lookups: Arc::default(),
+            loaded_bytes: Arc::default(),
             opened: Arc::default(),
             file_bytes_min: FILE_BYTES_MIN,
+            placed: Arc::default(),
+            protocol: Arc::default(),
         }
+    }
+
+    /// The stores write runs and references once this version has reached 14. Without it they write
+    /// what release ee1f47e2 can read.
+    #[must_use]
+    pub fn with_protocol(self, protocol: Arc<AtomicU32>) -> Self {
+        Self { protocol, ..self }
+    }
+
+    pub(crate) fn has_new_formats(&self) -> bool {
+        self.protocol.load(Ordering::Acquire) >= 14
+    }
+
+    /// The log tells the stores here which values it has written to segments.
+    pub fn placed(&self) -> Arc<Placed> {
+        Arc::clone(&self.placed)
     }
 
     /// Every spill is a file, however small.
@@ -87,6 +111,11 @@ impl RocksShared {
     /// apply. Snapshot reads do not count.
     pub fn lookups(&self) -> u64 {
         self.lookups.load(Ordering::Relaxed) as u64
+    }
+
+    /// The bytes of the large values that reads and apply have loaded from segments.
+    pub fn loaded_bytes(&self) -> u64 {
+        self.loaded_bytes.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count_lookups(&self, count: usize) {

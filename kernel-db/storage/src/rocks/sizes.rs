@@ -3,7 +3,7 @@
 //! A table's bytes are in four places:
 //!
 //! * Sorted files. RocksDB estimates a key range from their indexes, to within a block.
-//! * Blob files, which RocksDB cannot size by key. The table's first rows show how many bytes in
+//! * Segments and blob files, which cannot be sized by key. The table's first rows show how many bytes in
 //!   blobs belong to each byte in sorted files.
 //! * The memtable and the recent changes. Apply counts by how much they grow each table.
 //!
@@ -18,6 +18,7 @@ use rocksdb::Range;
 use super::RocksState;
 use super::keys::{current_bounds, current_key};
 use super::reclaim::{BLOB_BYTES, BLOB_GARBAGE_BYTES};
+use super::reference::{is_reference, value_len};
 use super::shared::BLOB_BYTES_MIN;
 use crate::state::StateStore;
 
@@ -70,7 +71,8 @@ impl RocksState {
         for (table, bytes) in self.unflushed().iter().flat_map(|(_, growth)| growth) {
             *unflushed.entry(*table).or_default() += bytes;
         }
-        let blobs = (self.property(BLOB_BYTES)).saturating_sub(self.property(BLOB_GARBAGE_BYTES));
+        let blobs = (self.property(BLOB_BYTES)).saturating_sub(self.property(BLOB_GARBAGE_BYTES))
+            + self.values.files.bytes();
         let estimate = |table: &u32| {
             let (first, end) = (table.to_be_bytes(), table.saturating_add(1).to_be_bytes());
             let first_index = [&first[..], &1u16.to_be_bytes()].concat();
@@ -96,7 +98,8 @@ impl RocksState {
     /// The estimated bytes of the whole store, with old versions and stored responses.
     pub fn total_bytes(&self) -> u64 {
         let recent = self.read_recent().bytes() as u64;
-        self.file_bytes() + self.property("rocksdb.cur-size-all-mem-tables") + recent
+        let files = self.file_bytes() + self.values.files.bytes();
+        files + self.property("rocksdb.cur-size-all-mem-tables") + recent
     }
 
     /// Forgets the spills that RocksDB has flushed, and returns the others.
@@ -140,10 +143,14 @@ impl RocksState {
                 probe.is_complete = rows.status().is_ok();
                 break;
             };
-            probe.bytes += (key.len() + value.len()) as u64;
+            let stored = value.get(8..).unwrap_or_default();
+            probe.bytes += (key.len() + 8 + value_len(stored)) as u64;
             let shared = previous.iter().zip(key).take_while(|(a, b)| a == b).count();
             probe.sorted_bytes += RECORD_OVERHEAD + (key.len() - shared) as u64;
-            if value.len() as u64 >= BLOB_BYTES_MIN {
+            if is_reference(stored) {
+                probe.blob_bytes += value_len(stored) as u64;
+                probe.sorted_bytes += value.len() as u64;
+            } else if value.len() as u64 >= BLOB_BYTES_MIN {
                 probe.blob_bytes += value.len() as u64;
                 probe.sorted_bytes += BLOB_REFERENCE_BYTES;
             } else {

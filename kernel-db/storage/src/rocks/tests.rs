@@ -257,7 +257,7 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
             records
         };
         let (single, pages) = (records(HISTORY), records(PAGE));
-        assert!(ended(&fake, 0).unwrap().len() > 1800);
+        assert!(fake.history().len() > 1800);
         assert!(single < 100 && pages < 100, "{single} and {pages} records");
         for dropped in [0, 3333, 7000] {
             real.drop_history(dropped).unwrap();

@@ -15,8 +15,10 @@ use super::keys::{
     history_key, newest_key, rocks_error, session_key,
 };
 use super::rows::read_row;
+use super::runs::run_records;
 use super::sessions::{Newest, note_stored};
-use crate::recent::Recent;
+use crate::pins::{Amendment, PINS_KEY};
+use crate::recent::{Past, Recent};
 use crate::state::{
     AppliedEntry, Op, PURGE_KEY, SESSION_RING, SessionRecord, StateMeta, Versioned, has_history,
 };
@@ -32,8 +34,37 @@ pub(crate) fn write(db: &DB, batch: WriteBatch) -> Result<()> {
 /// Receives records in order of keys; without a value the key is deleted.
 pub(crate) type Record<'r> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'r;
 
-/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `h`, `i`, `m`, `n`, `s`.
-fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
+/// The format in which old versions are written.
+pub(crate) enum History {
+    ByTime,
+    /// As a run, which also takes the `versions` of the pages that it has `replaced`. Only a batch
+    /// can replace pages.
+    ByKey {
+        replaced: Vec<Vec<u8>>,
+        versions: Vec<Past>,
+    },
+}
+
+impl History {
+    fn run(&self, new: &[Past], meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
+        match self {
+            Self::ByKey { replaced, versions } if !new.is_empty() => {
+                replaced.iter().try_for_each(|page| record(page, None))?;
+                let all = new.iter().chain(versions).collect();
+                run_records(all, meta.applied_index, record)
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `h`, `i`, `m`, `n`, `s`, `v`.
+fn records(
+    db: &DB,
+    (recent, meta): (&Recent, &StateMeta),
+    history: History,
+    record: &mut Record<'_>,
+) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), Vec::new());
     for (row_key, slot) in recent.rows() {
         key.clear();
@@ -44,7 +75,9 @@ fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) 
             None => record(&key, None)?,
         }
     }
-    history_records(db, recent.ended_after(0), record)?;
+    if matches!(history, History::ByTime) {
+        history_records(db, recent.ended_after(0), record)?;
+    }
     record(META, Some(&encode_meta(meta)))?;
     let mut replies: Vec<_> = recent.replies().collect();
     replies.sort_unstable_by_key(|(place, _)| **place);
@@ -63,7 +96,7 @@ fn records(db: &DB, recent: &Recent, meta: &StateMeta, record: &mut Record<'_>) 
         value.extend_from_slice(reply);
         record(&key, Some(&value))?;
     }
-    Ok(())
+    history.run(recent.ended_after(0), meta, record)
 }
 
 pub(crate) fn fill_row<'v>(value: &'v mut Vec<u8>, row: &Versioned) -> &'v [u8] {
@@ -74,32 +107,41 @@ pub(crate) fn fill_row<'v>(value: &'v mut Vec<u8>, row: &Versioned) -> &'v [u8] 
 }
 
 /// Gives `recent` to RocksDB as a batch: applied, not yet durable.
-pub(crate) fn spill_as_batch(db: &DB, recent: &Recent, meta: &StateMeta) -> Result<()> {
+pub(crate) fn spill_as_batch(
+    db: &DB,
+    recent: &Recent,
+    meta: &StateMeta,
+    history: History,
+) -> Result<()> {
     // One that grows copies what it holds, again and again. It gets what was written and, as history, what that replaced; room that is
     // not used costs nothing.
     let mut batch = WriteBatch::with_capacity_bytes(2 * recent.bytes());
-    records(db, recent, meta, &mut |key, value| {
+    records(db, (recent, meta), history, &mut into(&mut batch))?;
+    write(db, batch)
+}
+
+fn into(batch: &mut WriteBatch) -> impl FnMut(&[u8], Option<&[u8]>) -> Result<()> {
+    |key, value| {
         match value {
             Some(value) => batch.put(key, value),
             None => batch.delete(key),
         }
         Ok(())
-    })?;
-    write(db, batch)
+    }
 }
 
 /// Gives `recent` to RocksDB as a file of sorted records: applied and durable, and dearer by one fsync, but without a
 /// search in a memtable for every record. The memtable must hold nothing that is not flushed.
 pub(crate) fn spill_as_file(
     db: &DB,
-    options: &Options,
-    path: &Path,
+    (options, path): (&Options, &Path),
     recent: &Recent,
     meta: &StateMeta,
+    history: History,
 ) -> Result<()> {
     let mut file = SstFileWriter::create(options);
     file.open(path).map_err(rocks_error)?;
-    records(db, recent, meta, &mut |key, value| {
+    records(db, (recent, meta), history, &mut |key, value| {
         match value {
             Some(value) => file.put(key, value),
             None => file.delete(key),
@@ -113,21 +155,32 @@ pub(crate) fn spill_as_file(
         .map_err(rocks_error)
 }
 
-/// Entries that drop ranges or history, evict sessions or change the members go to RocksDB at once, where nothing is recent: with all others of their call.
+/// Entries that drop ranges or history, change pins, evict sessions or change the members go to RocksDB at once, where nothing is recent: with all others of their call.
 pub(crate) fn is_rare(entry: &AppliedEntry) -> bool {
-    let drops = |op: &Op| match op {
-        Op::Put { key, .. } => key == PURGE_KEY,
+    let is_rare = |op: &Op| match op {
+        Op::Put { key, .. } => key == PURGE_KEY || key == PINS_KEY || Amendment::is_key(key),
         Op::Delete { .. } => false,
         Op::DeleteRange { .. } => true,
     };
-    !entry.evicted.is_empty() || entry.members.is_some() || entry.ops.iter().any(drops)
+    let mut settled = entry.sections.iter().flat_map(|section| &section.ops);
+    !entry.evicted.is_empty()
+        || entry.members.is_some()
+        || entry.ops.iter().any(is_rare)
+        || settled.any(|op| matches!(op, Op::Put { .. }) && is_rare(op))
 }
 
-/// Applies entries as one batch. `meta` is as it is after them.
-pub(crate) fn apply_rare(db: &DB, entries: &[&AppliedEntry], meta: &StateMeta) -> Result<()> {
+/// Adds entries to `batch`, and writes it. `meta` is as it is after them.
+pub(crate) fn apply_rare(
+    db: &DB,
+    batch: WriteBatch,
+    entries: &[&AppliedEntry],
+    meta: &StateMeta,
+    history: History,
+) -> Result<()> {
     let mut gather = Gather {
         db,
-        batch: WriteBatch::default(),
+        batch,
+        ended: Vec::new(),
         records: Vec::new(),
         rows: HashMap::new(),
         last: false,
@@ -146,7 +199,16 @@ pub(crate) fn apply_rare(db: &DB, entries: &[&AppliedEntry], meta: &StateMeta) -
     if !meta.members.is_empty() {
         gather.put(MEMBERS.to_vec(), meta.members.to_vec());
     }
+    if matches!(history, History::ByTime) {
+        for past in std::mem::take(&mut gather.ended) {
+            gather.put(
+                history_key(HISTORY, past.end, &past.key),
+                encode_row(&past.row),
+            );
+        }
+    }
     gather.sort_in();
+    history.run(&gather.ended, meta, &mut into(&mut gather.batch))?;
     write(db, gather.batch)
 }
 
@@ -154,6 +216,7 @@ pub(crate) fn apply_rare(db: &DB, entries: &[&AppliedEntry], meta: &StateMeta) -
 struct Gather<'a> {
     db: &'a DB,
     batch: WriteBatch,
+    ended: Vec<Past>,
     /// Records put (or, without a value, deleted) and not in `batch` yet.
     records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// Current rows as the entries before the last leave them, so that later entries of the call see earlier ones.
@@ -168,6 +231,8 @@ impl Gather<'_> {
     fn entry(&mut self, entry: &AppliedEntry) -> Result<()> {
         for (ts, op) in entry.changes() {
             match op {
+                // The caller has put it among the pinned versions.
+                Op::Put { key, .. } if Amendment::is_key(key) => {}
                 Op::Put { key, value, fresh } => {
                     self.retire(key, *fresh, ts)?;
                     let row = Versioned {
@@ -257,7 +322,8 @@ impl Gather<'_> {
             && old.ts < ts
             && has_history(key)
         {
-            self.put(history_key(HISTORY, ts, key), encode_row(&old));
+            let (end, key) = (ts, key.clone());
+            self.ended.push(Past { end, key, row: old });
         }
         Ok(())
     }

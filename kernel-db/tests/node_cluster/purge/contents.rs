@@ -48,7 +48,7 @@ async fn write_markers(cluster: &Cluster, client: &Client) {
             await_stored(cluster, ALL, &format!("{MARKER}{kind}"), file);
         }
     }
-    await_stored(cluster, ALL, "ERASED-blob", ".blob");
+    await_stored(cluster, ALL, "ERASED-blob", ".seg");
     // This key is the first of the next sorted file.
     query(client, "INSERT INTO keyed VALUES ('ERASED-key')").await;
     await_stored(cluster, ALL, "ERASED-key", "MANIFEST");
@@ -110,6 +110,6 @@ async fn no_file_holds_purged_data_once_a_killed_node_is_back() {
     // I11: the retry does not run again.
     assert_purged(&retries::connect(&cluster, 1).await, CALL, "08007").await;
     assert_eq!(query(&client, kept).await, "2 8991 1");
-    await_stored(&cluster, ALL, "KEPT-blob", ".blob");
+    await_stored(&cluster, ALL, "KEPT-blob", ".seg");
     assert_gone(&cluster, ALL);
 }

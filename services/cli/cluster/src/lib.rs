@@ -1,10 +1,11 @@
-//! `dbos up`, `down`, `cluster`, `install`, `backup`, `dashboard` and `history`.
+//! `dbos up`, `down`, `cluster`, `install`, `backup`, `snapshot`, `dashboard` and `history`.
 
 mod backup;
 mod cluster;
 mod dashboard;
 mod history;
 mod install;
+mod snapshot;
 
 use cli_console::block_on;
 use dbos_backup::Catalogues;
@@ -17,6 +18,7 @@ pub use backup::BackupCommand;
 pub use cluster::args::{ClusterCommand, DownArgs, UpArgs};
 pub use history::{HistoryArgs, run as history};
 pub use install::InstallArgs;
+pub use snapshot::SnapshotArgs;
 
 pub fn up(args: &UpArgs, with_dashboard: bool) -> Result<()> {
     block_on(cluster::up::everything(args, with_dashboard))
@@ -36,6 +38,10 @@ pub fn install(args: InstallArgs) -> Result<()> {
 
 pub fn backup(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {
     block_on(backup::run(command, catalogues))
+}
+
+pub fn snapshot(args: SnapshotArgs) -> Result<()> {
+    block_on(snapshot::run(args))
 }
 
 pub fn dashboard(args: DashboardArgs) -> Result<()> {

@@ -205,10 +205,18 @@ pub enum FsCommand {
         /// Absolute path of the file or directory
         #[arg(value_parser = directory())]
         path: String,
-        /// An age such as 30s or -30s, a time (UTC unless it has an offset) or a commit stamp
+        /// An age such as 30s or -30s, a time (UTC unless it has an offset) or a commit stamp or a snapshot
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         to: String,
         /// Print one line of JSON: path and entries
+        #[arg(long)]
+        json: bool,
+    },
+    /// Print the changes of a file, or of all entries below a directory, by any client
+    Watch {
+        /// The file or the directory
+        path: String,
+        /// Print one line of JSON for each change: at, event, path and from
         #[arg(long)]
         json: bool,
     },
@@ -274,13 +282,26 @@ pub struct MountArgs {
     #[arg(long)]
     pub background: bool,
     /// Mount an earlier moment read-only: an age such as 30s or -30s, a time (UTC unless it has
-    /// an offset) or a commit stamp
+    /// an offset), a commit stamp or a snapshot
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub as_of: Option<String>,
+    /// Mount only this directory of the tree
+    #[arg(long, value_name = "PATH", default_value = "/")]
+    pub subdirectory: String,
+    /// Refuse all changes
+    #[arg(long)]
+    pub read_only: bool,
+    /// Store new files and directories in batches. They are durable after an fsync, as on ext4
+    #[arg(long, conflicts_with_all = ["read_only", "as_of"])]
+    pub write_back: bool,
+    /// Append the causes of I/O errors to this file [default: standard error; with --background,
+    /// mounts.log in the data directory]
+    #[arg(long, value_name = "FILE")]
+    pub log: Option<PathBuf>,
     /// Let other Unix users use the mount, under the files' permissions
     #[arg(long)]
     pub allow_other: bool,
-    /// Print one line of JSON when the mount is ready: directory and pid
+    /// Print one line of JSON when the mount is ready: directory, pid and log
     #[arg(long)]
     pub json: bool,
 }

@@ -2,6 +2,7 @@
 
 mod access;
 mod args;
+mod fstab;
 mod get;
 mod mount;
 mod names;
@@ -10,6 +11,7 @@ mod put;
 mod put_tree;
 mod show;
 mod space;
+mod watch;
 
 use std::time::{Duration, SystemTime};
 
@@ -24,6 +26,7 @@ use dbos_text::escape;
 
 pub use access::Actor;
 pub use args::FsCommand;
+pub use fstab::translate as translate_fstab;
 
 /// Of the body of `dbfs_delete` at commit 46ffae7.
 const RELEASED_DELETE_MD5: &str = "2b4d4dd6ad447c55b88d34876dbebbab";
@@ -100,6 +103,7 @@ async fn run_in_tree(command: FsCommand, volume: &Volume) -> Result<()> {
             Ok(truncate(volume, &path, signed(size)?).await?)
         }
         FsCommand::Rm { path, recursive } => names::remove(volume, &path, recursive).await,
+        FsCommand::Watch { path, json } => watch::watch(volume, &path, json).await,
         FsCommand::Du { path, json } => space::du(volume, &path, json).await,
         FsCommand::Df { json } => space::df(volume, json).await,
         FsCommand::Quota { size, json } => {
@@ -167,8 +171,8 @@ async fn volume(client: &Client, actor: &Actor, needed: Right) -> Result<Volume>
 /// release's `dbos fs install` has put its own back: they would delete the blocks of a hard link.
 async fn upgrade(client: &Client) -> Result<()> {
     let probe = "SELECT count(*) FILTER (WHERE proname = 'dbfs_delete' AND md5(prosrc) = $1) > 0 \
-                 OR count(*) FILTER (WHERE proname = 'write_buffered') = 0 \
-                 FROM pg_proc WHERE proname IN ('dbfs_delete', 'write_buffered') \
+                 OR count(*) FILTER (WHERE proname = 'store_batch') = 0 \
+                 FROM pg_proc WHERE proname IN ('dbfs_delete', 'store_batch') \
                  AND NOT EXISTS (SELECT revision FROM directory WHERE home = 0 LIMIT 0)";
     let is_outdated = match client.read_all(probe, &[&RELEASED_DELETE_MD5]).await {
         Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_COLUMN) => true,

@@ -1,36 +1,37 @@
 //! `dbos fs mount` and `unmount`.
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use cli_console::TargetArgs;
 use cli_console::exit::written;
-use dbfs_mount::Mount;
+use dbfs_mount::{Mount, Options};
 use dbos_client::{Login, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
 use dbos_operation::{Failure, Interrupts, Result, Servers};
 use dbos_text::escape;
 use serde_json::json;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::access::Actor;
 use crate::args::MountArgs;
 
+/// A mount that starts renames a larger default log.
+const LOG_BYTES_MAX: u64 = 4 << 20;
+/// An unmount needs no database. The hold on an earlier moment also ends by itself.
+const RELEASE_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
+
 pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) -> Result<()> {
     if args.background {
-        return start_in_background();
+        return start_in_background(args);
     }
-    // A background mount's standard error is closed, which must not be fatal.
-    let log = tracing_subscriber::fmt()
-        .with_writer(std::io::stderr)
-        .log_internal_errors(false);
-    let _ = log
-        .with_env_filter("dbfs=warn,dbfs_mount=warn")
-        .with_ansi(false)
-        .try_init();
+    start_log(args)?;
     let id = dbfs::posix::fresh_number();
     // The client's provenance events name the mount.
     let servers = service::servers(&target.urls()?)?.for_mount(id);
@@ -38,47 +39,113 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let actor = Actor::new(&client, user).await?;
     let mut volume = super::volume(&client, &actor, dbfs::Right::Read).await?;
     if let Some(time) = &args.as_of {
-        volume = volume.as_of(&dbos_text::times::past_utc(time)).await?;
+        volume = crate::names::earlier(&volume, time).await?;
+    }
+    if args.read_only {
+        volume = volume.read_only();
+    }
+    let top = volume.resolve(&args.subdirectory).await?;
+    if !top.is_directory() {
+        let path = crate::shown(&args.subdirectory);
+        return Err(Failure::new(format!("{path} is not a directory")));
     }
     let mut interrupts = Interrupts::listen()?;
-    let mount = Mount::start(volume, id, &args.directory, args.allow_other).await;
+    let options = Options {
+        allow_other: args.allow_other,
+        write_back: args.write_back,
+    };
+    let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options).await;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
     // The process must not keep its starter's directory busy.
     let _ = std::env::set_current_dir("/");
     let (path, pid) = (mount.path().to_owned(), std::process::id());
+    let log = args.log.as_ref().map(|log| log.to_string_lossy());
     let ready = match args.json {
-        true => json!({"directory": path.to_string_lossy(), "pid": pid}).to_string(),
+        true => json!({"directory": path.to_string_lossy(), "pid": pid, "log": log}).to_string(),
         false => format!(
             "user {} is mounted at {} (process {pid})",
             escape::line(&actor.user),
             escape::path(&path)
         ),
     };
+    if args.log.is_some() {
+        tracing::info!(directory = ?path, user = ?actor.user, pid, "mounted");
+    }
     // The mount is of use even if nobody reads this.
     let _ = writeln!(std::io::stdout(), "{ready}");
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let served = mount.serve(async { drop(stopped.await) });
+    let served = async {
+        let served = mount.serve(async { drop(stopped.await) }).await;
+        let _ = tokio::time::timeout(RELEASE_WAIT, volume.release()).await;
+        served
+    };
     let twice = async {
         interrupts.recv().await;
         drop(stop);
         interrupts.recv().await;
     };
     tokio::select! {
-        served = served => served.map_err(|error| Failure::of_file(&path, &error)),
+        served = served => {
+            if args.log.is_some() {
+                tracing::info!(directory = ?path, pid, error = served.as_ref().err().map(ToString::to_string), "unmounted");
+            }
+            served.map_err(|error| Failure::of_file(&path, &error))
+        }
         () = twice => Err(Failure::interrupted()),
     }
 }
 
+fn start_log(args: &MountArgs) -> Result<()> {
+    let writer = match &args.log {
+        Some(path) => {
+            let file = File::options().append(true).create(true).open(path);
+            BoxMakeWriter::new(file.map_err(|error| Failure::of_file(path, &error))?)
+        }
+        None => BoxMakeWriter::new(std::io::stderr),
+    };
+    // A background mount's standard error is closed, which must not be fatal.
+    let log = tracing_subscriber::fmt()
+        .with_writer(writer)
+        .log_internal_errors(false);
+    let log = log.with_env_filter("dbfs=warn,dbfs_mount=warn,cli_files=info");
+    let _ = log.with_ansi(false).try_init();
+    Ok(())
+}
+
+/// The log that background mounts share. None if it cannot be written.
+fn default_log() -> Option<PathBuf> {
+    let home = dbos_cluster::home().ok()?;
+    std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&home)
+        .ok()?;
+    let path = home.join("mounts.log");
+    if path.metadata().is_ok_and(|file| file.len() > LOG_BYTES_MAX) {
+        std::fs::rename(&path, home.join("mounts.log.1")).ok()?;
+    }
+    File::options().append(true).create(true).open(&path).ok()?;
+    Some(path)
+}
+
 /// Runs the same command without `--background` in a session of its own, until it is ready.
-fn start_in_background() -> Result<()> {
+fn start_in_background(args: &MountArgs) -> Result<()> {
     let mut command = Command::new(std::env::current_exe()?);
+    let given: Vec<_> = std::env::args_os().collect();
+    let given = crate::fstab::translate(&given).unwrap_or(Ok(given))?;
     let mut is_target = false;
-    for arg in std::env::args_os().skip(1) {
+    for arg in given.into_iter().skip(1) {
         let text = arg.to_string_lossy();
         let url = text.strip_prefix("--target=");
         if let Some(url) = url.or(is_target.then_some(&*text)) {
             pass_target(&mut command, url)?;
-        } else if arg != "--background" && arg != "--target" {
+        } else if arg == "--background" {
+            let log = args.log.is_none().then(default_log).flatten();
+            command.args(
+                log.iter()
+                    .flat_map(|path| [OsStr::new("--log"), path.as_os_str()]),
+            );
+        } else if arg != "--target" {
             command.arg(&arg);
         }
         is_target = arg == "--target";

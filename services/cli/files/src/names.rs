@@ -146,8 +146,24 @@ async fn empty(volume: &Volume, top: Inode) -> dbos_client::Result<()> {
 }
 
 pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> Result<()> {
-    let time = dbos_text::times::past_utc(time);
-    let past = volume.as_of(&time).await?;
+    let past = earlier(volume, time).await?;
+    let restored = restore_from(volume, &past, path, as_json).await;
+    past.release().await;
+    restored
+}
+
+/// The tree at an earlier moment.
+pub async fn earlier(volume: &Volume, time: &str) -> Result<Volume> {
+    let past = volume.as_of(&dbos_text::times::past_utc(time)).await?;
+    if !past.is_held() {
+        cli_console::exit::tell(
+            "the cluster does not hold this moment, so reads fail if it leaves the history",
+        );
+    }
+    Ok(past)
+}
+
+async fn restore_from(volume: &Volume, past: &Volume, path: &str, as_json: bool) -> Result<()> {
     if let Some(time) = past.stamp().map(dbos_text::times::shown_stamp) {
         cli_console::exit::tell(format!("restoring the state of {time}"));
     }
@@ -159,7 +175,7 @@ pub async fn restore(volume: &Volume, path: &str, time: &str, as_json: bool) -> 
     }
     let progress = Progress::new("copied");
     let restored = volume
-        .restore(&past, path, &|bytes| progress.add(0, bytes as u64))
+        .restore(past, path, &|bytes| progress.add(0, bytes as u64))
         .await;
     drop(progress);
     let entries = restored?;

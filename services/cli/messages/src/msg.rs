@@ -4,41 +4,27 @@ use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use cli_console::TargetArgs;
 use cli_console::exit::{tell, written};
 use cli_console::output::{late_spinner, report, spinner};
 use cli_console::query::service_rows;
 use dbos_operation::service::client;
 use dbos_operation::{Failure, Result, TRY_AGAIN, db};
-use ipc::{Layout, Message, Messages};
+use ipc::{Message, Messages};
 use serde_json::json;
 
 use crate::mq::{payload, print};
 
-const UNREAD: &str = "SELECT receiver_id, count(*) AS unread, min(sent_at) AS oldest FROM message \
-    GROUP BY receiver_id ORDER BY receiver_id";
 /// The limit of a message from a file.
 const FILE_BYTES_MAX: usize = 4 << 20;
 /// A receiver waits this long for another one to finish printing.
 const TURN_WAIT: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Copy, ValueEnum)]
-pub enum LayoutArg {
-    /// One row per batch; `message` is a view
-    Batches,
-    /// One row per message; `message` is a table, which can have triggers, policies and provenance
-    Rows,
-}
-
 #[derive(Subcommand)]
 pub enum MsgCommand {
     /// Create the tables and procedures of mailboxes, queues and topics
-    Install {
-        /// How the mailboxes store their messages; later installations keep the choice
-        #[arg(long, value_enum)]
-        layout: Option<LayoutArg>,
-    },
+    Install,
     /// Send a message to one or more receivers
     ///
     /// Either all receivers get it or none does. The exit code is 6 if a mailbox is full.
@@ -119,15 +105,9 @@ pub struct ReceiveArgs {
 
 pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
     match command {
-        MsgCommand::Install { layout } => {
+        MsgCommand::Install => {
             let progress = late_spinner("installing");
-            let client = client(target).await?;
-            ipc::install(&client).await?;
-            match layout {
-                Some(LayoutArg::Batches) => Layout::Batches.set(&client).await?,
-                Some(LayoutArg::Rows) => Layout::Rows.set(&client).await?,
-                None => {}
-            }
+            ipc::install(&client(target).await?).await?;
             progress.finish_and_clear();
             println!("messages installed: tables mailbox and message, procedures msg_*");
             println!("queues and topics installed: schema mq");
@@ -150,7 +130,23 @@ pub async fn run(command: MsgCommand, target: &TargetArgs) -> Result<()> {
         }
         MsgCommand::Unread { json } => {
             let connection = db::connect_to(target).await?;
-            service_rows(&connection, UNREAD).await?.print(json)
+            // The column is missing until the service has been migrated.
+            let packs = connection.simple_query("SELECT more FROM message LIMIT 0");
+            let packed = match packs.await {
+                Err(error)
+                    if error
+                        .code()
+                        .is_some_and(|c| c.code() == sqlstate::UNDEFINED_COLUMN) =>
+                {
+                    "0"
+                }
+                _ => "coalesce(sum(cardinality(more)), 0)",
+            };
+            let sql = format!(
+                "SELECT receiver_id, count(*) + {packed} AS unread, min(sent_at) AS oldest \
+                 FROM message GROUP BY receiver_id ORDER BY receiver_id"
+            );
+            service_rows(&connection, &sql).await?.print(json)
         }
     }
 }

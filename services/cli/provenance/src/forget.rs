@@ -111,6 +111,9 @@ fn print(report: &Report, as_json: bool) {
     println!("live rows        {}", report.rows);
     println!("events           {}", report.events);
     println!("recorded calls   {}", report.recorded_calls);
+    if report.snapshots > 0 {
+        println!("snapshots        {}", report.snapshots);
+    }
     println!("archived events  {}", report.archived_events);
     println!("nodes purged     {purged} of {}", report.nodes.len());
     for backup in report.backups.iter().filter(|own| own.updated) {

@@ -26,6 +26,10 @@ use crate::lane::Lane;
 use crate::retry::{Attempts, Failure, Repeatable, is_about_session};
 use crate::rows::field;
 
+/// After results of this size the client confirms them, so that the leader releases their stored
+/// responses before it writes them to its state store.
+const UNCONFIRMED_BYTES_MAX: usize = 64 << 10;
+
 /// How a standing call runs.
 #[derive(Clone, Copy, Debug)]
 pub struct StandOptions {
@@ -110,6 +114,8 @@ struct Registered {
     types: Box<[Type]>,
     /// The server counts the credits from this request id.
     granted: u64,
+    /// The size of the results from `granted` on.
+    unconfirmed_bytes: usize,
     since: Instant,
 }
 
@@ -360,6 +366,7 @@ impl StandingCall {
         let result: Option<&[u8]> = field(&row, 2).map_err(Failure::Answered)?;
         if let Some(result) = result.filter(|_| id.cast_unsigned() == self.position.next) {
             let rows = Rows::of_pushed(&registered.types, result).map_err(Failure::Answered)?;
+            registered.unconfirmed_bytes += result.len();
             self.position.next += 1;
             return Ok(Some(rows));
         }
@@ -382,9 +389,10 @@ impl StandingCall {
         let (Some(registered), next) = (&mut self.registered, self.position.next) else {
             return;
         };
-        let is_due = next - registered.granted >= self.statement.options.credits.div_ceil(2);
+        let is_due = next - registered.granted >= self.statement.options.credits.div_ceil(2)
+            || registered.unconfirmed_bytes >= UNCONFIRMED_BYTES_MAX;
         if is_due {
-            registered.granted = next;
+            (registered.granted, registered.unconfirmed_bytes) = (next, 0);
         }
         if is_due || holds {
             let route = &registered.route;
@@ -433,6 +441,7 @@ async fn register(
         route,
         types,
         granted: position.next,
+        unconfirmed_bytes: 0,
         since: Instant::now(),
     })
 }

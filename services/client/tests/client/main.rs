@@ -2,5 +2,6 @@
 
 mod at_most_once;
 mod fake_kernel;
+mod range_leases;
 mod read_cache;
 mod release;

@@ -52,9 +52,6 @@ enum Part {
 impl Part {
     async fn migrate(self, client: &Client, with_rules: bool) -> dbos_client::Result<Outcome> {
         let mut installed = self.service().migrate(client).await?;
-        if matches!(self, Self::Messages) {
-            installed |= ipc::migrate_layout(client).await?;
-        }
         let has_access_rules = with_rules || self.has_rules(client).await?;
         if has_access_rules {
             installed |= self.install_rules(client).await?;

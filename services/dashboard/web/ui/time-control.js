@@ -2,8 +2,8 @@
 
 import * as format from "../format.js";
 import { change, moment } from "../route.js";
-import { presentTime, server, shownTime } from "../store.js";
-import { html } from "../vendor/lit-html.min.js";
+import { presentTime, server, shownTime, snapshots } from "../store.js";
+import { html, nothing } from "../vendor/lit-html.min.js";
 import { valueOf } from "./widgets.js";
 
 /** A little less than the nodes' default `history_window_s`. The date field reaches further. */
@@ -18,6 +18,17 @@ function select(ms) {
 }
 
 /** @returns {View} */
+function snapshotChoice() {
+  const names = snapshots().map(({ name }) => String(name));
+  if (names.length === 0) return nothing;
+  const choose = (/** @type {Event} */ event) => change({ at: valueOf(event) || null });
+  return html`<select aria-label="Snapshot" @change=${choose}>
+    <option value="" .selected=${!names.includes(moment() ?? "")}>Snapshot…</option>
+    ${names.map((name) => html`<option .selected=${name === moment()}>${name}</option>`)}
+  </select>`;
+}
+
+/** @returns {View} */
 export function timeControl() {
   const isPast = moment() !== null;
   const offset = isPast ? Math.round((shownTime() - presentTime()) / 1000) : 0;
@@ -27,6 +38,7 @@ export function timeControl() {
     valueOf(event) && select(new Date(valueOf(event)).getTime());
   const state = server.isReachable ? "Live" : "Offline";
   return html`<div class="time ${isPast ? "past" : ""}" role="group" aria-label="Time">
+    ${snapshotChoice()}
     <button title="Ten seconds earlier" @click=${() => select(shownTime() - 10_000)}>−10 s</button>
     <input
       type="range"

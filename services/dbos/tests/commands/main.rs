@@ -29,6 +29,7 @@ mod secure;
 mod services;
 mod sharing;
 mod site;
+mod snapshots;
 mod sql_scripts;
 mod sql_watch;
 mod top;

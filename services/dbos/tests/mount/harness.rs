@@ -32,7 +32,12 @@ pub struct FileSystem {
 
 impl FileSystem {
     pub fn start(nodes: u16) -> Self {
-        let cluster = LocalCluster::start(&["--nodes", &nodes.to_string()]).unwrap();
+        Self::with_flags(&["--nodes", &nodes.to_string()])
+    }
+
+    /// `flags` are those of `dbos cluster up`.
+    pub fn with_flags(flags: &[&str]) -> Self {
+        let cluster = LocalCluster::start(flags).unwrap();
         cluster.dbos(&["fs", "install"]).unwrap();
         Self { cluster }
     }
@@ -231,7 +236,7 @@ impl Drop for MountPoint {
 
 /// A process of `dbos fs mount`. Dropping it kills the process and removes the mount.
 pub struct Mount {
-    process: Child,
+    pub process: Child,
     watchdog: Option<Watchdog>,
     pub point: MountPoint,
 }

@@ -2,10 +2,15 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
+use std::process::Command;
 
 use rustix::io::Errno;
+use testkit::wait_until;
 
-use crate::harness::{FileSystem, Mount, assert_errno, names, open_existing, read, set_mode};
+use crate::harness::{
+    FileSystem, MIB, Mount, assert_errno, assert_same, can_mount, names, open_existing, pattern,
+    read, set_mode, succeed,
+};
 use crate::tree;
 
 /// Creates the sample tree at /t, and returns a stamp at which it is complete.
@@ -86,4 +91,64 @@ fn provenance_names_the_mount_that_wrote() {
     let writers = system.sql("SELECT DISTINCT mount FROM dbos.provenance_events");
     assert_eq!(writers.len(), 1);
     assert_eq!(writers, system.sql("SELECT mount_id FROM fs.mount"));
+}
+
+/// Restarts the only node with a wall clock that is so many hours ahead.
+fn move_clock(system: &FileSystem, hours: u32) {
+    let folder = tempfile::tempdir().unwrap();
+    let (library, mut compile) = (folder.path().join("clock.so"), Command::new("cc"));
+    compile
+        .args(["-shared", "-fPIC", &format!("-DHOURS={hours}"), "-o"])
+        .arg(&library);
+    compile.arg(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/mount/moved_clock.c"
+    ));
+    succeed(compile);
+    system.cluster.dbos(&["cluster", "kill", "1"]).unwrap();
+    let mut restart = system.cluster.command(&["cluster", "restart", "1"]);
+    restart.env("LD_PRELOAD", library);
+    succeed(restart);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_two_gigabytes_are_restored_from_a_snapshot_of_the_day_before() {
+    if !can_mount() {
+        return;
+    }
+    let system = FileSystem::with_flags(&["--nodes", "1", "--durability", "fsync"]);
+    let (mount, content) = (system.mount(), pattern(65 * MIB));
+    let sizes = (0..2030).map(|n| (n, if n < 30 { 64 * MIB } else { 64 << 10 }));
+    let files = sizes.map(|(n, size)| {
+        (
+            mount.join(format!("t/{}/{n}", n % 50)),
+            &content[n..n + size],
+        )
+    });
+    for (path, content) in files.clone() {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+    system
+        .cluster
+        .dbos(&["snapshot", "create", "monday"])
+        .unwrap();
+
+    move_clock(&system, 12);
+    fs::remove_dir_all(mount.join("t")).unwrap();
+    let rows = "SELECT count(*) FROM directory";
+    wait_until("the files are collected", || system.sql(rows) == ["0"]);
+    move_clock(&system, 24);
+    // The home partition stores the deleted rows together with new heartbeats, and expires them later.
+    let is_retained = "SELECT bytes > 1.4e9 FROM dbos.snapshots";
+    wait_until("the other partitions have expired their history", || {
+        system.sql(is_retained) == ["t"]
+    });
+
+    system.run(&["restore", "/t", "--to", "monday"]);
+    for (path, content) in files {
+        assert_same(&fs::read(path).unwrap(), content);
+    }
+    system.check();
 }

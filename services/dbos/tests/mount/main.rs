@@ -4,19 +4,25 @@
 //! With `CI=true` it fails instead.
 //! `make test-long` runs `suites` and `programs`.
 
+mod caching;
 mod coherence;
 mod commands;
+mod costs;
 mod failures;
+mod habits;
 mod harness;
 mod history;
 mod locks;
 mod manual;
 mod outages;
+mod own_changes;
 mod posix;
 mod programs;
 mod races;
+mod requests;
 mod semantics;
 mod sharing;
 mod suites;
 mod tree;
 mod waiting;
+mod write_back;

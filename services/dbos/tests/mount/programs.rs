@@ -85,8 +85,10 @@ fn on_one_node(name: &str) {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
-    let (a, b) = (system.mount(), system.mount());
-    run_script(name, &[a.root(), b.root()], 0);
+    for (round, flags) in [&[][..], &["--write-back"]].into_iter().enumerate() {
+        let (a, b) = (system.mount_with(flags), system.mount_with(flags));
+        run_script(name, &[a.root(), b.root()], round);
+    }
     system.check();
 }
 
@@ -94,9 +96,12 @@ fn through_failovers(name: &str) {
     let Some(system) = FileSystem::mountable(NODES) else {
         return;
     };
-    let (a, b) = (system.mount(), system.mount());
-    let roots = [a.root(), b.root()];
-    while_leaders_are_killed(&system, |round| run_script(name, &roots, round));
+    let (a, b) = (system.mount(), system.mount_with(&["--write-back"]));
+    let roots = [[a.root(), b.root()], [b.root(), a.root()]];
+    while_leaders_are_killed(&system, |round| {
+        run_script(name, &roots[0], 2 * round);
+        run_script(name, &roots[1], 2 * round + 1);
+    });
     system.check();
 }
 

@@ -36,6 +36,15 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     fs::write(own.join("small"), "secret").unwrap();
     fs::write(own.join("large"), &large).unwrap();
 
+    files.sql("ALTER TABLE directory SET (dbos.provenance = 'write_data')");
+    let refusal = files.refuse(&["watch", "/", "--target", &ann]);
+    assert!(refusal.contains("only an administrator"), "{refusal}");
+    // The policies apply to a batch too, and it stays within one partition's limits.
+    let batching = files.mount_with(&["--target", &ann, "--write-back"]);
+    fs::create_dir(batching.join("many")).unwrap();
+    (0..300).for_each(|n| fs::write(batching.join(format!("many/{n}")), "x").unwrap());
+    assert_eq!(fs::read_dir(own.join("many")).unwrap().count(), 300);
+
     let point = MountPoint::new();
     let refusal = files.refuse(&[&["mount", text(&point.path())][..], &as_bob].concat());
     assert!(refusal.contains("may not read"), "{refusal}");

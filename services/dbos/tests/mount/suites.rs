@@ -80,12 +80,12 @@ fn compare_pjdfstest(dir: &Path, expected: &BTreeSet<String>) -> usize {
 }
 
 /// As root, pjdfstest also acts as other users and creates device files.
-fn mount_for_pjdfstest(system: &FileSystem) -> Mount {
+fn mounts_for_pjdfstest(system: &FileSystem) -> [Mount; 2] {
     if !is_root() {
         report("pjdfstest skips its cases that need root");
-        return system.mount();
     }
-    system.mount_with(&["--allow-other"])
+    let flags = Vec::from_iter(is_root().then_some("--allow-other"));
+    [&[][..], &["--write-back"]].map(|more| system.mount_with(&[&flags, more].concat()))
 }
 
 #[test]
@@ -94,10 +94,11 @@ fn long_pjdfstest_passes_as_on_the_local_file_system() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
-    let mount = mount_for_pjdfstest(&system);
     let expected = passing_locally();
-    let passed = compare_pjdfstest(&mount.root(), &expected);
-    report(&format!("{passed} of {} cases pass", expected.len()));
+    for mount in &mounts_for_pjdfstest(&system) {
+        let passed = compare_pjdfstest(&mount.root(), &expected);
+        report(&format!("{passed} of {} cases pass", expected.len()));
+    }
     system.check();
 }
 
@@ -107,10 +108,12 @@ fn long_pjdfstest_passes_through_failovers() {
     let Some(system) = FileSystem::mountable(NODES) else {
         return;
     };
-    let mount = mount_for_pjdfstest(&system);
-    let (root, expected) = (mount.root(), passing_locally());
+    let (mounts, expected) = (mounts_for_pjdfstest(&system), passing_locally());
+    let roots = mounts.each_ref().map(Mount::root);
     while_leaders_are_killed(&system, |_| {
-        compare_pjdfstest(&root, &expected);
+        for root in &roots {
+            compare_pjdfstest(root, &expected);
+        }
     });
     system.check();
 }
@@ -140,6 +143,7 @@ fn long_fsx_reads_what_it_wrote_for_100_000_operations() {
     };
     let mount = system.mount();
     fsx(&mount.root(), 100_000, 1);
+    fsx(&system.mount_with(&["--write-back"]).root(), 10_000, 2);
     system.check();
 }
 
@@ -149,8 +153,11 @@ fn long_fsx_reads_what_it_wrote_through_failovers() {
     let Some(system) = FileSystem::mountable(NODES) else {
         return;
     };
-    let mount = system.mount();
-    let root = mount.root();
-    while_leaders_are_killed(&system, |round| fsx(&root, 10_000, round + 2));
+    let mounts = [system.mount(), system.mount_with(&["--write-back"])];
+    let roots = mounts.each_ref().map(Mount::root);
+    while_leaders_are_killed(&system, |round| {
+        fsx(&roots[0], 10_000, 2 * round + 2);
+        fsx(&roots[1], 2_000, 2 * round + 3);
+    });
     system.check();
 }

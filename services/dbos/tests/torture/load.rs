@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dbos_client::{Client, Options};
-use ipc::Messages;
+use ipc::{Inbox, Messages};
 use scheduler::{Policy, Registration, Scheduler};
 use tokio::task::JoinHandle;
 
@@ -133,6 +133,11 @@ pub async fn start(
         )));
     }
     tasks.push(tokio::spawn(receive(client(urls).await, history.clone())));
+    let receiving = Messages::new(client(urls).await);
+    for mailbox in (1..KEYS as i64).step_by(4) {
+        let inbox = receiving.inbox(mailbox, 100);
+        tasks.push(tokio::spawn(stand(inbox, history.clone())));
+    }
     for (node, url) in (1..).zip(urls.to_vec()) {
         tasks.push(tokio::spawn(plain(url.clone(), history.clone())));
         for register in 0..REGISTERS {
@@ -240,6 +245,22 @@ async fn receive(client: Client, history: Arc<History>) {
             tokio::time::sleep(PAUSE).await;
         }
     }
+}
+
+/// Receives through a standing call. No error excuses a lost message here.
+async fn stand(mut inbox: Inbox, history: Arc<History>) {
+    let note = |received: Vec<ipc::Message>| {
+        for message in received {
+            history.received(number_of(&message.data));
+        }
+    };
+    while !stopped(&history) {
+        match inbox.receive(READ_EVERY).await {
+            Ok(received) => note(received),
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+    note(inbox.finish().await.unwrap());
 }
 
 fn number_of(data: &[u8]) -> u64 {

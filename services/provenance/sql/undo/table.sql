@@ -3,7 +3,7 @@ SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname),
        n.nspname = 'provenance'
            OR (n.nspname = 'sched' OR n.nspname = 'public' AND c.relname IN ('task', 'worker'))
                AND EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = 'sched')
-           OR (n.nspname IN ('mq', 'mq_core') OR n.nspname = 'public' AND c.relname IN ('mailbox', 'message', 'message_batch'))
+           OR (n.nspname IN ('mq', 'mq_core') OR n.nspname = 'public' AND c.relname IN ('mailbox', 'message'))
                AND EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = 'mq')
            OR (n.nspname = 'fs' OR n.nspname = 'public'
                    AND c.relname IN ('fs_user', 'directory', 'localized_file', 'parallel_file'))

@@ -1,6 +1,6 @@
 //! Erases people's values from the cluster and from its copies, for `dbos forget`.
 //!
-//! Each step removes a source of the later ones: rows, events, the nodes' files, and last the archive.
+//! Each step removes a source of the later ones: rows, snapshots, events, the nodes' files, and last the archive.
 //! Every step may be repeated, so a command that was killed is simply run again.
 
 mod archive;
@@ -8,6 +8,7 @@ mod events;
 mod links;
 mod purge;
 mod report;
+mod snapshots;
 mod trail;
 
 use std::path::Path;
@@ -112,6 +113,7 @@ async fn erase(
     }
     // If the cluster is lost during the long steps, its backups already know of the erasure.
     update_backups(session, request.copies).await?;
+    report.snapshots = snapshots::erase(session, request.subjects, progress).await?;
     erase_copies(session, request, progress, &mut report).await?;
     // The purge has waited for the backups that were running.
     report.backups = update_backups(session, request.copies).await?;

@@ -14,6 +14,8 @@ pub struct Report {
     /// Deleted rows that may have been a subject's under an earlier key. Their events stay.
     pub uncertain: Vec<String>,
     pub rows: u64,
+    /// The named snapshots that were searched.
+    pub snapshots: u64,
     pub events: i64,
     pub recorded_calls: i64,
     pub archived_events: u64,

@@ -44,6 +44,9 @@ impl Backups {
             Some(restore) if restore.backup == backup => return Ok(restore.finished),
             Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
             Some(_) => return Err(not_empty("another backup was restored into it")),
+            None if self.snapshots.kept(deadline).await?.has_whole() => {
+                return Err(not_empty("it has snapshots"));
+            }
             None => self.drop_join_objects(&catalog, deadline).await?,
         }
         self.check_no_garbage(deadline).await?;

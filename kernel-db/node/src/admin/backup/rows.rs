@@ -20,7 +20,7 @@ use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::catalog::FIRST_TABLE_ID;
-use kernel_storage::StateSnapshot;
+use kernel_storage::{Ended, Order, StateSnapshot};
 
 /// Keys or versions that one step visits.
 const STEP_KEYS: usize = 16 << 10;
@@ -140,8 +140,8 @@ fn read_unchanged(
     Ok(resume)
 }
 
-/// A cursor is the time at which the walk ends (u64). After the first step, the end (u64) and the
-/// key of the last visited version follow. Returns the next cursor.
+/// A cursor is the time up to which versions count (u64). After the first step, the walk's place
+/// follows: a timestamp (u64) and a key. Returns the next cursor.
 fn read_replaced(
     state: &dyn StateSnapshot,
     ts: u64,
@@ -155,18 +155,19 @@ fn read_replaced(
     while visited < STEP_KEYS && out.len() < STEP_BYTES {
         let mut versions = Vec::new();
         let after = last.as_ref().map(|(end, key)| (*end, &key[..]));
-        state.ended_after(ts, after, limit, &mut versions)?;
-        let is_last = versions.len() < limit || versions.iter().any(|v| v.end > until);
+        let order = state.ended_after(ts, after, limit, &mut versions)?;
+        let is_behind = |version: &Ended| order == Order::ByEnd && version.end > until;
+        let is_last = versions.len() < limit || versions.iter().any(is_behind);
         let mut largest = 1;
-        for version in versions.into_iter().take_while(|v| v.end <= until) {
+        for version in versions.into_iter().take_while(|v| !is_behind(v)) {
             if out.len() >= STEP_BYTES {
                 return Ok(next_cursor(until, last));
             }
-            if version.row.ts <= ts {
+            if version.row.ts <= ts && version.end <= until {
                 append(out, &version.key, &version.row.value);
             }
             largest = largest.max(version.key.len() + version.row.value.len());
-            (last, visited) = (Some((version.end, version.key)), visited + 1);
+            (last, visited) = (Some(order.place_after(ts, &version)), visited + 1);
         }
         if is_last {
             return Ok(None);

@@ -14,7 +14,7 @@ use super::Purges;
 use super::local::{Goal, Request, Verdict};
 use super::{NodeReport, PurgeWork, Report};
 use crate::admin::repartition::check_not_growing;
-use crate::cluster::MaintenanceWork;
+use crate::cluster::{Kept, MaintenanceWork};
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
 use crate::protocol::{SnapshotAt, answer, call, maintain};
@@ -51,6 +51,12 @@ pub(super) async fn run(purges: Rc<Purges>, report: Rc<RefCell<Report>>) {
     driver.report.borrow_mut().stamp = stamp;
     driver.await_readers(stamp).await;
     (driver.repeat("the history to expire", || driver.raise_watermarks(stamp))).await;
+    // A hold that begins after this finds its history gone.
+    let is_hold = |kept: &Kept| !kept.is_whole && kept.stamp < Some(stamp);
+    let end_holds = || driver.purges.named.drop_where(is_hold);
+    driver
+        .repeat("the holds on the past to end", end_holds)
+        .await;
     for part in garbage.chunks(GARBAGE_MAX) {
         (driver.repeat("dropped tables to be deleted", || {
             driver.delete_garbage(part)
@@ -146,9 +152,22 @@ impl Driver {
     /// Waits for the end of a repartitioning, whose copies and change logs may hold old values.
     async fn list_garbage(&self) -> Vec<Garbage> {
         let list = || async {
-            self.purges.schema.refresh(deadline()).await?;
-            check_not_growing(&self.purges.schema.catalog())?;
-            self.purges.schema.list_garbage(deadline()).await
+            let Purges {
+                schema, snapshots, ..
+            } = &*self.purges;
+            schema.refresh(deadline()).await?;
+            let known = schema.catalog();
+            check_not_growing(&known)?;
+            let garbage = schema.list_garbage(deadline()).await?;
+            // These deletions make history, so they come before the stamp.
+            for seen in snapshots
+                .split_garbage(garbage.clone(), deadline())
+                .await?
+                .0
+            {
+                schema.empty(seen, known.version).await?;
+            }
+            Ok(garbage)
         };
         self.repeat("the list of dropped tables", list).await
     }

@@ -22,6 +22,7 @@ use serde::Serialize;
 use tokio::task::JoinHandle;
 
 use super::membership::Membership;
+use crate::admin::snapshots::NamedSnapshots;
 use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::protocol::PROTOCOL;
 use kernel_base::error::{Error, Result};
@@ -59,6 +60,7 @@ pub struct Purges {
     schema: Rc<Schema>,
     snapshots: Rc<Snapshots>,
     membership: Rc<Membership>,
+    named: Rc<NamedSnapshots>,
     /// The oldest comes first.
     driven: RefCell<VecDeque<Purge>>,
     /// On the first loop: what the node's log was last rewritten for. The lock also lets only one
@@ -72,12 +74,14 @@ impl Purges {
         schema: &Rc<Schema>,
         snapshots: &Rc<Snapshots>,
         membership: &Rc<Membership>,
+        named: &Rc<NamedSnapshots>,
     ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             schema: Rc::clone(schema),
             snapshots: Rc::clone(snapshots),
             membership: Rc::clone(membership),
+            named: Rc::clone(named),
             driven: RefCell::default(),
             log_goal: tokio::sync::Mutex::default(),
         })

@@ -11,13 +11,16 @@ use tokio::time::Instant;
 use super::MAINTENANCE_TIMEOUT;
 use super::Schema;
 use crate::peers::placement::SYSTEM;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
 
 /// Between two polls. A poll that finds no change reads one row.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// An index that is unfinished in this many polls counts as abandoned.
 const ABANDONED_POLLS: u32 = 5;
+/// Garbage that a snapshot sees stays listed, with its counters, so that a rollback can take it back.
+/// It is examined again after this time.
+const SEEN_GARBAGE_WAITS_US: u64 = 3_600_000_000;
 
 impl Schema {
     /// Runs until the node stops. `build_index` finishes an abandoned index.
@@ -76,7 +79,16 @@ impl Schema {
     }
 
     /// Removes what a commit has dropped. What fails here is left to `collect_garbage`.
-    pub(super) async fn retire(self: Rc<Self>, garbage: Vec<Garbage>, after_restore: bool) {
+    pub(super) async fn retire(self: Rc<Self>, mut garbage: Vec<Garbage>, after_restore: bool) {
+        if garbage.iter().any(|garbage| garbage.due_us == 0) {
+            let kept = self
+                .snapshots
+                .kept(Instant::now() + MAINTENANCE_TIMEOUT)
+                .await;
+            if kept.map_or(true, |list| list.has_whole()) {
+                garbage.retain(|garbage| garbage.due_us > 0);
+            }
+        }
         for part in garbage.chunks(GARBAGE_MAX) {
             let purged = part.iter().filter(|garbage| garbage.due_us == 0);
             let work = SchemaWork::Retire(part.to_vec());
@@ -92,15 +104,44 @@ impl Schema {
     pub async fn collect_garbage(&self) -> Result<()> {
         loop {
             let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
-            let after_restore = self.catalog().restore().is_some();
+            let known = self.catalog();
             let due = self.work(SYSTEM, SchemaWork::DueGarbage, deadline);
             let due: Vec<Garbage> = decode(&due.await?)?;
             if due.is_empty() {
                 return Ok(());
             }
-            self.purge(SchemaWork::Purge(due.clone()), due, after_restore)
-                .await?;
+            let (seen, due) = self.snapshots.split_garbage(due, deadline).await?;
+            if !due.is_empty() {
+                let work = SchemaWork::Purge(due.clone());
+                self.purge(work, due, known.restore().is_some()).await?;
+            }
+            for garbage in seen {
+                self.empty(garbage, known.version).await?;
+                let due_us = crate::clock::wall_us().unsigned_abs() + SEEN_GARBAGE_WAITS_US;
+                let postpone = SchemaWork::Postpone(vec![garbage], due_us);
+                (self.work(SYSTEM, postpone, Instant::now() + MAINTENANCE_TIMEOUT)).await?;
+            }
         }
+    }
+
+    /// Deletes the rows of garbage that a snapshot sees. They become history, of which the snapshot
+    /// retains its part. The garbage was listed after the schema version `version` was known.
+    pub async fn empty(&self, garbage: Garbage, version: u64) -> Result<()> {
+        let empty = async |group| {
+            let mut next = Some(Vec::new());
+            while let Some(from) = next {
+                let work = SchemaWork::Empty {
+                    garbage,
+                    from,
+                    version,
+                };
+                let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
+                next = decode(&self.work(group, work, deadline).await?)?;
+            }
+            Ok::<_, Error>(())
+        };
+        let groups = self.cluster.placement.partition_groups();
+        try_join_all(groups.map(empty)).await.map(drop)
     }
 
     /// Runs `work` in every partition, then deletes the system group's records of `purged`.

@@ -20,8 +20,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::Cluster;
-use super::MaintenanceWork;
+use super::{Cluster, MaintenanceWork, Snapshots};
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
@@ -44,6 +43,7 @@ pub const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Schema {
     cluster: Rc<Cluster>,
     txns: Rc<TxnManager>,
+    snapshots: Rc<Snapshots>,
     catalog: RefCell<Arc<Catalog>>,
     /// When this loop got that catalogue.
     since: Cell<Instant>,
@@ -52,10 +52,15 @@ pub struct Schema {
 }
 
 impl Schema {
-    pub fn new(cluster: &Rc<Cluster>, txns: &Rc<TxnManager>) -> Rc<Self> {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        txns: &Rc<TxnManager>,
+        snapshots: &Rc<Snapshots>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             txns: Rc::clone(txns),
+            snapshots: Rc::clone(snapshots),
             catalog: RefCell::new(Arc::new(Catalog::new())),
             since: Cell::new(Instant::now()),
             spare_ids: RefCell::default(),

@@ -7,6 +7,7 @@
 //! usually bypass all this, and run inside the partitions (`pushdown.rs`).
 
 mod fetch;
+mod partition;
 mod present;
 mod pushdown;
 
@@ -31,6 +32,8 @@ use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{Far, Source, rest};
 use kernel_sql::exec::rows_within;
 use kernel_sql::schema::stored_version;
+use kernel_storage::Reading;
+use partition::OnePartition;
 pub(super) use pushdown::spawn_slice;
 
 /// Rows of one partition read at once for a merged range, once its beginning was not enough.
@@ -79,18 +82,29 @@ impl Quota {
     }
 }
 
-/// Identifies a request: timestamp, group, range, direction and limit. A point read has no limit.
-type Request = (u64, u32, Bytes, Bytes, bool, u32);
+/// Identifies a request: timestamp, group, range, direction, limit and whether it accepts heads.
+/// A point read has no limit.
+type Request = (u64, u32, Bytes, Bytes, bool, u32, bool);
 
 fn request_of(scan: &SnapshotScan) -> Request {
     let (from, to) = (scan.from.clone(), scan.to.clone());
-    (scan.ts, scan.group, from, to, scan.reverse, scan.limit)
+    (
+        scan.ts,
+        scan.group,
+        from,
+        to,
+        scan.reverse,
+        scan.limit,
+        scan.accepts_heads,
+    )
 }
 
 /// See the module's documentation.
 pub struct ClusterStore {
     ts: u64,
     placement: Placement,
+    /// The number of partitions at `ts`, if it was not today's.
+    partitions: Option<u32>,
     sources: BTreeMap<u32, Source>,
     fetches: UnboundedSender<Fetch>,
     cancel: Arc<AtomicBool>,
@@ -102,6 +116,7 @@ pub struct ClusterStore {
     without: BTreeSet<u32>,
     /// Only for a statement that has chosen an earlier time.
     present: Option<present::Present>,
+    accepts_heads: bool,
 }
 
 /// Read-ahead of one range over all partitions.
@@ -110,6 +125,7 @@ struct Merge {
     from: Bytes,
     to: Bytes,
     reverse: bool,
+    accepts_heads: bool,
     parts: Vec<Part>,
 }
 
@@ -135,6 +151,7 @@ impl ClusterStore {
         Self {
             ts,
             placement,
+            partitions: None,
             sources,
             fetches,
             cancel,
@@ -147,6 +164,7 @@ impl ClusterStore {
             prefetched: BTreeMap::new(),
             without: BTreeSet::new(),
             present: None,
+            accepts_heads: false,
         }
     }
 
@@ -154,6 +172,16 @@ impl ClusterStore {
     pub fn with_scratch(mut self, scratch: Scratch) -> Self {
         self.scratch = Some(scratch);
         self
+    }
+
+    /// For a time before a repartitioning.
+    pub fn route_among(&mut self, partitions: u32) {
+        self.partitions = Some(partitions);
+    }
+
+    fn group_of(&self, slot: Slot) -> u32 {
+        let earlier = self.partitions.map(|own| u32::from(slot) % own + 1);
+        earlier.unwrap_or_else(|| self.placement.group_of(slot))
     }
 
     /// From now on reads what is newest, which is no snapshot.
@@ -180,16 +208,21 @@ impl ClusterStore {
         OnePartition { store: self, group }
     }
 
+    fn reading(&self) -> Reading {
+        Reading::at(self.ts, self.accepts_heads)
+    }
+
     fn point(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
         self.check_cancel()?;
         let found = match self.source(group)? {
-            Source::Here(state) => state.get_at(key, self.ts)?.map(|v| v.value),
+            Source::Here(state) => state.get_as(key, self.reading())?.map(|v| v.value),
             Source::Node(far) => {
                 let scan = SnapshotScan {
                     group,
                     ts: self.ts,
                     from: Bytes::copy_from_slice(key),
                     point: true,
+                    accepts_heads: self.accepts_heads,
                     applied: far.applied,
                     ..SnapshotScan::default()
                 };
@@ -207,14 +240,7 @@ impl ClusterStore {
         match self.source(group)? {
             Source::Here(state) => {
                 let mut rows = Vec::new();
-                state.scan_at(
-                    scan.from,
-                    scan.to,
-                    scan.reverse,
-                    scan.limit,
-                    self.ts,
-                    &mut rows,
-                )?;
+                state.scan_as(scan, self.reading(), &mut rows)?;
                 out.extend(rows.into_iter().map(|(key, row)| (key, row.value)));
             }
             Source::Node(far) => self.remote_range(far, group, scan, out)?,
@@ -241,6 +267,7 @@ impl ClusterStore {
                 reverse: scan.reverse,
                 limit: u32::try_from(left).unwrap_or(u32::MAX),
                 point: false,
+                accepts_heads: self.accepts_heads,
                 applied: far.applied,
             };
             let page = self.fetch(far.node, ask)?;
@@ -263,7 +290,9 @@ impl ClusterStore {
 
     fn merged(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
         let continues = |m: &Merge| {
-            m.reverse == scan.reverse && m.from[..] == *scan.from && m.to[..] == *scan.to
+            (m.reverse, m.accepts_heads) == (scan.reverse, self.accepts_heads)
+                && m.from[..] == *scan.from
+                && m.to[..] == *scan.to
         };
         let mut merge = match self
             .kept
@@ -276,6 +305,7 @@ impl ClusterStore {
                 from: Bytes::copy_from_slice(scan.from),
                 to: Bytes::copy_from_slice(scan.to),
                 reverse: scan.reverse,
+                accepts_heads: self.accepts_heads,
                 parts: self
                     .sources
                     .keys()
@@ -391,6 +421,7 @@ impl ClusterStore {
                     SnapshotScan {
                         ts,
                         applied,
+                        accepts_heads: self.accepts_heads,
                         ..scan
                     },
                 ))
@@ -440,7 +471,11 @@ impl ClusterStore {
 
 impl RowStore for ClusterStore {
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
-        (self.ts != u64::MAX).then_some(self)
+        (self.ts != u64::MAX && !self.reads_moved_rows()).then_some(self)
+    }
+
+    fn accept_heads(&mut self, accepts: bool) {
+        self.accepts_heads = accepts;
     }
 
     fn is_past(&self) -> bool {
@@ -465,7 +500,7 @@ impl RowStore for ClusterStore {
         for (key, slot) in keys {
             self.check_table(key)?;
             scans.extend(slot.map(|slot| SnapshotScan {
-                group: self.placement.group_of(slot),
+                group: self.group_of(slot),
                 from: key.clone(),
                 point: true,
                 ..SnapshotScan::default()
@@ -473,7 +508,7 @@ impl RowStore for ClusterStore {
         }
         for scan in ranges {
             self.check_table(scan.from)?;
-            let only = scan.slot.map(|slot| self.placement.group_of(slot));
+            let only = scan.slot.map(|slot| self.group_of(slot));
             let groups = self
                 .sources
                 .keys()
@@ -492,8 +527,10 @@ impl RowStore for ClusterStore {
 
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.check_table(key)?;
+        let moved = self.key_of_today(key)?;
+        let (key, slot) = moved.as_deref().map_or((key, slot), |key| (key, None));
         if let Some(slot) = slot {
-            return self.point(self.placement.group_of(slot), key);
+            return self.point(self.group_of(slot), key);
         }
         let groups: Vec<u32> = self.sources.keys().copied().collect();
         for group in groups {
@@ -506,8 +543,11 @@ impl RowStore for ClusterStore {
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         self.check_table(scan.from)?;
+        if let Some(from) = self.key_of_today(scan.from)? {
+            return self.scan_moved(&from, scan, out);
+        }
         let only = match scan.slot {
-            Some(slot) => Some(self.placement.group_of(slot)),
+            Some(slot) => Some(self.group_of(slot)),
             None if self.sources.len() == 1 => self.sources.keys().next().copied(),
             None => None,
         };
@@ -523,28 +563,6 @@ impl LockStore for ClusterStore {}
 impl SequenceStore for ClusterStore {}
 
 impl JournalStore for ClusterStore {}
-
-/// One partition of a `ClusterStore`.
-pub struct OnePartition<'a> {
-    store: &'a mut ClusterStore,
-    group: u32,
-}
-
-impl RowStore for OnePartition<'_> {
-    fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.store.point(self.group, key)
-    }
-
-    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        self.store.range(self.group, scan, out)
-    }
-}
-
-impl LockStore for OnePartition<'_> {}
-
-impl SequenceStore for OnePartition<'_> {}
-
-impl JournalStore for OnePartition<'_> {}
 
 impl Cluster {
     /// The snapshot at `ts`, with the limits of a user's query.

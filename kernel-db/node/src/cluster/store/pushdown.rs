@@ -195,7 +195,7 @@ impl Pushdown for ClusterStore {
         self.check_table(&request.from)?;
         self.check_cancel()?;
         let groups: Vec<u32> = match request.slot {
-            Some(slot) => vec![self.placement.group_of(slot)],
+            Some(slot) => vec![self.group_of(slot)],
             None => self.sources.keys().copied().collect(),
         };
         let output_bytes =

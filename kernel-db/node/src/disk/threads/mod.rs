@@ -9,6 +9,8 @@
 //! it in the background. An error here must stop the process: a failed fsync may have lost what it
 //! was asked to keep, and a replica that skips an entry is no replica (I7).
 
+mod postponed;
+
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -77,6 +79,7 @@ struct LogState {
     unsynced: AtomicBool,
     /// Queued jobs with data, of all loops, that are not appended yet.
     unwritten: AtomicUsize,
+    postponed: postponed::Jobs,
 }
 
 /// The log writer and its queue. Dropping it lets the thread finish what waits, and joins it.
@@ -189,6 +192,7 @@ impl Threads {
         }
         if !jobs.is_empty() || !waiting.is_empty() {
             let queue = writer.queue.as_ref()?;
+            self.state.postponed.move_to(queue);
             for job in jobs.into_iter().chain(waiting) {
                 (self.state.unwritten).fetch_add(job.has_data().into(), Ordering::AcqRel);
                 // The receiver goes away only after it has reported a fatal error, which ends the process.
@@ -258,6 +262,7 @@ impl Threads {
 
     /// Lets the threads finish what waits and joins them. The last loop joins the log writer.
     pub fn stop(&mut self) {
+        self.write_postponed();
         self.applies = None;
         self.writer = None;
         join(self.apply.take());

@@ -63,6 +63,24 @@ fn what_need_not_be_synced_is_appended_at_once_and_synced_in_the_background() {
 }
 
 #[test]
+fn a_postponed_write_goes_ahead_of_the_next_write_of_another_loop() {
+    let log = Arc::new(MemLog::new());
+    let (senders, mut reports): (Vec<_>, Vec<_>) = (0..2).map(|_| unbounded_channel()).unzip();
+    let store = Arc::clone(&log) as Arc<dyn LogStore>;
+    let loops = Threads::start_all(&store, Duration::ZERO, senders).unwrap();
+    loops[0].postpone(vec![job(1, true)]);
+    assert_eq!(log.term_of(1, 1, false), None);
+    // The log refuses a hole.
+    assert!(loops[1].write(vec![job(2, false)]).is_none());
+    assert_eq!(tokens(reports[0].blocking_recv()), [1]);
+    assert_eq!(tokens(reports[1].blocking_recv()), [2]);
+    loops[0].postpone(vec![job(3, true)]);
+    loops[0].write_postponed();
+    assert_eq!(tokens(reports[0].blocking_recv()), [3]);
+    assert_eq!(log.term_of(1, 3, true), Some(1));
+}
+
+#[test]
 fn behind_a_queued_write_all_are_queued_and_keep_their_order() {
     let (log, threads, mut reports) = start();
     assert!(threads.write(vec![job(1, true)]).is_none());

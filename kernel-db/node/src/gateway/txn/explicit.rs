@@ -63,6 +63,7 @@ impl Gateway {
     /// `home` is the partition for work that may run in any.
     pub(super) fn open_txn(&self, context: Option<Arc<Context>>, home: u32) -> OpenTxn {
         let txn = self.txns.begin(context.as_ref().map_or(0, |c| c.pid));
+        txn.allow_relocks();
         let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
         let protocol = self.event_loop.loops().versions.get().active;
@@ -81,13 +82,16 @@ impl Gateway {
         let reads_past = matches!(info.access.get(), Access::Past(_));
         if reads_past || plan.prepared.is_timed() && mode.read_only {
             let past = self.past_statement((&open.env, info), plan, params, &bounds);
-            return within(&bounds, past).await;
+            return within(&bounds, Box::pin(past)).await;
         }
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
         let system = match plan.reads_system() {
-            true => within(&bounds, self.status.view_with(&plan.system_tables).map(Ok)).await?,
+            true => {
+                let view = Box::pin(self.status.view_with(&plan.system_tables));
+                within(&bounds, view.map(Ok)).await?
+            }
             false => Arc::clone(&self.status.view),
         };
         open.env.seed = rand::random();

@@ -1,7 +1,7 @@
 //! SQL in explicit and multi-partition transactions.
 //!
 //! `kernel_replication::txn_manager` runs them. This module turns statements into its jobs (`body`,
-//! `open`, `explicit`, `dynamic`, `implicit`).
+//! `statement`, `open`, `explicit`, `dynamic`, `implicit`).
 
 mod body;
 mod dynamic;
@@ -9,6 +9,7 @@ mod explicit;
 mod implicit;
 mod open;
 mod session_locks;
+mod statement;
 
 pub(super) use implicit::REPEATED_WITHIN;
 pub(super) use open::OpenTxn;

@@ -14,20 +14,22 @@ use bytes::Bytes;
 use super::super::Gateway;
 use super::super::plans::CachedPlan;
 use super::session_locks::SessionCalls;
+use super::statement::{Report, Statement, only_group};
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{Budget, RowLock, Store, TxnEnv};
+use kernel_base::transaction::{RowLock, TxnEnv};
 use kernel_replication::txn::two_phase::Ended;
-use kernel_replication::txn_manager::{Body, Bounds, Explicit, Isolation, Job, Recorded};
+use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
-use kernel_sql::cluster::SystemTables;
-use kernel_sql::exec::advisory::{Answers, SessionCall};
+use kernel_sql::exec::advisory::SessionCall;
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
-use kernel_sql::exec::{ExecCtx, StatementResult, TxnState};
-use kernel_sql::schema::{Lock, Mode, RESTART, SchemaAccess, catalog_lock_key, commit_rows};
+use kernel_sql::exec::{StatementResult, TxnState};
+use kernel_sql::schema::{
+    Lock, Mode, RESTART, SchemaAccess, Uncommitted, catalog_lock_key, commit_rows,
+};
 
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
 const STATEMENT_IDS: u32 = 32;
@@ -54,53 +56,6 @@ pub(super) struct Request {
     pub read_only: bool,
     pub bounds: Bounds,
     pub calls: Rc<RefCell<SessionCalls>>,
-}
-
-/// What a run of a dynamic statement leaves, whether or not it succeeds.
-type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
-
-struct Statement {
-    plan: Arc<CachedPlan>,
-    params: Arc<[Value]>,
-    system: Arc<ClusterView>,
-    env: TxnEnv,
-    state: TxnState,
-    answers: Answers,
-    /// The committed catalogue.
-    committed: Arc<Catalog>,
-    dynamic: Option<(SchemaAccess, Report)>,
-}
-
-impl Body for Statement {
-    type Output = (StatementResult, TxnState, Answers);
-
-    fn writes(&self) -> bool {
-        self.plan.prepared.writes()
-    }
-
-    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
-        let mut env = TxnEnv {
-            budget,
-            ..self.env.clone()
-        };
-        let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
-        let system: Option<&dyn SystemTables> = Some(&*self.system);
-        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
-        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
-        if let Some(schema) = &mut ctx.state.schema {
-            schema.use_handle(&self.plan.catalog);
-        }
-        ctx.schema_access = access.as_mut();
-        let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
-        let Some((_, report)) = &self.dynamic else {
-            return Ok((run()?, ctx.state, ctx.answers));
-        };
-        let (outcome, read) = Dependencies::record(&self.committed, run);
-        let (state, answers) = (ctx.state, ctx.answers);
-        let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
-        *report = (access.unwrap_or_default(), read);
-        Ok((outcome?, state, answers))
-    }
 }
 
 impl OpenTxn {
@@ -317,6 +272,7 @@ impl Gateway {
                 answers: request.calls.borrow().answers(),
                 committed: Arc::clone(&committed),
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
+                group: only_group(&plan, &scope),
             },
         };
         let result = open.txn.run(job, isolation).await;
@@ -330,8 +286,7 @@ impl Gateway {
             }
         }
         if !result.as_ref().is_err_and(is_final) {
-            let read = self.schema.version_read(&scope)?;
-            let met = open.txn.schema_version().max(read);
+            let met = self.version_met(open, &scope)?;
             self.schema.catch_up(met, deadline).await?;
             let (now, mut keys) = (self.schema.catalog(), plan.prepared.dependencies.keys());
             is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));
@@ -344,6 +299,15 @@ impl Gateway {
         request.calls.borrow_mut().finish(answers);
         open.state = state;
         Ok(Some(outcome))
+    }
+
+    /// A schema version that is at least that of all rows that the last statement has read.
+    fn version_met(&self, open: &OpenTxn, scope: &[u32]) -> Result<u64> {
+        let reported = open.txn.schema_version();
+        if open.txn.has_current_version() {
+            return Ok(reported);
+        }
+        Ok(reported.max(self.schema.version_read(scope)?))
     }
 
     async fn provide_ids(&self, open: &mut OpenTxn, request: &Request) -> Result<()> {
@@ -424,9 +388,20 @@ impl Gateway {
         if let Some(pending) = open.state.outbox.take() {
             Box::pin(open.txn.append_notifications(pending, bounds)).await?;
         }
-        let Some(schema) = open.state.schema.clone() else {
-            return open.txn.commit_locked(record).await;
-        };
+        match open.state.schema.clone() {
+            Some(schema) => Box::pin(self.commit_schema(open, schema, record, bounds)).await,
+            None => open.txn.commit_or_relock(&[], record, bounds).await,
+        }
+    }
+
+    /// The rest of `commit_open` for a transaction that has changed the schema.
+    async fn commit_schema(
+        &self,
+        mut open: OpenTxn,
+        schema: Uncommitted,
+        record: Option<Recorded>,
+        bounds: &Bounds,
+    ) -> Result<Ended> {
         // Other holders of the version rows are committing, or are read leases, which expire.
         let patient = Bounds {
             lock_wait: None,

@@ -7,6 +7,7 @@ mod health;
 mod hot_keys;
 mod procedures;
 mod sizes;
+mod snapshots;
 
 use super::ClusterStatus;
 use crate::protocol::{TableRows, encode_values};
@@ -20,6 +21,7 @@ const PROCEDURE_PARTS: &str = "procedure parts";
 const HOT_KEY_PARTS: &str = "hot key parts";
 const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
+const SNAPSHOT_PARTS: &str = "snapshot parts";
 const HEALTH_PARTS: &str = "health parts";
 
 impl ClusterStatus {
@@ -67,6 +69,7 @@ impl ClusterStatus {
             let rows = match name.as_str() {
                 TABLE_SIZE_PARTS => self.table_size_parts().await,
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
+                SNAPSHOT_PARTS => self.snapshot_parts().await,
                 VERSIONS => vec![self.version_row()],
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,

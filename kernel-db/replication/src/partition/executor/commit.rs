@@ -10,6 +10,7 @@ use crate::partition::RowStore;
 use crate::partition::in_doubt::{self, Reminder, Verdict};
 use crate::partition::locks::Conflict;
 use crate::partition::named::{NAMED_BYTES_MIN, Named};
+use crate::partition::patches;
 use crate::partition::records::{
     DecisionRecord, KeptLock, PreparedRecord, decision_key, prepared_key,
 };
@@ -74,10 +75,15 @@ impl<S: StateStore> Executor<S> {
         let mut record = PreparedRecord {
             coordinator: prepare.coordinator,
             deadline_ts: part.deadline_ts,
-            writes: Vec::new(),
+            writes: part.writes.iter().map(own).collect(),
             locks,
             staged: part.staged,
+            patched: Vec::new(),
         };
+        if config.writes_formats_of(14) && !part.staged {
+            record.shorten(&self.overlay)?;
+        }
+        let writes = std::mem::take(&mut record.writes);
         // The overlay gets the record without its writes, which the batch copies straight into the
         // log entry. Nothing reads a prepared record from the overlay.
         let key = prepared_key(part.txn);
@@ -85,7 +91,7 @@ impl<S: StateStore> Executor<S> {
         if let Some(step) = self.put_all(std::iter::once(row))? {
             return Ok(step);
         }
-        record.writes = part.writes.iter().map(own).collect();
+        record.writes = writes;
         self.batch.add_prepared(key, record.writes.clone());
         in_doubt::lock(&mut self.locks, part.txn, &record, now.mono_us);
         if config.injected.is(InjectedBug::EarlyLockRelease) {
@@ -182,8 +188,13 @@ impl<S: StateStore> Executor<S> {
             }
             // Whatever commits here later, the entry of the settlement too, is above the commit timestamp.
             self.clock.observe(ts, now.wall_us)?;
-            let writes = prepared.record.writes.iter().map(own);
-            rows.extend(writes.map(|write| (write.key, write.value)));
+            for (place, mut write) in (0..).zip(prepared.record.writes.iter().map(own)) {
+                if let Some(patch) = prepared.record.patch_at(place)? {
+                    let old = self.overlay.begin().get(&write.key, None)?;
+                    write.value = Some(patches::apply(&patch, old)?);
+                }
+                rows.push((write.key, write.value));
+            }
         }
         let keys: Vec<Bytes> = rows.iter().map(|(key, _)| key.clone()).collect();
         let record = prepared_key(txn);
@@ -208,7 +219,7 @@ impl<S: StateStore> Executor<S> {
         }
         self.doubt.settle(txn);
         self.release(txn);
-        Ok(Step::Settled(Answer::Done(Nothing {})))
+        Ok(Step::Resolved)
     }
 
     pub(super) fn resolve(&mut self, now: Now, resolve: &Resolve) -> Result<Step> {

@@ -8,13 +8,13 @@ use crate::partition::leases::recall_span;
 use crate::partition::locks::Locks;
 use crate::partition::records::{beside_records, lease_key};
 use crate::partition::replica::{Now, ReplicaConfig};
-use crate::txn::messages::Span;
+use crate::txn::messages::{Span, TxnId};
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::InjectedBug;
-use kernel_base::transaction::{Lease, LeaseAsk};
+use kernel_base::transaction::{Lease, LeaseAsk, LeaseLists};
 use kernel_storage::StateStore;
 
-/// Keys that one transaction may lease.
+/// Keys and ranges that one transaction may lease.
 const KEYS_MAX: usize = 64;
 
 /// What a transaction that asks about leases is told when it runs again on the same overlay.
@@ -23,11 +23,17 @@ pub(super) struct Pass {
     /// What it replied without a lease, when it was run before.
     pub plain: Option<Bytes>,
     pub answer: Option<i64>,
+    pub lists: Option<Box<LeaseLists>>,
+    /// It has asked for a lease on ranges.
+    pub has_ranges: bool,
+    /// The leases that it passes. None until they were in its way.
+    pub kept: Option<Vec<TxnId>>,
 }
 
 /// A run that wrote nothing and asked.
 pub(super) struct Asked {
     pub ask: LeaseAsk,
+    pub lists: Option<Box<LeaseLists>>,
     /// What it has read, if that was noted.
     pub spans: Vec<Span>,
     pub reply: Bytes,
@@ -47,6 +53,7 @@ impl Pass {
         Lease {
             asked: None,
             answer: self.answer,
+            lists: self.lists.clone(),
         }
     }
 }
@@ -62,43 +69,120 @@ impl<S: StateStore> Executor<S> {
         let Asked {
             ask, spans, reply, ..
         } = asked;
-        let again = |answer, reply| {
-            Ok(Leased::Again(Pass {
-                plain: Some(reply),
-                answer: Some(answer),
-            }))
+        let mut next = Pass {
+            has_ranges: matches!(ask, LeaseAsk::Ranges { .. }),
+            kept: pass.kept,
+            ..Pass::default()
         };
-        match (ask, pass.plain) {
-            (LeaseAsk::Reads { .. }, None) => again(self.leases.next(), reply),
-            (LeaseAsk::Reads { holder, length_us }, Some(plain)) => {
-                match self.lease(config, now, holder, length_us, spans) {
-                    Some(recorded) => Ok(Leased::Reply(reply, recorded)),
-                    None => Ok(Leased::Reply(plain, false)),
-                }
-            }
-            (LeaseAsk::Recalls { .. }, Some(_)) => Ok(Leased::Reply(reply, false)),
-            (
-                LeaseAsk::Recalls {
-                    holder,
-                    returned,
-                    until_us,
+        if let Some(plain) = pass.plain {
+            let (LeaseAsk::Reads { holder, length_us } | LeaseAsk::Ranges { holder, length_us }) =
+                ask
+            else {
+                return Ok(Leased::Reply(reply, false));
+            };
+            return Ok(
+                match self.lease(config, now, (holder, length_us), spans, &next) {
+                    Some(recorded) => Leased::Reply(reply, recorded),
+                    None => Leased::Reply(plain, false),
                 },
-                None,
-            ) => {
-                if let Some(txn) = self.leases.give_back(holder, returned) {
-                    self.release(txn);
-                }
-                match self.leases.recalled(holder) {
-                    Some(number) => again(number, reply),
-                    None if asked.waited_us < until_us => Err(Stopped::Waits {
-                        spans: vec![recall_span(holder)],
-                        until_us,
-                        line: None,
-                    }),
-                    None => Ok(Leased::Reply(reply, false)),
+            );
+        }
+        match ask {
+            // An earlier leader could take over, which does not know the other functions.
+            LeaseAsk::Ranges { .. } if !config.writes_formats_of(14) => {
+                return Ok(Leased::Reply(reply, false));
+            }
+            LeaseAsk::Reads { .. } | LeaseAsk::Ranges { .. } => {
+                next.answer = Some(self.leases.next())
+            }
+            LeaseAsk::Renewal { holder, length_us } => {
+                let mut lists = asked.lists.unwrap_or_default();
+                lists.renewed = self.renew(config, now, (holder, length_us), &lists.named);
+                next.lists = Some(lists);
+            }
+            LeaseAsk::Claim { .. } if self.leases.len() >= config.leases_max => {}
+            LeaseAsk::Claim {
+                holder,
+                lease,
+                table,
+            } => {
+                next.answer =
+                    (self.leases).claim(&mut self.locks, (holder, lease), table, now.mono_us);
+            }
+            LeaseAsk::Recalls {
+                holder,
+                returned,
+                until_us,
+            } => {
+                next.answer = self.recalled(holder, returned, (asked.waited_us, until_us))?;
+                if next.answer.is_none() {
+                    return Ok(Leased::Reply(reply, false));
                 }
             }
         }
+        next.plain = Some(reply);
+        Ok(Leased::Again(next))
+    }
+
+    /// Takes a lease back, and waits for another one that is wanted.
+    fn recalled(
+        &mut self,
+        holder: i64,
+        returned: i64,
+        (waited_us, until_us): (u64, u64),
+    ) -> Result<Option<i64>, Stopped> {
+        if let Some(txn) = self.leases.give_back(holder, returned) {
+            self.release(txn);
+        }
+        match self.leases.recalled(holder) {
+            None if waited_us < until_us => Err(Stopped::Waits {
+                spans: vec![recall_span(holder)],
+                until_us,
+                line: None,
+            }),
+            wanted => Ok(wanted),
+        }
+    }
+
+    /// After a run that was blocked: true if it has named leases to keep, which the next run passes.
+    pub(super) fn begins_keeping(&self, lease: Option<&Lease>, pass: &mut Pass) -> bool {
+        if pass.kept.is_some() {
+            return false;
+        }
+        pass.kept = self.kept(lease);
+        pass.kept.is_some()
+    }
+
+    fn kept(&self, lease: Option<&Lease>) -> Option<Vec<TxnId>> {
+        let (holder, numbers) = &lease?.lists.as_ref()?.kept;
+        let owner = |number: &i64| self.leases.of_holder(*holder, *number);
+        Some(numbers.iter().filter_map(owner).collect::<Vec<_>>()).filter(|kept| !kept.is_empty())
+    }
+
+    /// Extends leases and returns their numbers, or ends them if the length is 0.
+    fn renew(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        (holder, length_us): (i64, u64),
+        named: &[i64],
+    ) -> Vec<i64> {
+        let mut renewed = Vec::new();
+        for number in named {
+            let Some(txn) = self.leases.of_holder(holder, *number) else {
+                continue;
+            };
+            if length_us == 0 {
+                self.leases.give_back(holder, *number);
+                self.release(txn);
+            } else if self.leases.may_renew(txn, length_us) {
+                if !config.injected.is(InjectedBug::RenewalForgotten) {
+                    self.leases.renew(txn, length_us, now.mono_us);
+                }
+                renewed.push(*number);
+            }
+        }
+        renewed
     }
 
     /// Leases what was read, under the number that was told. None: not now. True: the log has to say so first, so that the
@@ -107,20 +191,18 @@ impl<S: StateStore> Executor<S> {
         &mut self,
         config: &ReplicaConfig,
         now: Now,
-        holder: i64,
-        length_us: u64,
-        mut spans: Vec<Span>,
+        (holder, length_us): (i64, u64),
+        spans: Vec<Span>,
+        pass: &Pass,
     ) -> Option<bool> {
-        spans.sort_unstable_by(|a, b| a.from.cmp(&b.from));
-        spans.dedup();
-        // Whoever reads passes all locked ranges: there must not be many.
-        let few = spans.len() <= KEYS_MAX && spans.iter().all(Span::is_key);
+        let (spans, kept) = (joined(spans), pass.kept.as_deref().unwrap_or_default());
+        let few = spans.len() <= KEYS_MAX && (pass.has_ranges || spans.iter().all(Span::is_key));
         // The next leader leaves records out of what it keeps unchanged.
         let leasable = beside_records();
         let of_rows = |span: &Span| leasable.iter().any(|range| range.overlaps(span));
         let few = few && spans.iter().all(of_rows);
         let room = self.leases.len() + spans.len() <= config.leases_max;
-        if spans.is_empty() || !few || !room || !self.leases.may_grant(&self.locks, &spans) {
+        if spans.is_empty() || !few || !room || !self.leases.may_grant(&self.locks, &spans, kept) {
             return None;
         }
         let record = self.leases.must_record(length_us);
@@ -157,4 +239,17 @@ impl<S: StateStore> Executor<S> {
         }
         Ok(())
     }
+}
+
+/// Sorts spans, joins the ranges that overlap, and drops the keys within them.
+fn joined(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable_by(|a, b| a.from.cmp(&b.from).then(b.to.cmp(&a.to)));
+    spans.dedup_by(|next, last| {
+        let overlaps = last.contains(&next.from);
+        if overlaps && next.to > last.to {
+            last.to = next.to.clone();
+        }
+        overlaps
+    });
+    spans
 }

@@ -3,9 +3,15 @@
 //! All groups of a node share one log, of which a crash keeps a prefix, and an only voter commits
 //! whatever it has made durable. So a decision that is written after the prepares is durable only
 //! if they are. The gateway therefore need not wait for their sync before it sends the decision.
+//!
+//! No client waits for a resolution either, in any group. It takes effect in the overlay and releases
+//! its locks at once, because its decision is committed already (I12). The I/O layer asks after each
+//! input whether it may hold such entries back, so that they share another entry's sync. That ends
+//! as soon as a response, a snapshot or a queued request depends on the log. It affects only timing.
 
 use super::Executor;
 use super::work::Step;
+use crate::partition::batch::{Held, Rests};
 use crate::partition::replica::{Now, Output, ReplicaConfig};
 use crate::txn::messages::{Commit, Prepare};
 use kernel_base::error::{Error, Result};
@@ -66,4 +72,30 @@ impl<S: StateStore> Executor<S> {
         early.retain(|id| self.batch.held.iter().any(|held| held.id == *id));
         self.local.prepares = early;
     }
+
+    /// True if the open batch has resolutions, and nothing waits for its entry.
+    pub fn batch_may_wait(&self, config: &ReplicaConfig) -> bool {
+        !self.batch.held.is_empty() && self.is_unhurried(config)
+    }
+
+    /// True if nothing waits for the open batch or for an entry in flight.
+    pub fn log_may_wait(&self, config: &ReplicaConfig) -> bool {
+        let mut in_flight = self.in_flight.iter().rev();
+        in_flight.all(|entry| only_resolutions(&entry.held)) && self.is_unhurried(config)
+    }
+
+    fn is_unhurried(&self, config: &ReplicaConfig) -> bool {
+        only_resolutions(&self.batch.held)
+            && !self.batch.wanted
+            && !self.is_full(config)
+            && !self.has_queue()
+            && self.paced.is_empty()
+            && self.reads.is_empty()
+            && self.fresh.is_empty()
+            && self.snapshots.is_empty()
+    }
+}
+
+fn only_resolutions(held: &[Held]) -> bool {
+    held.iter().all(|held| held.rests == Rests::Resolution)
 }

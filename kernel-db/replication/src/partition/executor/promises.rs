@@ -1,8 +1,9 @@
 //! What readers over several partitions ask for: a fresh timestamp, and the promise that the past up to one is complete.
+//! Also the floor, up to which the leader promises its followers that all members hold the log.
 
 use super::Executor;
 use crate::partition::reads::Answer;
-use crate::partition::replica::{Output, ReplicaConfig};
+use crate::partition::replica::{Now, Output, ReplicaConfig};
 use kernel_base::error::Error;
 use kernel_storage::StateStore;
 
@@ -16,8 +17,14 @@ pub(super) struct SnapshotWait {
 
 impl<S: StateStore> Executor<S> {
     /// Asks for the newest timestamp. What is prepared now may be committed and told elsewhere already: it is settled first,
-    /// so that the timestamp is above it.
-    pub fn snapshot_ts(&mut self, config: &ReplicaConfig, id: u64, out: &mut Vec<Output>) {
+    /// so that the timestamp is above it. So are the changes that clients hold back under claims.
+    pub fn snapshot_ts(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        id: u64,
+        out: &mut Vec<Output>,
+    ) {
         if self.fresh.len() >= config.queue_max {
             let error = Error::busy(
                 "too many reads are waiting for prepared transactions to finish (queue_max)",
@@ -28,13 +35,19 @@ impl<S: StateStore> Executor<S> {
             });
             return;
         }
-        self.fresh.push_back((id, self.doubt.newest()));
+        let claim = self.leases.newest_claim();
+        self.fresh.push_back((id, self.doubt.newest(), claim));
+        if claim > 0 {
+            self.overlay.written.extend(self.leases.want_claims());
+            self.wake(config, now);
+        }
         self.release_fresh();
     }
 
     pub(super) fn release_fresh(&mut self) {
-        while let Some((id, newest)) = self.fresh.front().copied()
+        while let Some((id, newest, claim)) = self.fresh.front().copied()
             && self.doubt.settled_up_to(newest, self.committed_index)
+            && !self.leases.has_claims_up_to(claim)
         {
             self.fresh.pop_front();
             self.reads.push(Answer::SnapshotTs { id });
@@ -70,5 +83,12 @@ impl<S: StateStore> Executor<S> {
             }
             !ready
         });
+    }
+
+    /// Asks for an entry that tells the floor, if that has moved since the last one.
+    pub fn tell_floor(&mut self, floor: u64) {
+        if floor > self.floor_told && self.in_flight.is_empty() {
+            self.batch.wanted = true;
+        }
     }
 }

@@ -48,7 +48,7 @@ impl Patience {
 impl<S: StateStore> Executor<S> {
     /// True if requests are ready to run.
     pub fn has_queue(&self) -> bool {
-        !self.queue.is_empty()
+        !self.queue.is_empty() || self.waits.standing.has_woken()
     }
 
     /// True if a request with this policy waits for the conflicting lock.

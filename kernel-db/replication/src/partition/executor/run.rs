@@ -52,6 +52,8 @@ impl<S: StateStore> Executor<S> {
             let locks = (!self.locks.is_empty()).then_some(&self.locks);
             let mut view = self.overlay.begin_under(locks);
             view.can_move = txn.is_for_client();
+            view.kept = pass.kept.as_deref().unwrap_or_default();
+            view.notes_whole_ranges = pass.has_ranges;
             view.set_patient(Patience::of(self.queues.turn(request.id), now).0.is_some());
             if noted || pass.plain.is_some() {
                 view.note_reads();
@@ -61,6 +63,9 @@ impl<S: StateStore> Executor<S> {
             if let Some(blocked) = view.blocked() {
                 // Whatever it made of the error it got; nothing of this run is kept or told.
                 view.rollback();
+                if self.begins_keeping(env.lease.as_ref(), &mut pass) {
+                    continue;
+                }
                 return Err(Stopped::Blocked(blocked, env.context.map_or(0, |c| c.pid)));
             }
             if let Some(Wait {
@@ -76,22 +81,16 @@ impl<S: StateStore> Executor<S> {
                     noted = true;
                     continue;
                 }
-                return match self.watched_too_much(&spans) {
-                    Some(error) => Ok((Err(error), false)),
-                    None => Err(Stopped::Waits {
-                        spans,
-                        until_us,
-                        line,
-                    }),
-                };
+                return self.wait_for(spans, until_us, line);
             }
-            let asked = env.lease.and_then(|lease| lease.asked);
-            if let (Some(ask), Ok(reply)) = (asked, &result)
+            let asked = env.lease.and_then(|own| Some((own.asked?, own.lists)));
+            if let (Some((ask, lists)), Ok(reply)) = (asked, &result)
                 && txn.read_only()
                 && !view.wrote()
             {
                 let asked = Asked {
                     ask,
+                    lists,
                     spans: view.take_reads(),
                     reply: reply.clone(),
                     waited_us,
@@ -104,6 +103,22 @@ impl<S: StateStore> Executor<S> {
                 continue;
             }
             return Ok(finish(view, txn, result, config.injected));
+        }
+    }
+
+    fn wait_for(
+        &self,
+        spans: Vec<Span>,
+        until_us: u64,
+        line: Option<Line>,
+    ) -> Result<(Result<Bytes>, bool), Stopped> {
+        match self.watched_too_much(&spans) {
+            Some(error) => Ok((Err(error), false)),
+            None => Err(Stopped::Waits {
+                spans,
+                until_us,
+                line,
+            }),
         }
     }
 
@@ -181,6 +196,7 @@ impl<S: StateStore> Executor<S> {
                 written.truncate(1);
             }
             self.queue.extend(self.waits.changed(&written, now.mono_us));
+            self.queue_woken_if_due();
         }
         self.queue.extend(self.waits.promoted(now.mono_us));
         self.overlay.watched = self.waits.watching();

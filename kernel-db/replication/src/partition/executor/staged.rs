@@ -205,16 +205,17 @@ impl<S: StateStore> Executor<S> {
             let mut ended = Vec::new();
             let after = place.as_ref().map(|(end, key)| (*end, &key[..]));
             let store = &self.overlay.store;
-            store.ended_after(stage.to_ts, after, read_rows, &mut ended)?;
+            let order = store.ended_after(stage.to_ts, after, read_rows, &mut ended)?;
             let over = ended.len() < read_rows;
             for version in ended {
                 // What ended later is this transaction's own doing, if it is being settled already.
                 let wanted = version.row.ts <= stage.to_ts && version.end <= prepared_ts;
-                place = Some((version.end, version.key.clone()));
+                place = Some(order.place_after(stage.to_ts, &version));
                 found.look_at(&version.key, &version.row);
                 let is_chosen = stage.tables.is_empty() || is_among(&stage.tables, &version.key);
                 if wanted && is_chosen && range.contains(&version.key) {
-                    found.writes.push((version.key, Some(version.row.value)));
+                    let value = (!version.is_hidden).then_some(version.row.value);
+                    found.writes.push((version.key, value));
                 }
                 if found.is_full() {
                     found.next =

@@ -8,6 +8,7 @@
 //! call run again.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -24,6 +25,10 @@ use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::{Line, Wait};
 use kernel_storage::StateStore;
+
+/// In a larger batch, woken calls run after each request. A row that is still there when its batch
+/// is full goes to the log, although a call is about to consume it.
+const GATHERED_BYTES_MAX: usize = 64 << 10;
 
 /// What a call waits for after a run.
 struct Watch {
@@ -47,6 +52,23 @@ impl<S: StateStore> Executor<S> {
     pub fn resume(&mut self, config: &ReplicaConfig, id: u64, log_full: bool) {
         let refusal = log_full.then(|| log_full_error(config.log_bytes_max));
         self.queue.extend(self.waits.standing.resume(id, refusal));
+    }
+
+    /// As `run_queue`, and also runs the standing calls that writes have woken.
+    pub fn run_woken(&mut self, config: &ReplicaConfig, now: Now, out: &mut Vec<Output>) -> bool {
+        let mut has_run = self.run_queue(config, now, out);
+        while self.waits.standing.has_woken() {
+            self.queue.extend(self.waits.standing.take_woken());
+            has_run |= self.run_queue(config, now, out);
+        }
+        has_run
+    }
+
+    /// Queues the woken calls at once, unless they can wait for further writes of the open batch.
+    pub(super) fn queue_woken_if_due(&mut self) {
+        if self.waits.standing.has_woken() && self.overlay.batch_bytes() >= GATHERED_BYTES_MAX {
+            self.queue.extend(self.waits.standing.take_woken());
+        }
     }
 
     /// Keeps the sessions of idle calls from being evicted.
@@ -104,8 +126,14 @@ impl<S: StateStore> Executor<S> {
             }
             Ran::Finished(result) => {
                 let mut rests = Rests::Overlay;
-                if let Some((session, stored)) = session.zip(StoredResponse::of(&result)) {
-                    self.record_outcome(session, progress.next, stored.with(progress.asker));
+                if let Some(session) = session
+                    && let Some(stored) = StoredResponse::of_request(&result, progress.asker)
+                {
+                    self.record_outcome(session, progress.next, stored);
+                    if config.writes_formats_of(14) {
+                        let awaited = standing.awaited.load(Ordering::Relaxed);
+                        self.sessions.release(session, awaited, &mut self.batch);
+                    }
                     rests = Rests::Effect;
                 }
                 let goes_on = self.count_result(&standing, id, &result, None);

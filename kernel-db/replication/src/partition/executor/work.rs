@@ -38,6 +38,8 @@ pub(super) enum Step {
     Leased(Answer),
     /// Is, or may be, in the log: certain when that is committed.
     Settled(Answer),
+    /// A step after a decision is done. It is certain when the log is committed, which may wait.
+    Resolved,
     /// As `Settled`, and tells the timestamp of the entry.
     Stamped(fn(u64) -> Answer),
     Wait(Wait),
@@ -90,7 +92,7 @@ impl<S: StateStore> Executor<S> {
                 for txn in std::iter::once(&forget.txn).chain(&forget.more) {
                     self.doubt.forget(*txn);
                 }
-                Ok(Step::Settled(Answer::Done(Nothing {})))
+                Ok(Step::Resolved)
             }
             Work::Release(release) => {
                 self.end_waits(release.txn, out);
@@ -115,7 +117,7 @@ impl<S: StateStore> Executor<S> {
         self.take_step(now, request, step);
     }
 
-    fn take_step(&mut self, now: Now, request: Request, step: Result<Step>) {
+    pub(super) fn take_step(&mut self, now: Now, request: Request, step: Result<Step>) {
         let id = request.id;
         match step {
             // I13: the timestamp that the sender has seen must outlive this leader.
@@ -130,6 +132,10 @@ impl<S: StateStore> Executor<S> {
                 self.hold(id, Ok(answer.into_bytes()), Rests::Overlay);
             }
             Ok(Step::Settled(answer)) => self.hold(id, Ok(answer.into_bytes()), Rests::Effect),
+            Ok(Step::Resolved) => {
+                let done = Answer::Done(Nothing {}).into_bytes();
+                self.hold(id, Ok(done), Rests::Resolution);
+            }
             Ok(Step::Stamped(answer)) => self.hold_stamped(id, answer),
             Ok(Step::Wait(wait)) => self.queues.park(request, wait, now.mono_us),
             Ok(Step::BatchFirst) => self.batch_first(request),
@@ -236,7 +242,13 @@ impl<S: StateStore> Executor<S> {
         self.locks.describe(asker.txn, asker.requester);
     }
 
-    fn lock(&mut self, config: &ReplicaConfig, now: Now, id: u64, lock: &Lock) -> Result<Step> {
+    pub(super) fn lock(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        id: u64,
+        lock: &Lock,
+    ) -> Result<Step> {
         let (txn, mode, policy) = (lock.txn, lock.mode(), lock.wait());
         self.check_unprepared(txn)?;
         self.check_room(config, txn, lock.keys.len() + lock.ranges.len())?;
@@ -274,6 +286,7 @@ impl<S: StateStore> Executor<S> {
         }
         let mut rows = Vec::with_capacity(lock.keys.len());
         let mut view = self.overlay.begin();
+        view.accept_heads(lock.accepts_heads);
         for (key, skipped) in lock.keys.iter().zip(skipped) {
             let value = if skipped { None } else { view.get(key, None)? };
             rows.push(LockedRow { value, skipped });
@@ -302,7 +315,13 @@ impl<S: StateStore> Executor<S> {
             || since.is_some_and(|since| self.changed(span, since) == Changed::Yes)
     }
 
-    fn read(&mut self, config: &ReplicaConfig, now: Now, id: u64, read: &Read) -> Result<Step> {
+    pub(super) fn read(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        id: u64,
+        read: &Read,
+    ) -> Result<Step> {
         let (txn, policy) = (read.txn, read.wait());
         if policy == WaitPolicy::SkipLocked {
             return Err(Error::unsupported("SKIP LOCKED for a range"));
@@ -321,8 +340,14 @@ impl<S: StateStore> Executor<S> {
         let wait = match mode {
             Some(mode) if self.locks.covers(txn, &span, mode) => None,
             Some(mode) => self.contend(&asker, spans, mode, policy)?,
-            None => (self.locks.undecided(Some(txn), &span).first())
-                .map(|writer| wait_aside(txn, read.requester, writer.txn)),
+            None => self
+                .locks
+                .undecided(Some(txn), &span)
+                .first()
+                .map(|writer| {
+                    self.recall_leases(writer.txn, spans);
+                    wait_aside(txn, read.requester, writer.txn)
+                }),
         };
         if let Some(wait) = wait {
             return Ok(Step::Wait(wait));
@@ -349,9 +374,11 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn page(&mut self, read: &Read) -> Result<Page> {
+        let mut view = self.overlay.begin();
+        view.accept_heads(read.accepts_heads);
         if read.to.is_empty() {
             let key = Bytes::copy_from_slice(&read.from);
-            let row = self.overlay.begin().get(&key, None)?;
+            let row = view.get(&key, None)?;
             let found = row.map(|value| (key.clone(), value));
             return Ok((found.into_iter().collect(), Span::key(key), false));
         }
@@ -364,7 +391,7 @@ impl<S: StateStore> Executor<S> {
             slot: None,
         };
         let mut found = Vec::new();
-        self.overlay.begin().scan(scan, &mut found)?;
+        view.scan(scan, &mut found)?;
         let mut bytes = 0;
         let mut fits = |(key, value): &(Bytes, Bytes)| {
             bytes += key.len() + value.len();

@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use super::table::Base;
 use super::{InFlight, Overlay, Record, table_of};
-use kernel_storage::{Op, Section, StateStore, UNVERSIONED_TABLE_ID, Versioned};
+use crate::partition::patches::between;
+use kernel_storage::{Op, Patch, Section, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 
 /// A batch reuses the memory of the last one's records, up to this number of them.
 const RECORDS_RESERVED_MAX: usize = 1024;
@@ -41,16 +42,17 @@ impl<S: StateStore> Overlay<S> {
     /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
     /// is as before yields nothing. Empty if the batch changed nothing.
     pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
-        self.close_at(index, (0, 0), &mut Vec::new())
+        self.close_at(index, (0, 0), &mut Vec::new(), None)
     }
 
     /// As `close_batch`, for an entry with the timestamp `ts`. `replaced` gets the small versions up
-    /// to `cold_ts` that the entry overwrites or deletes.
+    /// to `cold_ts` that the entry overwrites or deletes, and `patches` those of its large rows.
     pub(crate) fn close_at(
         &mut self,
         index: u64,
         (ts, cold_ts): (u64, u64),
         replaced: &mut Vec<(Bytes, Versioned)>,
+        mut patches: Option<&mut HashMap<Bytes, Patch>>,
     ) -> Vec<Op> {
         std::mem::take(&mut self.batch_ts).store(ts, Ordering::Relaxed);
         let mut records = std::mem::take(&mut self.records);
@@ -89,6 +91,10 @@ impl<S: StateStore> Overlay<S> {
             }
             if let Some(own_ts) = self.stamped.get(&key).copied() {
                 self.set_version(&key, own_ts);
+            } else if let (Some(patches), Base::Known(Some(old)), Some(new), false) =
+                (&mut patches, &base, &value, dropped)
+            {
+                patches.extend(between(&key, old, new).map(|patch| (key.clone(), patch)));
             }
             if let Some(row) = cold.filter(|_| !dropped && replaced.len() < REPLACED_MAX) {
                 replaced.push((key.clone(), row));

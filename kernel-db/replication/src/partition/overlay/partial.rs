@@ -1,19 +1,21 @@
 //! Reads of a table that is not resident as a whole, and what the overlay retains of them.
 //!
 //! A short scan leaves its rows in the overlay and records its range as complete. A scan that runs
-//! off the end of such a range reads ahead, so the head of a long queue costs few lookups. An insert
-//! that continues a series of keys records the empty range after it, so later appends cost none.
+//! off the end of such a range reads ahead, so the head of a long queue costs few lookups. A lookup
+//! that continues a series of written keys records the empty range after it, so later appends cost
+//! none. The head of a large row is never retained.
 
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::Overlay;
 use super::complete::{Part, successor};
-use super::table::{RowKey, SLOT_OVERHEAD, Slot, Table};
+use super::table::{RowKey, SLOT_OVERHEAD, Slot, Table, Version};
+use super::{Overlay, table_of};
 use kernel_base::error::Result;
+use kernel_base::head::is_head;
 use kernel_base::transaction::Scan;
-use kernel_storage::{StateStore, Versioned};
+use kernel_storage::{Reading, StateStore, Versioned};
 
 /// The most rows that are read from the state store at a time.
 const CHUNK_ROWS: usize = 1024;
@@ -29,12 +31,38 @@ const SERIES_BYTES: usize = 3;
 const KEY_HEAD_BYTES: usize = 6;
 
 impl<S: StateStore> Overlay<S> {
-    /// Reads a row that has no slot from the state store.
-    pub(super) fn read_stored(&mut self, id: u32, key: &[u8]) -> Result<Option<Bytes>> {
-        let found = self.store.get(key)?;
+    /// The current row of `key`, if it is in memory.
+    pub(crate) fn resident(&self, key: &[u8]) -> Option<&Bytes> {
+        let table = self.tables.get(&table_of(key).ok()?)?;
+        table.slot(key)?.value.as_ref()
+    }
+
+    /// Reads a row that has no slot from the state store. With `heads`, it may return a head.
+    pub(super) fn read_stored(
+        &mut self,
+        id: u32,
+        key: &[u8],
+        heads: bool,
+    ) -> Result<Option<Bytes>> {
+        let reading = Reading::current(heads);
+        // A point lookup is cheaper than a scan, so it comes first while lookups find their rows.
+        let expects_row = self.table(id)?.has_found_row;
+        let mut found = None;
+        if expects_row {
+            found = self.store.get_as(key, reading)?;
+        }
+        if found.is_none() {
+            found = match self.end_of_series(id, key)? {
+                Some(end) => self.read_with_gap(id, key, end, reading)?,
+                None if expects_row => None,
+                None => self.store.get_as(key, reading)?,
+            };
+        }
+        self.table(id)?.has_found_row = found.is_some();
         self.note_store_reads(id, 1);
         // Not while memory is full: reads may be quicker than eviction, or be taken back.
         if let Some(row) = &found
+            && !is_head(&row.value)
             && !self.is_over_bound()
         {
             self.cache(id, key, row)?;
@@ -53,25 +81,38 @@ impl<S: StateStore> Overlay<S> {
         Ok(())
     }
 
-    /// If `key` follows the last resident key of its series, finds out how far the range from `key`
-    /// on is empty in the state store. Returns true if the store has no row of `key`.
-    pub(super) fn probe_append(&mut self, id: u32, key: &[u8]) -> Result<bool> {
+    /// The end of the series that `key` would continue: its last resident key is below `key`, and
+    /// this leader has written it.
+    fn end_of_series(&mut self, id: u32, key: &[u8]) -> Result<Option<Vec<u8>>> {
         if key.len() < KEY_HEAD_BYTES + SERIES_BYTES {
-            return Ok(false);
+            return Ok(None);
         }
         let series = &key[..key.len() - SERIES_BYTES];
         let end = [series, &[0xff; SERIES_BYTES + 1]].concat();
         let last = self.table(id)?.range(series, &end).next_back();
-        if last.is_none_or(|(last, _)| *last >= RowKey::new(key)) {
-            return Ok(false);
-        }
+        let continues = last.is_some_and(|(last, slot)| {
+            matches!(slot.version, Version::OfBatch(_)) && *last < RowKey::new(key)
+        });
+        Ok(continues.then_some(end))
+    }
+
+    /// Reads the row of `key`. If there is none, records how far towards `end` there is none either.
+    fn read_with_gap(
+        &mut self,
+        id: u32,
+        key: &[u8],
+        end: Vec<u8>,
+        reading: Reading,
+    ) -> Result<Option<Versioned>> {
         let mut next = Vec::new();
-        self.store.scan(key, &end, false, 1, &mut next)?;
-        self.note_store_reads(id, 1);
-        let end = next.pop().map_or(end, |(stored, _)| stored.to_vec());
-        let is_absent = end != key;
+        (self.store).scan_as(Scan::forward(key, &end, 1, None), reading, &mut next)?;
+        let end = match next.pop() {
+            Some((stored, row)) if stored[..] == *key => return Ok(Some(row)),
+            Some((stored, _)) => stored.to_vec(),
+            None => end,
+        };
         self.table(id)?.complete.add(key.to_vec(), end, 0);
-        Ok(is_absent)
+        Ok(None)
     }
 
     /// Merges the overlay's slots with the state store, part by part.
@@ -79,6 +120,7 @@ impl<S: StateStore> Overlay<S> {
         &mut self,
         id: u32,
         scan: Scan<'_>,
+        heads: bool,
         out: &mut Vec<(Bytes, Bytes)>,
     ) -> Result<()> {
         let end = out.len().saturating_add(scan.limit);
@@ -95,7 +137,13 @@ impl<S: StateStore> Overlay<S> {
             } else {
                 let rows = scan.limit.saturating_add(8).min(CHUNK_ROWS);
                 let rows = if retains { rows.max(read_ahead) } else { rows };
-                let part = self.read_chunk((&from, &to), scan.reverse, rows, &mut chunk)?;
+                let rest = Scan {
+                    from: &from,
+                    to: &to,
+                    limit: rows,
+                    ..scan
+                };
+                let part = self.read_chunk(rest, heads, &mut chunk)?;
                 self.note_store_reads(id, chunk.len());
                 if retains {
                     self.retain(id, &part, &mut chunk)?;
@@ -115,17 +163,17 @@ impl<S: StateStore> Overlay<S> {
         Ok(())
     }
 
-    /// Reads up to `rows` stored rows. Returns the part of the range that has no others.
+    /// Reads up to `scan.limit` stored rows. Returns the part of the range that has no others.
     fn read_chunk(
         &self,
-        (from, to): (&[u8], &[u8]),
-        reverse: bool,
-        rows: usize,
+        scan: Scan<'_>,
+        heads: bool,
         chunk: &mut Vec<(Bytes, Versioned)>,
     ) -> Result<Part> {
-        self.store.scan(from, to, reverse, rows, chunk)?;
-        let (from, to) = match chunk.last().filter(|_| chunk.len() == rows) {
-            Some((last, _)) if reverse => (last.to_vec(), to.to_vec()),
+        self.store.scan_as(scan, Reading::current(heads), chunk)?;
+        let (from, to) = (scan.from, scan.to);
+        let (from, to) = match chunk.last().filter(|_| chunk.len() == scan.limit) {
+            Some((last, _)) if scan.reverse => (last.to_vec(), to.to_vec()),
             Some((last, _)) => (from.to_vec(), successor(last)),
             None => (from.to_vec(), to.to_vec()),
         };
@@ -138,7 +186,10 @@ impl<S: StateStore> Overlay<S> {
 
     /// Moves the stored rows of `part` into the table, unless they are large.
     fn retain(&mut self, id: u32, part: &Part, chunk: &mut Vec<(Bytes, Versioned)>) -> Result<()> {
-        if chunk.iter().map(|(_, row)| row.value.len()).sum::<usize>() > RETAINED_BYTES_MAX {
+        let mut values = chunk.iter().map(|(_, row)| &row.value[..]);
+        if values.clone().map(<[u8]>::len).sum::<usize>() > RETAINED_BYTES_MAX
+            || values.any(is_head)
+        {
             return Ok(());
         }
         for (key, row) in chunk.drain(..) {

@@ -181,6 +181,8 @@ pub(crate) struct Table {
     pub(crate) evicted_upto: u64,
     /// Rows read from the state store since the last attempt to load the table.
     pub(crate) store_reads: usize,
+    /// The last lookup of a key in the state store found a row.
+    pub(crate) has_found_row: bool,
 }
 
 impl Table {
@@ -193,6 +195,7 @@ impl Table {
             complete: Complete::default(),
             evicted_upto: STORED,
             store_reads: 0,
+            has_found_row: false,
         }
     }
 

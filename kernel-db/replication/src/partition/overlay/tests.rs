@@ -260,7 +260,7 @@ impl<S: StateStore> Bench<S> {
         self.overlay
             .stamped
             .extend(resolved.map(|key| (key, ts - 5)));
-        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced);
+        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced, None);
         assert!(self.overlay.batch_is_empty());
         let mut base = self.closed.clone();
         let mut seen = std::collections::BTreeSet::new();

@@ -11,6 +11,7 @@ use super::{Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Result};
+use kernel_base::head::is_head;
 use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
 use kernel_base::transaction::{
@@ -29,12 +30,17 @@ pub struct TxnView<'a, S: StateStore> {
     unbounded: bool,
     /// What was read, if that is to be known.
     reads: Option<Vec<Span>>,
+    /// A scan is noted with its whole range, also if its limit stopped it.
+    pub(crate) notes_whole_ranges: bool,
+    /// The leases of the transaction's own client that it passes.
+    pub(crate) kept: &'a [TxnId],
     /// SKIP LOCKED and NOWAIT wait for the read locks of implicit transactions.
     patient: bool,
     /// A write set that is too large moves to the gateway, instead of failing.
     pub(crate) can_move: bool,
     /// The row of the last scan that found one, until something is written. Its update needs no lookup.
     recent: Option<(Bytes, Bytes)>,
+    accepts_heads: bool,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -62,9 +68,12 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             blocked: None,
             unbounded: false,
             reads: None,
+            notes_whole_ranges: false,
+            kept: &[],
             patient: false,
             can_move: false,
             recent: None,
+            accepts_heads: false,
         }
     }
 
@@ -124,7 +133,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             return Ok(());
         };
         self.check_blocked()?;
-        match locks.read_conflict(None, key) {
+        match locks.read_conflict(key, self.kept) {
             Some(txn) => self.block_by(txn, span_of(key), LockMode::KeyShare),
             None => Ok(()),
         }
@@ -142,7 +151,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             ),
             false => (locks.undecided(None, &span), LockMode::KeyShare),
         };
-        match met.first() {
+        match met.iter().find(|met| !self.kept.contains(&met.txn)) {
             Some(conflict) => self.block_by(conflict.txn, span, mode),
             None => Ok(()),
         }
@@ -162,7 +171,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         } else {
             LockMode::NoKeyUpdate
         };
-        match locks.write_conflict(key, mode) {
+        match locks.write_conflict(key, mode, self.kept) {
             Some(txn) => self.block_by(txn, span_of(key), mode),
             None => Ok(()),
         }
@@ -278,7 +287,7 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         if table.is_absent(key) {
             return Ok(None);
         }
-        self.overlay.read_stored(id, key)
+        self.overlay.read_stored(id, key, self.accepts_heads)
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -297,11 +306,13 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
                 }
             }
             Some(table) if table.residency == Residency::Partial => {
-                overlay.scan_partial(id, scan, out)?;
+                overlay.scan_partial(id, scan, self.accepts_heads, out)?;
             }
             _ => return overlay.load(id).and_then(|()| self.scan(scan, out)),
         }
-        if let [row] = &out[before..] {
+        if let [row] = &out[before..]
+            && !is_head(&row.1)
+        {
             self.recent = Some(row.clone());
         }
         if self.locks.is_none() && self.reads.is_none() {
@@ -310,9 +321,18 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         let rows = out.get(before..).unwrap_or(&[]);
         let span = span_read(&scan, rows);
         if let Some(reads) = &mut self.reads {
-            reads.push(span.clone());
+            let noted = if self.notes_whole_ranges { &[] } else { rows };
+            reads.push(span_read(&scan, noted));
         }
         self.check_span(span, false)
+    }
+
+    fn accept_heads(&mut self, accepts: bool) {
+        self.accepts_heads = accepts;
+    }
+
+    fn allows_blind_writes(&self) -> bool {
+        self.reads.is_none()
     }
 
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
@@ -341,10 +361,7 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
     fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
         // Without locks to check or reads to note, the write's own lookup finds a resident row.
         let is_plain = self.locks.is_none() && self.reads.is_none();
-        let id = table_of(key)?;
-        let is_absent =
-            self.overlay.table(id)?.is_absent(key) || self.overlay.probe_append(id, key)?;
-        if is_plain && is_absent {
+        if is_plain && self.overlay.table(table_of(key)?)?.is_absent(key) {
             return self.write(key, Some(row), Presence::AbsentUnlessResident);
         }
         match self.get(key, None)? {
@@ -408,7 +425,7 @@ impl<S: StateStore> LockStore for TxnView<'_, S> {
             return Ok(true);
         };
         self.check_blocked()?;
-        let Some(txn) = locks.write_conflict(key, mode) else {
+        let Some(txn) = locks.write_conflict(key, mode, self.kept) else {
             return Ok(true);
         };
         let span = span_of(key);

@@ -15,6 +15,7 @@ use super::super::apply::{AppliedReport, ApplyJob};
 use super::super::pipelines::Place;
 use super::super::standing::Standing;
 use crate::txn::messages::{TxnId, Work};
+use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::Injection;
 use kernel_base::unsent::Unsent;
@@ -164,6 +165,8 @@ pub enum Task {
     Stand(Arc<Standing>),
     /// Work of a transaction that runs elsewhere. The reply is an encoded `messages::Answer`.
     Txn(Arc<Work>),
+    /// A statement of such a transaction. The reply is an encoded `messages::Answer`.
+    Shipped(Arc<dyn ShippedStatement>),
 }
 
 impl Task {
@@ -174,6 +177,7 @@ impl Task {
     pub fn ends_waits(&self, holds: impl FnOnce(TxnId) -> bool) -> bool {
         match self {
             Task::Run(_) | Task::Stand(_) => false,
+            Task::Shipped(statement) => holds(statement.txn()),
             Task::Txn(work) => match **work {
                 Work::Lock(_) | Work::Read(_) | Work::LookUp(_) | Work::Counter(_) => {
                     work.txn().is_some_and(holds)
@@ -188,6 +192,7 @@ impl Task {
         match self {
             Task::Run(txn) => txn.read_only(),
             Task::Stand(standing) => standing.txn.read_only(),
+            Task::Shipped(_) => true,
             Task::Txn(work) => !matches!(
                 **work,
                 Work::Prepare(_)

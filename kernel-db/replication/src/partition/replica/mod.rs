@@ -5,8 +5,8 @@
 //! same by seed.
 //!
 //! What the I/O layer must keep to: outputs are carried out in order; `Input::Flush` follows every
-//! drained inbox (replies and proposals wait for it); `Output::Write` and `Output::Apply` are done
-//! in order, and a failure of either stops the node.
+//! drained inbox (replies and proposals wait for it), unless `batch_may_wait`; `Output::Write` and
+//! `Output::Apply` are done in order, and a failure of either stops the node.
 //!
 //! * A voter that just booted takes no part in elections for one election timeout: before the crash it may have helped a
 //!   leader to a lease that still runs. So does one that may have lost acknowledged entries, until it has caught up.
@@ -14,10 +14,12 @@
 
 mod io;
 mod members;
+mod patience;
 mod snapshot;
 mod status;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 pub use io::{
     Durability, FollowerStatus, Input, MemberChange, Now, Output, ReplicaConfig, ReplicaStatus,
@@ -168,7 +170,7 @@ impl<S: StateStore> Replica<S> {
                 version,
                 change,
             } => self.change_members(id, version, &change, out),
-            Input::Flush => self.flush = true,
+            Input::Flush => self.begin_flush(out),
             Input::Campaign => {
                 if !self.is_silent() {
                     self.driver.campaign();
@@ -256,6 +258,14 @@ impl<S: StateStore> Replica<S> {
         Ok(())
     }
 
+    /// The standing calls that the open batch has woken join it.
+    fn begin_flush(&mut self, out: &mut Vec<Output>) {
+        self.flush = true;
+        if let Some(executor) = &mut self.executor {
+            executor.run_woken(&self.config, self.now, out);
+        }
+    }
+
     fn resume(&mut self, id: u64) {
         let log_full = self.driver.log_bytes() >= self.config.log_bytes_max;
         if let Some(executor) = &mut self.executor {
@@ -263,35 +273,9 @@ impl<S: StateStore> Replica<S> {
         }
     }
 
-    fn transfer(&mut self, to: u64, out: &mut Vec<Output>) {
-        self.propose_read_events(out);
-        // One at a time: raft-rs gives one that does not succeed up after an election timeout. An executor that opened behind it would
-        // trust its lease.
-        if let Some(executor) = &mut self.executor
-            && self.driver.can_propose()
-            && to != self.config.node
-        {
-            executor.reads().lease().suspend();
-            executor.journal().leave();
-            self.driver.transfer(to);
-        }
-    }
-
-    /// The events of reads wait in this leader's memory, and would be lost with it.
-    fn propose_read_events(&mut self, out: &mut Vec<Output>) {
-        let Some(journal) = self.executor.as_mut().map(Executor::journal) else {
-            return;
-        };
-        journal.tick();
-        if journal.is_due() {
-            self.flush = true;
-            self.propose(out);
-        }
-    }
-
     fn snapshot_ts(&mut self, id: u64, out: &mut Vec<Output>) {
         match &mut self.executor {
-            Some(executor) => executor.snapshot_ts(&self.config, id, out),
+            Some(executor) => executor.snapshot_ts(&self.config, self.now, id, out),
             None => out.push(Output::SnapshotTs {
                 id,
                 result: Err(self.not_leader()),
@@ -474,7 +458,7 @@ impl<S: StateStore> Replica<S> {
             let Some(executor) = &mut self.executor else {
                 return given;
             };
-            if !executor.run_queue(&self.config, self.now, out) {
+            if !executor.run_woken(&self.config, self.now, out) {
                 break;
             }
         }
@@ -508,7 +492,7 @@ impl<S: StateStore> Replica<S> {
         self.flush = false;
         // I3: the batch ran on the entries in flight, which are all up to here; this is its place.
         let index = self.driver.view().last + 1;
-        let cold_ts = u64::from(self.config.writes_formats_of(14)) * self.store.cold_ts();
+        let cold_ts = (self.config.writes_formats_of(14)).then(|| self.store.cold_ts());
         let data = executor.seal(self.now, index, self.driver.held_by_all(), cold_ts);
         if self.config.injected.is(InjectedBug::ReplyBeforeCommit) {
             executor.reply_early(out);

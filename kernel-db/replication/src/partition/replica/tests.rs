@@ -5,7 +5,7 @@ use raft::eraftpb::MessageType;
 
 use super::*;
 use crate::partition::{Store, Transaction, TxnEnv, apply};
-use crate::txn::messages::{Resolve, TxnId, Work};
+use crate::txn::messages::{Lock, Part, Prepare, Resolve, Settle, TxnId, Work, Write};
 use kernel_storage::memory::{MemLog, MemState};
 
 const NOW: Now = Now {
@@ -277,4 +277,70 @@ fn i1_an_executor_whose_entry_is_not_taken_is_closed() {
             ..
         }]
     ));
+}
+
+const RESOLVED_KEY: Bytes = Bytes::from_static(b"\0\0\0\x63\0\0n");
+
+fn work(work: Work) -> Input {
+    asked(Task::Txn(Arc::new(work)), 0)
+}
+
+fn replies(outputs: &[Output]) -> usize {
+    let is_reply = |output: &&Output| matches!(output, Output::Reply { result: Ok(_), .. });
+    outputs.iter().filter(is_reply).count()
+}
+
+/// An only voter whose open batch resolves a write of `RESOLVED_KEY`.
+fn resolving() -> Replica<MemState> {
+    let mut replica = replica(vec![1]);
+    settle(&mut replica, Input::Campaign);
+    let part = Part {
+        writes: vec![Write {
+            key: RESOLVED_KEY,
+            value: Some(vec![1].into()),
+        }],
+        deadline_ts: 1_001_000_000,
+        ..Part::default()
+    };
+    let (txn, commit_ts) = (part.txn, Some(1_000_000_100));
+    let prepare = Prepare {
+        part,
+        coordinator: 2,
+        local_to: 1,
+    };
+    settle(&mut replica, work(Work::Prepare(prepare)));
+    assert!(!replica.batch_may_wait());
+    settle(&mut replica, Input::Flush);
+    let resolved = settle(&mut replica, work(Work::Settle(Settle { txn, commit_ts })));
+    assert_eq!(replies(&resolved), 0, "it is confirmed when it is durable");
+    assert!(replica.batch_may_wait() && replica.log_may_wait());
+    replica
+}
+
+#[test]
+fn a_lock_does_not_wait_for_a_postponed_resolution() {
+    let mut replica = resolving();
+    let lock = Lock {
+        txn: TxnId {
+            number: 1,
+            ..TxnId::default()
+        },
+        keys: vec![RESOLVED_KEY],
+        ..Lock::default()
+    };
+    assert_eq!(replies(&settle(&mut replica, work(Work::Lock(lock)))), 1);
+    assert!(replica.batch_may_wait());
+}
+
+#[test]
+fn a_snapshot_or_a_transaction_ends_the_delay_of_a_resolution() {
+    let ts = 1_000_000_100;
+    for input in [Input::SnapshotTs { id: 1 }, Input::SnapshotAt { id: 1, ts }] {
+        let outputs = settle(&mut resolving(), input);
+        assert_eq!((replies(&outputs), outputs.len()), (1, 2));
+    }
+    let mut replica = resolving();
+    let add = Task::Run(Arc::new(Add { panics: false }));
+    settle(&mut replica, asked(add, 0));
+    assert!(!replica.batch_may_wait() && !replica.log_may_wait());
 }

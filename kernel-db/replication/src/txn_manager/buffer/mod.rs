@@ -150,6 +150,19 @@ impl Buffer {
             || self.rows.len().max(self.undo.len()) > self.limits.memory_writes
     }
 
+    /// The keys that were first written since `mark`, unless the buffer has spilled since.
+    pub fn new_keys(&self, mark: usize) -> impl Iterator<Item = &Bytes> {
+        let newer = self.undo.partition_point(|b| b.number < mark);
+        let new = self.undo[newer..].iter().filter(|b| b.written.is_none());
+        new.map(|before| &before.key)
+    }
+
+    /// The newest write of each key that was written since `mark`, unless the buffer has spilled.
+    pub fn written_since(&self, mark: usize) -> impl Iterator<Item = (&Bytes, &Written)> {
+        let rows = self.rows.iter();
+        rows.filter(move |(_, written)| written.noted >= mark)
+    }
+
     /// A mark for `rollback_to`.
     pub fn mark(&mut self) -> usize {
         self.marked = self.next;

@@ -65,6 +65,14 @@ impl Known {
         owned.is_some_and(|owned| owned.mode == LockMode::Update)
     }
 
+    /// The weight of the locks that the transaction may add before it escalates. Zero if it has.
+    pub fn room_for_locks(&self) -> usize {
+        if !self.escalation.owned.is_empty() {
+            return 0;
+        }
+        (self.limits.locks / 2).saturating_sub(self.escalation.weight)
+    }
+
     pub(super) fn learn_owned(&mut self, table: u32, mode: LockMode, changed: bool) {
         let stale_snapshot = match &self.view {
             View::Snapshot(at) if changed => Some(at.ts),

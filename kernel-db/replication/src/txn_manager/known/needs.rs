@@ -37,6 +37,8 @@ pub(in crate::txn_manager) enum Need {
     /// A snapshot to replace `View::Latest`.
     Snapshot,
     Counter(CounterRequest),
+    /// The same, but a large row may come as its head.
+    Heads(Box<Self>),
 }
 
 /// What was asked for.
@@ -73,9 +75,25 @@ pub(in crate::txn_manager) enum How {
 }
 
 impl Need {
+    /// What is fetched, in whatever form.
+    pub fn plain(&self) -> &Self {
+        match self {
+            Self::Heads(need) => need,
+            need => need,
+        }
+    }
+
+    pub fn into_plain(self) -> Self {
+        match self {
+            Self::Heads(need) => *need,
+            need => need,
+        }
+    }
+
     /// The keys that it locks; of a range, the first.
     pub fn locked_keys(&self) -> &[Bytes] {
         match self {
+            Self::Heads(need) => need.locked_keys(),
             Self::Lock { keys, .. } => keys,
             Self::Range { range, .. } if matches!(range.how, How::Newest(Some(_))) => {
                 std::slice::from_ref(&range.from)
@@ -88,6 +106,7 @@ impl Need {
     pub fn locking_group(&self) -> Option<u32> {
         match self {
             _ if self.locked_keys().is_empty() => None,
+            Self::Heads(need) => need.locking_group(),
             Self::Lock { group, .. } => Some(*group),
             Self::Range { range, .. } => Some(range.group),
             _ => None,
@@ -95,7 +114,7 @@ impl Need {
     }
 
     pub fn waits_for_keys(&self) -> bool {
-        matches!(self, Self::Lock { lock, .. } if lock.wait == WaitPolicy::Wait)
+        matches!(self.plain(), Self::Lock { lock, .. } if lock.wait == WaitPolicy::Wait)
     }
 }
 

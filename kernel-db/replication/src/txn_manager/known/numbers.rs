@@ -28,6 +28,10 @@ impl Drawn {
         None
     }
 
+    pub fn has_any(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
     /// How many to draw next: few, for what is not taken until the transaction ends is lost.
     pub fn more(&self) -> u64 {
         (self.last * 4).clamp(1, DRAWN_MAX)

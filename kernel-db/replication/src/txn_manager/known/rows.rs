@@ -17,7 +17,7 @@ use kernel_base::transaction::{RowLock, Scan};
 
 /// The lock on a key that is about to be written. It leaves FOR KEY SHARE alone: a statement that
 /// goes on to delete the row or change its key asks for more.
-const WRITE: LockMode = LockMode::NoKeyUpdate;
+pub(super) const WRITE: LockMode = LockMode::NoKeyUpdate;
 
 impl Known {
     fn yields(&self) -> bool {
@@ -204,6 +204,10 @@ impl Rows for Known {
         let how = self.range_lock(LockMode::Update);
         let asked = ranges.iter().map(|(g, scan)| range(*g, *scan, how));
         self.ranges(asked.collect(), limit).map(drop)
+    }
+
+    fn accept_heads(&mut self, accepts: bool) {
+        self.accepts_heads = accepts;
     }
 
     fn may_block(&self) -> bool {

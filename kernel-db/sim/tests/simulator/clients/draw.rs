@@ -114,6 +114,15 @@ impl Clients {
             let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
             return Some(Job::LockInOrder(rows.collect()));
         }
+        if self.payment_permille > 0 && rng.permille(self.payment_permille) {
+            let accounts = ACCOUNTS * u64::from(self.groups);
+            let from = rng.range(0, accounts);
+            return Some(Job::Transfer {
+                from,
+                to: (from + 1) % accounts,
+                amount: rng.range(1, 100),
+            });
+        }
         let (registers, snapshots) = self.focus_permille;
         if registers > 0 && rng.permille(registers) {
             let register = self.register(0, rng);

@@ -17,6 +17,9 @@ use kernel_replication::partition::{Lease, LeaseAsk};
 /// waits beyond a lease.
 const DRIFT_PPM: i64 = 40_000;
 
+/// The length of a lease after its renewal.
+pub const RENEWAL_US: u64 = 700_000;
+
 struct Entry {
     value: u64,
     until_us: u64,
@@ -36,6 +39,8 @@ pub struct Kept {
     asked_surprises: u64,
     /// Groups whose recalls are listened to: the present question, and the lease that it gives back.
     pub listening: BTreeMap<u32, (u64, i64)>,
+    /// The groups whose last such question was a renewal, and when it was asked.
+    renewing: BTreeMap<u32, u64>,
 }
 
 impl Kept {
@@ -49,6 +54,7 @@ impl Kept {
             asked_us: 0,
             asked_surprises: 0,
             listening: BTreeMap::new(),
+            renewing: BTreeMap::new(),
         }
     }
 
@@ -105,6 +111,41 @@ impl Kept {
         let used = self.entries.len() < before;
         self.surprises += u64::from(!used);
         used
+    }
+
+    /// The lease that the next question to a group renews, if it is a renewal.
+    pub fn next_renewal(
+        &mut self,
+        (group, groups): (u32, u32),
+        may: bool,
+        now_us: u64,
+    ) -> Option<i64> {
+        if self.renewing.remove(&group).is_some() || !may {
+            return None;
+        }
+        let own = self
+            .entries
+            .iter()
+            .filter(|(register, _)| group_of(**register, groups) == group);
+        let (_, newest) = own.max_by_key(|(_, entry)| entry.lease)?;
+        self.renewing.insert(group, now_us);
+        Some(newest.lease as i64)
+    }
+
+    /// True if `lease` is the answer to a renewal. That extends its entry.
+    pub fn note_renewal(&mut self, (group, groups): (u32, u32), lease: u64) -> bool {
+        let Some(asked_us) = self.renewing.get(&group) else {
+            return false;
+        };
+        let drift = RENEWAL_US as i64 * self.drift_ppm / 1_000_000;
+        for (register, entry) in &mut self.entries {
+            if entry.lease == lease && group_of(*register, groups) == group {
+                entry.until_us = entry
+                    .until_us
+                    .max(asked_us + RENEWAL_US.saturating_add_signed(drift));
+            }
+        }
+        true
     }
 
     /// Something of this group may still be used.

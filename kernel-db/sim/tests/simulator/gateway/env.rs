@@ -19,7 +19,10 @@ use crate::plan::Plan;
 use crate::rng::Rng;
 use kernel_base::error::{Error, Result};
 use kernel_replication::txn::messages::{Answer, LockMode, Work};
-use kernel_replication::txn_manager::{Env, Far, Page, PageRequest, Source, Task, is_routing};
+use kernel_replication::txn::shipping::ShippedStatement;
+use kernel_replication::txn_manager::{
+    Config, Env, Far, Page, PageRequest, Received, Source, Task, is_routing,
+};
 
 /// Between two attempts to reach a leader, in microseconds.
 const RETRY_PAUSE_US: u64 = 30_000;
@@ -53,6 +56,11 @@ pub struct State {
     leaders: RefCell<Vec<u64>>,
     /// Leaders may change between two read locks of one transaction.
     slow: bool,
+    /// As in `Plan`.
+    pub ships_statements: bool,
+    forwards_statements: bool,
+    config: Config,
+    pub relocks: bool,
     pub nodes: RefCell<Vec<u64>>,
     /// The groups whose only voter the topology names this node.
     pub only_voter: RefCell<Vec<u32>>,
@@ -68,7 +76,8 @@ impl std::ops::Deref for SimEnv {
 }
 
 impl SimEnv {
-    pub fn new(node: u64, plan: &Plan, spawner: LocalSpawner, seed: u64) -> Self {
+    pub fn new(config: Config, plan: &Plan, spawner: LocalSpawner, seed: u64) -> Self {
+        let node = config.node;
         Self(Rc::new(State {
             node,
             spawner,
@@ -79,6 +88,10 @@ impl SimEnv {
             rng: RefCell::new(Rng::new(seed)),
             leaders: RefCell::new(vec![node; plan.all_groups() as usize]),
             slow: plan.slow_readers() && node == 1,
+            ships_statements: plan.ships_statements(),
+            forwards_statements: plan.forwards_statements(),
+            config,
+            relocks: plan.relocks(),
             nodes: RefCell::default(),
             only_voter: RefCell::default(),
             effects: RefCell::default(),
@@ -179,6 +192,36 @@ impl Env for SimEnv {
                 Ok(heard) => Err(unexpected(&heard)),
                 Err(error) if may_repeat => Err(retry_if_lost(error)),
                 Err(error) => Err(error),
+            }
+        })
+    }
+
+    fn ship(&self, group: u32, statement: Arc<dyn ShippedStatement>) -> Task<Result<Answer>> {
+        self.emit(Effect::Count("statements shipped"));
+        let response = self.ask(self.node, group, What::Shipped(statement), false);
+        Box::pin(async move {
+            match response.await.map_err(retry_if_lost)? {
+                Heard::Reply(reply, _) => Answer::from_bytes(reply?),
+                heard => Err(unexpected(&heard)),
+            }
+        })
+    }
+
+    fn may_forward(&self) -> bool {
+        self.forwards_statements
+    }
+
+    fn forward(&self, group: u32, statement: Bytes) -> Task<Result<Bytes>> {
+        self.emit(Effect::Count("statements forwarded"));
+        let rebuild = |_| super::operations::ENCODED.take();
+        let received = Received::decode(&self.config, (group, statement), self.now(), rebuild);
+        let received = received.unwrap().unwrap();
+        let what = What::Shipped(received.statement());
+        let response = self.ask(self.leader(group), group, what, false);
+        Box::pin(async move {
+            match response.await.map_err(retry_if_lost)? {
+                Heard::Reply(..) => received.into_response(),
+                heard => Err(unexpected(&heard)),
             }
         })
     }

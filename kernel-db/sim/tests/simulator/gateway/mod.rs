@@ -41,13 +41,6 @@ impl World {
         let (now, wall_us) = (self.now, self.wall_us(node));
         let gateway = self.gateways.entry(id).or_insert_with(|| {
             let pool = LocalPool::new();
-            let env = Rc::new(SimEnv::new(
-                node,
-                &self.plan,
-                pool.spawner(),
-                self.rng.next(),
-            ));
-            env.set_time(now, wall_us);
             let config = Config {
                 node,
                 event_loop,
@@ -63,6 +56,9 @@ impl World {
                 },
                 injected: Injection::new(self.plan.bug),
             };
+            let env = SimEnv::new(config.clone(), &self.plan, pool.spawner(), self.rng.next());
+            let env = Rc::new(env);
+            env.set_time(now, wall_us);
             Gateway {
                 pool,
                 manager: TxnManager::start(env.clone(), config),

@@ -1,5 +1,6 @@
 //! A lane's operation as an implicit or explicit transaction of a gateway.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::env::{Effect, SimEnv};
-use crate::load::{BACK, Job, Serial, encode};
+use crate::load::{BACK, Job, Serial, encode, group_of};
 use crate::{notify, schema};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Budget, Store, Transaction, TxnEnv, decode_outcome};
@@ -40,13 +41,44 @@ pub struct Operation {
 }
 
 /// One statement. Only one statement of a transaction counts its execution.
-struct Statement {
+#[derive(Clone)]
+pub struct Statement {
     task: Serial,
     counts: bool,
+    /// It locks its rows before it reads them, so it relies on nothing else.
+    locks_first: bool,
+    /// The group whose leader may run it. The leader declines if it touches another one.
+    group: Option<u32>,
+}
+
+thread_local! {
+    /// The statement that was encoded last. The environment takes it in place of decoding one.
+    pub static ENCODED: Cell<Option<Statement>> = const { Cell::new(None) };
 }
 
 impl Body for Statement {
     type Output = Bytes;
+
+    fn writes(&self) -> bool {
+        self.group.is_some() && self.task.job.writes()
+    }
+
+    fn group(&self) -> Option<u32> {
+        self.group
+    }
+
+    fn encode_body(&self) -> Option<Bytes> {
+        ENCODED.set(Some(self.clone()));
+        Some(Bytes::new())
+    }
+
+    fn encode_output(&self, output: &Bytes) -> Option<Bytes> {
+        Some(output.clone())
+    }
+
+    fn decode_output(&self, bytes: Bytes) -> Result<Bytes> {
+        Ok(bytes)
+    }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Bytes> {
         let mut env = TxnEnv {
@@ -60,6 +92,9 @@ impl Body for Statement {
             clock: Default::default(),
             context: None,
         };
+        if self.locks_first {
+            self.task.lock_rows(store)?;
+        }
         match self.counts {
             true => self.task.run(store, &mut env),
             false => Ok(encode(&self.task.job.run(store, &mut env)?)),
@@ -117,12 +152,23 @@ impl Operation {
             0 => Duration::from_micros(env.random() % 100_000),
             _ => FOR_EVER,
         };
+        let first_row = match &job {
+            Job::LockInOrder(rows) => rows.first().copied(),
+            job => job.rows().first().map(|(row, _)| row.1),
+        };
+        let group = first_row.map(|row| group_of(row, self.groups));
+        let group = group.filter(|_| env.ships_statements);
         let task = Serial {
             job,
             ..self.task.clone()
         };
         txn_manager::Job {
-            body: Statement { task, counts },
+            body: Statement {
+                task,
+                counts,
+                locks_first: false,
+                group,
+            },
             scope: (1..=self.groups).collect(),
             read_only: false,
             bounds: bounds(env, timeout),
@@ -162,8 +208,14 @@ impl Operation {
         };
         let counting = jobs.iter().position(Job::writes);
         let (mut txn, mut reply) = (manager.begin(0), Vec::new());
+        if env.relocks {
+            txn.allow_relocks();
+        }
         for (index, job) in jobs.into_iter().enumerate() {
-            let statement = self.statement(env, job, counting == Some(index));
+            let mut statement = self.statement(env, job, counting == Some(index));
+            statement.body.locks_first = env.relocks
+                && isolation == Isolation::ReadCommitted
+                && self.task.op.is_multiple_of(2);
             reply.extend(txn.run(statement, isolation).await?);
             env.think(THINK_US_MAX).await;
         }

@@ -33,6 +33,10 @@ pub(super) fn row_key(kind: &[u8], version: u64, id: u32) -> Bytes {
     meta_key(&[kind, &version.to_be_bytes(), &id.to_be_bytes()].concat())
 }
 
+pub(crate) fn object_key(object: &Object) -> Bytes {
+    row_key(OBJECT, object.meta().version, object.oid())
+}
+
 /// The two numbers of a [`row_key`] and what follows them.
 pub(super) fn split_key<'k>(kind: &[u8], key: &'k [u8]) -> Option<(u64, u32, &'k [u8])> {
     let mut rest = key.get(meta_key(kind).len()..)?;

@@ -13,10 +13,14 @@ use kernel_base::schema_version::{FIRST_VERSION, version_of};
 use kernel_base::transaction::{Scan, Store, Transaction, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, FIRST_TABLE_ID};
 use kernel_sql_engine::exec::keys;
-use kernel_sql_engine::transaction::{legacy_catalog_key, meta_key, schema_version_key};
+use kernel_sql_engine::transaction::{
+    legacy_catalog_key, meta_key, schema_changed, schema_version_key,
+};
 
 /// Ranges or rows that one transaction removes.
 pub const GARBAGE_MAX: usize = 256;
+/// Rows that one transaction deletes from garbage that a snapshot sees.
+const EMPTIED_AT_ONCE: usize = 128;
 /// The oids that clients see are derived from ids, and have 32 bits.
 const ID_MAX: u32 = 1 << 29;
 
@@ -45,6 +49,16 @@ pub enum SchemaWork {
     /// Partition: a purge of garbage that may be older than a restore. It fails in a restored
     /// partition, where the backup's tables may have the same ids.
     UnlessRestored(Box<SchemaWork>),
+    /// Partition: deletes some rows of the garbage one by one, from the key `from` on, so that snapshots
+    /// retain what they see. The response is the key to continue at, if any. It fails after the schema
+    /// version `version`, because a rollback may have taken the garbage back.
+    Empty {
+        garbage: Garbage,
+        from: Vec<u8>,
+        version: u64,
+    },
+    /// System group: gives this garbage a new due time, unless a rollback has taken it back.
+    Postpone(Vec<Garbage>, u64),
     /// System group: every partition has purged this. Also forgets old removals.
     Forget(Vec<Garbage>),
 }
@@ -73,9 +87,15 @@ impl Transaction for SchemaWork {
             Self::ListGarbage(after) => return encode(&list_garbage(store, *after)?),
             Self::ExpireGarbage => {
                 let waiting = garbage_from(store, &row_key(GARBAGE, 1, 0))?;
-                expire(store, &waiting)?;
+                make_due(store, &waiting, 0)?;
             }
-            Self::Expire(all) => expire(store, all)?,
+            Self::Expire(all) => make_due(store, all, 0)?,
+            Self::Postpone(all, due_us) => make_due(store, all, *due_us)?,
+            Self::Empty {
+                garbage,
+                from,
+                version,
+            } => return encode(&empty(store, garbage, from, *version)?),
             Self::UnlessRestored(work) => {
                 if store.get(&restored_key(), None)?.is_some() {
                     return Err(Error::new(
@@ -197,18 +217,32 @@ fn garbage_from(store: &mut dyn Store, from: &[u8]) -> Result<Vec<Garbage>> {
     Ok(garbage.collect())
 }
 
-fn expire(store: &mut dyn Store, all: &[Garbage]) -> Result<()> {
+fn make_due(store: &mut dyn Store, all: &[Garbage], due_us: u64) -> Result<()> {
     for garbage in all {
         if store.get(&garbage.key(), None)?.is_none() {
             continue;
         }
         store.delete(&garbage.key())?;
-        store.put(
-            Garbage::now(garbage.table, garbage.index).key(),
-            Bytes::new(),
-        )?;
+        store.put(Garbage { due_us, ..*garbage }.key(), Bytes::new())?;
     }
     Ok(())
+}
+
+fn empty(
+    store: &mut dyn Store,
+    garbage: &Garbage,
+    from: &[u8],
+    version: u64,
+) -> Result<Option<Vec<u8>>> {
+    let found = stored_version(store)?;
+    if found > version {
+        return Err(schema_changed(version, found));
+    }
+    let (start, to) = keys::range_of(garbage.table, garbage.index);
+    let rows = rows_between(store, from.max(&start[..]), &to, EMPTIED_AT_ONCE)?;
+    rows.iter().try_for_each(|(key, _)| store.delete(key))?;
+    let last = rows.get(EMPTIED_AT_ONCE - 1);
+    Ok(last.map(|(key, _)| key.to_vec()))
 }
 
 /// A partition has this row once it has loaded rows of a backup.

@@ -1,6 +1,6 @@
 //! AS OF SYSTEM TIME: the moment a query reads at, as in CockroachDB.
 //!
-//! A text is an interval back from now (`'-10s'`), a commit stamp (`'1766000000000000'`) or a time; a number is a commit stamp in
+//! A text is an interval back from now (`'-10s'`), a commit stamp (`'1766000000000000'`), a time or a snapshot's name; a number is a commit stamp in
 //! microseconds; a `timestamptz` or an `interval` is what it says.
 
 use sqlparser::ast;
@@ -12,7 +12,7 @@ use crate::plan::Expr;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, TxnEnv};
-use kernel_sql_types::settings::{AS_OF_HINT, moment};
+use kernel_sql_types::settings::{AS_OF_HINT, Moment};
 
 impl Binder<'_> {
     /// The time's expression: it reads no row and changes nothing.
@@ -44,8 +44,8 @@ impl Binder<'_> {
     }
 }
 
-/// The commit stamp meant by the expression when it is `wall_us`. Whether that is in the future is the caller's to say.
-pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<u64> {
+/// The moment meant by the expression when it is `wall_us`. Whether that is in the future is the caller's to say.
+pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<Moment> {
     let mut store = crate::exec::NoStore;
     let mut env = TxnEnv {
         wall_us,
@@ -61,5 +61,5 @@ pub fn stamp(expr: &Expr, params: &[Value], wall_us: i64) -> Result<u64> {
     let catalog = std::sync::Arc::new(Catalog::default());
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
     let value = exec::eval_expr(expr, &mut ctx, params)?;
-    moment(&value, wall_us)
+    Moment::of(&value, wall_us)
 }

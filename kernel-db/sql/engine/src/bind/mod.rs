@@ -68,6 +68,7 @@ use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
 use super::variants::Variants;
 use super::{DataType, Value};
 pub use as_of::stamp;
+pub(crate) use coerce::cast_expr;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
 use kernel_sql_syntax::{ident, parser, walk};

@@ -111,12 +111,12 @@ pub trait Procedure: Debug + Send + Sync {
 }
 
 /// Result of a call. A row has one value per column of `Returns::columns`, or one value for a scalar.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub enum Returned {
     /// A scalar, `Null` for void, a `Value::Record` for several OUT parameters.
     One(Value),
-    /// SETOF and TABLE: one entry per row.
-    Set(Vec<Vec<Value>>),
+    /// SETOF and TABLE: the rows in parts, which may differ in their width.
+    Set(Vec<crate::exec::compiled::Rows>),
 }
 
 /// Expressions are compared by this text: it says which function, and not what is compiled, which may call it again.

@@ -1,8 +1,8 @@
 //! The catalogue for reads of an earlier time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Catalog, Emptied, Table};
+use super::{Catalog, Emptied, Index, IndexState, Object, Table};
 
 /// See [`Catalog::as_of`].
 #[derive(Debug)]
@@ -10,6 +10,8 @@ pub struct Past {
     pub catalog: Catalog,
     /// Ids of tables whose rows of then are nowhere.
     pub without: BTreeSet<u32>,
+    /// By a table's storage id of then: that of today, or none if today's rows have another form.
+    pub moved: BTreeMap<u32, Option<u32>>,
     /// Until when the others can be read, in microseconds since the epoch.
     pub until_us: i64,
 }
@@ -24,6 +26,56 @@ impl Table {
             false => self.indexes.iter().any(|index| is_later(index.since)),
         }
     }
+
+    /// True if this definition can read the rows of `old`.
+    fn is_stored_like(&self, old: &Self) -> bool {
+        let fields = |own: &Self| match own.stored_fields.is_empty() {
+            true => (0..own.columns.len()).map(Some).collect(),
+            false => own.stored_fields.clone(),
+        };
+        let column = |own: &Self, at: usize| {
+            let is_visible = at < own.visible_columns().len();
+            (
+                is_visible.then(|| own.number_of(at)),
+                own.columns[at].data_type,
+            )
+        };
+        let key = |own: &Self| Vec::from_iter(own.primary_key.iter().map(|at| column(own, *at)));
+        let (new_fields, old_fields) = (fields(self), fields(old));
+        // A column that was added since has a value for the rows without its field.
+        let has_room = match self.stored_fields.is_empty() {
+            true => new_fields.len() == old_fields.len(),
+            false => new_fields.len() >= old_fields.len(),
+        };
+        let mut pairs = new_fields.iter().zip(&old_fields);
+        has_room
+            && key(self) == key(old)
+            && pairs.all(|(new, then)| {
+                new.is_none_or(|at| then.map(|own| column(old, own)) == Some(column(self, at)))
+            })
+    }
+
+    /// This earlier definition with the names, privileges and policies of `today`. None if it has a
+    /// column that was dropped since, for which no rules exist.
+    fn under_the_rules_of(&self, today: &Self) -> Option<Self> {
+        let mut table = Self {
+            meta: today.meta.clone(),
+            schema: today.schema.clone(),
+            name: today.name.clone(),
+            row_security: today.row_security.clone(),
+            opt_outs: today.opt_outs.clone(),
+            personal: today.personal.clone(),
+            capture: today.capture.clone(),
+            ..self.clone()
+        };
+        for at in 0..self.visible_columns().len() {
+            let same = today.position_of(self.number_of(at))?;
+            table.columns[at].name.clone_from(&today.columns[same].name);
+        }
+        // The text of an expression has the earlier names.
+        table.indexes.retain(Index::is_plain);
+        Some(table)
+    }
 }
 
 impl Catalog {
@@ -31,7 +83,7 @@ impl Catalog {
     /// rows were then, without the indexes that could not be read yet.
     pub fn as_of(&self, oldest: u64, newest: u64) -> Past {
         let mut catalog = self.clone();
-        let (mut without, mut until_us) = (BTreeSet::new(), i64::MAX);
+        let (mut without, mut moved, mut until_us) = (BTreeSet::new(), BTreeMap::new(), i64::MAX);
         let was_there = |since: Option<u64>| since.is_some_and(|since| since <= oldest);
         for table in self.all_tables() {
             let mut table = Table::clone(table);
@@ -46,6 +98,7 @@ impl Catalog {
             let then = |emptied: &&Emptied| was_there(emptied.since) && emptied.until > newest;
             match table.emptied.iter().find(then).copied() {
                 Some(emptied) => {
+                    moved.insert(emptied.id, Some(table.id));
                     table.id = emptied.id;
                     until_us = until_us.min(emptied.kept_until_us);
                 }
@@ -58,7 +111,62 @@ impl Catalog {
         Past {
             catalog,
             without,
+            moved,
             until_us,
         }
+    }
+
+    /// As `as_of`, for a snapshot whose catalogue is `then`, and whose storage is all retained.
+    pub fn at_snapshot(&self, then: &Self) -> Past {
+        let mut catalog = self.clone();
+        let (mut without, mut moved) = (BTreeSet::new(), BTreeMap::new());
+        for table in self.all_tables() {
+            let Some(old) = then.table_by_oid(table.meta.oid) else {
+                without.insert(table.id);
+                continue;
+            };
+            if old.meta.version == table.meta.version {
+                continue;
+            }
+            let is_in_place = (old.id, old.since) == (table.id, table.since);
+            let is_alike = is_in_place || table.is_stored_like(old);
+            if !is_in_place {
+                moved.insert(old.id, is_alike.then_some(table.id));
+            }
+            let read = match is_alike {
+                true => Some(Table::clone(table)),
+                false => old.under_the_rules_of(table),
+            };
+            let Some(mut read) = read else {
+                without.insert(table.id);
+                continue;
+            };
+            read.id = old.id;
+            read.indexes.retain(|index| {
+                let mut earlier = old.indexes.iter();
+                earlier.any(|own| {
+                    (own.id, own.state, &own.columns)
+                        == (index.id, IndexState::Ready, &index.columns)
+                })
+            });
+            catalog.install(read.into());
+        }
+        Past {
+            catalog,
+            without,
+            moved,
+            until_us: i64::MAX,
+        }
+    }
+
+    /// The storage id of every table and sequence, alone and with the id of each index.
+    pub fn storage(&self) -> BTreeSet<(u32, Option<u16>)> {
+        let sequences = self.objects().filter_map(Object::as_sequence);
+        let mut all: BTreeSet<_> = sequences.map(|own| (own.id, None)).collect();
+        for table in self.all_tables() {
+            all.insert((table.id, None));
+            all.extend(table.all_indexes().map(|own| (table.id, Some(own.id))));
+        }
+        all
     }
 }

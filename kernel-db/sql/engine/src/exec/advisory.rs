@@ -45,6 +45,12 @@ pub enum SessionCall {
 #[derive(Clone, Debug, Default)]
 pub struct Held(Option<RedBlackTreeSetSync<Bytes>>);
 
+impl Held {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
 /// The gateway's answers to the calls of the running statement.
 #[derive(Clone, Debug, Default)]
 pub struct Answers {

@@ -38,8 +38,8 @@ pub(super) fn is_essential(def: &FunctionDef, ctx: &ExecCtx<'_>) -> bool {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Numbers {
     /// 0 until the first event.
-    transaction: u64,
-    records: u64,
+    pub(super) transaction: u64,
+    pub(super) records: u64,
     pub(super) calls: u64,
 }
 

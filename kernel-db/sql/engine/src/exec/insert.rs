@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::counters::next_counter;
 use super::eval::eval_all;
+use super::heads::{self, Fields};
 use super::late_checks::LateChecks;
 use super::policies::{self, Checked};
 use super::spool::Spool;
@@ -35,6 +36,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
     let mut writer = Writer {
         insert,
         frame: &frame,
+        fields: insert.conflicting_fields(),
         updated: (!is_one).then(HashSet::new),
         late_checks: checks_late.then(|| LateChecks::new(ctx)),
         returned: Vec::new(),
@@ -115,6 +117,8 @@ fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
 struct Writer<'a> {
     insert: &'a Insert,
     frame: &'a Frame<'a>,
+    /// What ON CONFLICT needs of an existing row.
+    fields: Fields,
     /// Keys of rows that ON CONFLICT DO UPDATE may not meet again; none where a single row is inserted.
     updated: Option<HashSet<Vec<u8>>>,
     /// Present if the keys of a row may be checked after it is written.
@@ -138,6 +142,8 @@ impl Writer<'_> {
         let rules = &self.insert.rules;
         triggers::generate_early(rules, &mut row, ctx)?;
         if !triggers::before_row(rules, None, Some(&mut row), ctx)? {
+            // As in PostgreSQL, COPY counts the rows that an INSTEAD OF trigger skips.
+            self.count += u64::from(rules.table.is_view && triggers::copying(ctx).is_some());
             return Ok(());
         }
         if rules.table.is_view {
@@ -159,7 +165,7 @@ impl Writer<'_> {
         // A hidden row id is not known yet, and nobody else's.
         if ctx.store.kind().takes_locks() && !table.hidden_row_id {
             let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
-            ctx.store.expect(&keys)?;
+            heads::accepting(self.fields, ctx, |ctx| ctx.store.expect(&keys))?;
         }
         entries::expect_rivals(rules, table.indexes.iter(), &rows, ctx)?;
         let early: Result<Vec<_>> = rows.iter().map(|row| self.early(row, ctx)).collect();
@@ -178,7 +184,7 @@ impl Writer<'_> {
         let conflict = self.insert.conflict.as_ref();
         let key = keys::row_key(&rules.table, row);
         let found = match conflict {
-            Some(_) => conflict_of(rules, row, &key, conflict, ctx)?,
+            Some(_) => conflict_of(rules, row, &key, conflict, self.fields, ctx)?,
             None => None,
         };
         let (in_the_way, row) = match found {
@@ -233,7 +239,7 @@ impl Writer<'_> {
         };
         let found = match is_deferred {
             true => None,
-            false => conflict_of(rules, &row, &key, conflict, ctx)?,
+            false => conflict_of(rules, &row, &key, conflict, self.fields, ctx)?,
         };
         let (row, early) = match found {
             None => {

@@ -79,7 +79,7 @@ impl LateChecks {
         ctx.store.rollback_to(self.start);
         let row = &all.rows[all.owners[position]];
         let key = keys::row_key(&rules.table, row);
-        let (existing, target) = conflict_of(rules, row, &key, None, ctx)?
+        let (existing, target) = conflict_of(rules, row, &key, None, None, ctx)?
             .ok_or_else(|| Error::internal("a locked row has disappeared"))?;
         entries::check_rival_unread(rules, &existing, ctx)?;
         Err(duplicate(rules, target, row, ctx))

@@ -18,6 +18,7 @@ pub mod eval;
 mod foreign_keys;
 mod group;
 mod hashed;
+mod heads;
 mod in_query;
 mod insert;
 mod kept;
@@ -74,7 +75,7 @@ pub use kernel_sql_types::reply::{StatementResult, row_bytes};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
-pub use state::TxnState;
+pub use state::{TxnCounters, TxnState};
 pub use triggers::set_copying;
 
 /// Calls of functions within functions.

@@ -27,6 +27,10 @@ struct Pending {
 }
 
 impl Outbox {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Empties it.
     pub fn take(&mut self) -> Option<Vec<Notification>> {
         Some(self.0.take()?.in_order.iter().cloned().collect())

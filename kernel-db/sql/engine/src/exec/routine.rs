@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::ExecCtx;
 use super::arena::Pooled;
+use super::compiled::{Rows, take};
 use super::replay::{Site, traced};
 use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
@@ -207,15 +208,19 @@ fn common_param(statements: &[Prepared]) -> Option<usize> {
 
 impl Procedure for SqlFunction {
     fn call(&self, ctx: &mut ExecCtx<'_>, args: Vec<Value>) -> Result<Returned> {
-        let (args, mut rows) = (Pooled::from(args), Vec::new());
+        let (args, mut rows) = (Pooled::from(args), Rows::none());
         for (n, statement) in self.statements.iter().enumerate() {
             let run = |ctx: &mut ExecCtx<'_>| match &self.source {
                 Some((parsed, scope)) if !statement.dependencies.hold_in(ctx.catalog()) => {
                     let catalog = ctx.catalog().scoped(statement.catalog().scope());
                     let (syntax, text) = &parsed[n];
-                    prepare_syntax(&catalog, syntax, text, scope)?.run_quiet(ctx, &args)
+                    prepare_syntax(&catalog, syntax, text, scope)?.run_first::<Rows>(
+                        usize::MAX,
+                        ctx,
+                        &args,
+                    )
                 }
-                _ => statement.run_quiet(ctx, &args),
+                _ => statement.run_first(usize::MAX, ctx, &args),
             };
             let done = match self.sites.get(n) {
                 Some(site) => traced(site, (&mut args.to_vec(), Vec::as_slice), ctx, |_, ctx| {
@@ -223,7 +228,7 @@ impl Procedure for SqlFunction {
                 }),
                 None => run(ctx),
             };
-            rows = done?.rows;
+            rows = done?;
         }
         if self.returns.is_empty() {
             return Ok(match self.set {
@@ -231,23 +236,25 @@ impl Procedure for SqlFunction {
                 false => Returned::One(Value::Null),
             });
         }
-        if !self.set {
-            rows.truncate(1);
-        }
-        for row in &mut rows {
-            for (value, to) in row.iter_mut().zip(&self.returns) {
+        let returned = if self.set {
+            rows.len()
+        } else {
+            rows.len().min(1)
+        };
+        for n in 0..returned {
+            for (value, to) in rows.row(n).iter_mut().zip(&self.returns) {
                 if value.data_type() != *to && !value.is_null() {
                     *value = cast::cast(value, *to, CastContext::Assignment)?;
                 }
             }
         }
         if self.set {
-            return Ok(Returned::Set(rows));
+            return Ok(Returned::Set(vec![rows]));
         }
-        Ok(Returned::One(match rows.pop() {
-            None => Value::Null,
-            Some(mut row) if row.len() == 1 => row.swap_remove(0),
-            Some(row) => Value::Record(row.into()),
+        Ok(Returned::One(match rows.first() {
+            [] => Value::Null,
+            [only] => take(only),
+            row => Value::Record(row.iter_mut().map(take).collect::<Vec<_>>().into()),
         }))
     }
 

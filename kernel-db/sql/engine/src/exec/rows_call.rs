@@ -3,9 +3,11 @@
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
+use super::arena::Pooled;
+use super::compiled::{self, take};
 use super::eval::{eval, eval_all, routine};
-use super::source::{Consumer, give};
 use super::{ExecCtx, Frame, cost};
 use crate::Value;
 use crate::catalog::Returned;
@@ -13,6 +15,8 @@ use crate::compare::compare;
 use crate::functions::set::Rows;
 use crate::plan::{Expr, RowsCall, RowsFunction};
 use kernel_base::error::{Error, Result};
+
+type Consumer<'c> = dyn FnMut(&mut ExecCtx<'_>, &[Value]) -> Result<ControlFlow<()>> + 'c;
 
 /// Calls `f` for each row. With `ordinality`, the row's number from 1 is its last column.
 pub(super) fn rows(
@@ -26,7 +30,7 @@ pub(super) fn rows(
     for call in calls {
         cursors.push(Cursor::open(call, frame, ctx)?);
     }
-    let (mut row, mut number) = (Vec::new(), 0);
+    let (mut row, mut number) = (Pooled::new(), 0);
     loop {
         row.clear();
         let mut any = false;
@@ -51,7 +55,7 @@ pub(super) fn rows(
             row.push(Value::Int8(number));
         }
         ctx.step()?;
-        if give(&row, ctx, f)?.is_break() {
+        if f(ctx, &row)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
     }
@@ -60,6 +64,10 @@ pub(super) fn rows(
 /// The remaining rows of one call.
 enum Cursor<'p> {
     Rows(Rows),
+    /// The result of an expression, and the number of its next row.
+    Returned(compiled::Rows, usize),
+    /// The array of `unnest`, and the index of its next element.
+    Elements(Arc<[Value]>, usize),
     Series(Series<'p>),
     Done,
 }
@@ -67,10 +75,7 @@ enum Cursor<'p> {
 impl<'p> Cursor<'p> {
     fn open(call: &'p RowsCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Self> {
         match &call.function {
-            RowsFunction::Expression => {
-                let rows = expression_rows(call, frame, ctx)?;
-                Ok(Self::Rows(Box::new(rows.into_iter().map(Ok))))
-            }
+            RowsFunction::Expression => Ok(Self::Returned(expression_rows(call, frame, ctx)?, 0)),
             RowsFunction::Series(add) => Series::open(add, eval_all(&call.args, frame, ctx)?),
             RowsFunction::BuiltIn(function) => {
                 let args = eval_all(&call.args, frame, ctx)?;
@@ -78,7 +83,12 @@ impl<'p> Cursor<'p> {
                     return Ok(Self::Done);
                 }
                 ctx.steps(cost::of_values(&args))?;
-                (function.rows)(function, &args, ctx).map(Self::Rows)
+                match (function.name, &args[..]) {
+                    ("unnest", [Value::Array { items, .. }]) => {
+                        Ok(Self::Elements(Arc::clone(items), 0))
+                    }
+                    _ => (function.rows)(function, &args, ctx).map(Self::Rows),
+                }
             }
         }
     }
@@ -87,6 +97,14 @@ impl<'p> Cursor<'p> {
     fn next(&mut self, row: &mut Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
         Ok(match self {
             Self::Rows(rows) => rows.next().transpose()?.map(|own| row.extend(own)),
+            Self::Returned(rows, next) => (*next < rows.len()).then(|| {
+                row.extend(rows.row(*next).iter_mut().map(take));
+                *next += 1;
+            }),
+            Self::Elements(items, next) => items.get(*next).map(|item| {
+                row.push(item.clone());
+                *next += 1;
+            }),
             Self::Series(series) => series.next(ctx)?.map(|value| row.push(value)),
             Self::Done => None,
         }
@@ -94,33 +112,50 @@ impl<'p> Cursor<'p> {
     }
 }
 
-fn expression_rows(
+/// All rows of a stored function or another expression, with one value for each column of the call.
+pub(super) fn expression_rows(
     call: &RowsCall,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<Vec<Vec<Value>>> {
+) -> Result<compiled::Rows> {
     let returned = match call.args.as_slice() {
         [Expr::Routine(call)] => routine(call, frame, ctx)?,
         [other] => Returned::One(eval(other, frame, ctx)?),
         _ => return Err(Error::internal("a row source without its expression")),
     };
-    let mut rows = match returned {
-        Returned::Set(rows) => rows,
-        Returned::One(value) => vec![vec![value]],
-    };
-    let columns = &call.columns;
-    for row in &mut rows {
-        match row.as_slice() {
-            [Value::Null] => row.resize(columns.len(), Value::Null),
-            [Value::Record(fields)] if columns[0].1 != crate::DataType::Record => {
-                check_record(fields, call)?;
-                *row = fields.to_vec();
+    let mut rows = compiled::Rows::none();
+    match returned {
+        Returned::One(value) => add_value(&mut rows, value, call)?,
+        Returned::Set(parts) => {
+            for mut part in parts.into_iter().filter(|part| !part.is_empty()) {
+                if part.width() == 1 {
+                    for n in 0..part.len() {
+                        add_value(&mut rows, take(&mut part.row(n)[0]), call)?;
+                    }
+                } else if part.width() == call.columns.len() {
+                    rows.append(part);
+                } else {
+                    return Err(record_mismatch());
+                }
             }
-            _ if row.len() != columns.len() => return Err(record_mismatch()),
-            _ => {}
         }
     }
     Ok(rows)
+}
+
+/// Adds the row that a single value stands for: its fields, or itself.
+fn add_value(rows: &mut compiled::Rows, value: Value, call: &RowsCall) -> Result<()> {
+    let columns = &call.columns;
+    match value {
+        Value::Null => rows.add(columns.iter().map(|_| Value::Null)),
+        Value::Record(fields) if columns[0].1 != crate::DataType::Record => {
+            check_record(&fields, call)?;
+            rows.add(fields.iter().cloned());
+        }
+        _ if columns.len() != 1 => return Err(record_mismatch()),
+        value => rows.add([value]),
+    }
+    Ok(())
 }
 
 /// A column definition list is a claim of the caller, which only the values can confirm.

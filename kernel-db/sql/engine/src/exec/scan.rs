@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::arena::Pooled;
 use super::eval::{eval, peek, value};
+use super::heads::{self, Fields};
 use super::{ExecCtx, Frame, cost, keys};
 use crate::catalog::Table;
 use crate::codec::{self, key};
@@ -24,9 +25,10 @@ const CHUNK_BYTES: usize = 4 << 20;
 /// Index entries that are ordered by their stamps together, roughly.
 const STAMPED_MAX: usize = 10_000;
 
-/// Calls `f` with each stored row that the access path leads to, until it breaks.
+/// Calls `f` with each stored row that the access path leads to, until it breaks. A row may end
+/// after `fields`.
 pub fn rows(
-    table: &Table,
+    (table, fields): (&Table, Fields),
     access: &Access,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -34,13 +36,13 @@ pub fn rows(
 ) -> Result<ControlFlow<()>> {
     match access {
         Access::Nothing => Ok(ControlFlow::Continue(())),
-        Access::Point { key } => point(table, key, frame, ctx, f),
-        Access::Range(range) => range_rows(table, range, frame, ctx, f),
+        Access::Point { key } => point((table, fields), key, frame, ctx, f),
+        Access::Range(range) => range_rows((table, fields), range, frame, ctx, f),
     }
 }
 
 fn point(
-    table: &Table,
+    (table, fields): (&Table, Fields),
     parts: &[KeyPart],
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -50,7 +52,7 @@ fn point(
         return Ok(ControlFlow::Continue(()));
     };
     ctx.step()?;
-    match ctx.read(&key, slot)? {
+    match heads::row(fields, ctx, |ctx| ctx.read(&key, slot))? {
         Some(row) => {
             ctx.steps(cost::of_row(row.len()))?;
             f(ctx, &*table.arranged(&row)?)
@@ -245,7 +247,7 @@ pub(super) fn bounds(
 }
 
 fn range_rows(
-    table: &Table,
+    (table, fields): (&Table, Fields),
     range: &RangeAccess,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -264,6 +266,7 @@ fn range_rows(
         chunk: if range.stops_early { 0 } else { FIRST_CHUNK },
         fit: usize::MAX,
         has_more: true,
+        fields: fields.filter(|_| range.index.is_none()),
     };
     let mut found = Pooled::new();
     while chunks.has_more {
@@ -273,7 +276,7 @@ fn range_rows(
         }
         if range.index.is_some() && !range.stops_early && found.len() > 1 && ctx.store.prefetches()
         {
-            prefetch_rows(table, &found, ctx)?;
+            heads::accepting(fields, ctx, |ctx| prefetch_rows(table, &found, ctx))?;
         }
         for (key, value) in found.iter() {
             ctx.steps(1 + cost::of_row(value.len()))?;
@@ -285,7 +288,7 @@ fn range_rows(
                     Some(slot) if !scattered => Some(slot),
                     _ => keys::slot_of_key(table, &row_key),
                 };
-                match ctx.read(&row_key, slot)? {
+                match heads::row(fields, ctx, |ctx| ctx.read(&row_key, slot))? {
                     Some(row) if leads_to(table, range.index, key, &row, ctx)? => {
                         ctx.steps(cost::of_row(row.len()))?;
                         f(ctx, &*table.arranged(&row)?)?
@@ -312,6 +315,7 @@ struct Chunks {
     /// How many rows like the last ones make `CHUNK_BYTES`.
     fit: usize,
     has_more: bool,
+    fields: Fields,
 }
 
 impl Chunks {
@@ -320,17 +324,22 @@ impl Chunks {
     fn read(&mut self, found: &mut Vec<(Bytes, Bytes)>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let ((from, to, slot), reverse) = (&mut self.keys, self.reverse);
         let limit = CHUNKS[self.chunk].min(self.fit);
+        let scan = Scan {
+            from,
+            to,
+            reverse,
+            limit,
+            slot: *slot,
+        };
         found.clear();
-        ctx.read_range(
-            Scan {
-                from,
-                to,
-                reverse,
-                limit,
-                slot: *slot,
-            },
-            found,
-        )?;
+        heads::accepting(self.fields, ctx, |ctx| ctx.read_range(scan, found))?;
+        if let Some(fields) = self.fields
+            && !found.iter_mut().all(|(_, row)| heads::cut(row, fields))
+        {
+            // The size of the whole rows is unknown, so the chunks start small again.
+            (self.fields, self.chunk) = (None, self.chunk.min(FIRST_CHUNK));
+            return self.read(found, ctx);
+        }
         let Some((last, _)) = found.last().filter(|_| found.len() >= limit) else {
             self.has_more = false;
             return Ok(());

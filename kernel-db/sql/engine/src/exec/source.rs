@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::eval::{eval, eval_all, kept};
 use super::kept::Kept;
-use super::{ExecCtx, Frame, policies, pushdown, query, recursive, rows_call, scan};
+use super::{ExecCtx, Frame, heads, policies, pushdown, query, recursive, rows_call, scan};
 use crate::compare::compare;
 use crate::plan::{Access, Each, Expr, Query, Source, Step};
 use crate::{Value, array};
@@ -50,7 +50,9 @@ pub(super) fn rows(
         }
         Source::Query(query) => query_rows(query, frame, ctx, f),
         Source::Functions { calls, ordinality } => {
-            rows_call::rows(calls, *ordinality, frame, ctx, f)
+            rows_call::rows(calls, *ordinality, frame, ctx, &mut |ctx, row| {
+                give(row, ctx, f)
+            })
         }
     }
 }
@@ -89,9 +91,10 @@ fn read_table(
     let Source::Table { table, wanted, .. } = &step.source else {
         return Err(Error::internal("an access path without a table"));
     };
+    let fields = heads::fields_of(step);
     if let Some(guard) = step.guard() {
         let types = table.types();
-        return scan::rows(table, access, frame, ctx, &mut |ctx, bytes| {
+        return scan::rows((table, fields), access, frame, ctx, &mut |ctx, bytes| {
             let decode =
                 |row: &mut Vec<Value>| crate::codec::row::decode_wanted(bytes, wanted, row);
             match policies::is_visible(guard, bytes, &types, ctx)? {
@@ -111,7 +114,7 @@ fn read_table(
             crate::codec::row::decode_wanted(bytes, wanted, row)
         })
     };
-    scan::rows(table, access, frame, ctx, &mut found)
+    scan::rows((table, fields), access, frame, ctx, &mut found)
 }
 
 /// Walks the step's access path once for each value.
@@ -143,7 +146,7 @@ pub(super) fn lookups(
                 place(&mut row, value);
                 wanted.add(table, access, &frame.with_row(&row), ctx)?;
             }
-            wanted.request(ctx)?;
+            heads::accepting(heads::fields_of(step), ctx, |ctx| wanted.request(ctx))?;
         }
         for value in batch {
             ctx.step()?;
@@ -251,11 +254,7 @@ fn listed(
 }
 
 /// Passes one row to `f`.
-pub(super) fn give(
-    own: &[Value],
-    ctx: &mut ExecCtx<'_>,
-    f: &mut Consumer<'_>,
-) -> Result<ControlFlow<()>> {
+fn give(own: &[Value], ctx: &mut ExecCtx<'_>, f: &mut Consumer<'_>) -> Result<ControlFlow<()>> {
     f(ctx, &|row| {
         row.extend_from_slice(own);
         Ok(())

@@ -20,7 +20,54 @@ pub struct TxnState {
     pub(super) captured: super::capture::Numbers,
 }
 
+/// A [`TxnState`] that holds nothing else, as it travels between nodes.
+#[derive(Clone, Copy, prost::Message)]
+pub struct TxnCounters {
+    #[prost(uint32, tag = "1")]
+    stamps: u32,
+    #[prost(fixed64, tag = "2")]
+    transaction: u64,
+    #[prost(uint64, tag = "3")]
+    records: u64,
+    #[prost(uint64, tag = "4")]
+    calls: u64,
+}
+
+impl From<TxnCounters> for TxnState {
+    fn from(counters: TxnCounters) -> Self {
+        Self {
+            stamps: counters.stamps,
+            captured: super::capture::Numbers {
+                transaction: counters.transaction,
+                records: counters.records,
+                calls: counters.calls,
+            },
+            ..Self::default()
+        }
+    }
+}
+
 impl TxnState {
+    /// The whole state, if it consists of counters only.
+    pub fn counters(&self) -> Option<TxnCounters> {
+        let Self {
+            schema,
+            deferred,
+            stamps,
+            copying,
+            outbox,
+            advisory,
+            captured,
+        } = self;
+        let has_lists = !(deferred.is_empty() && outbox.is_empty() && advisory.is_empty());
+        (schema.is_none() && copying.is_none() && !has_lists).then_some(TxnCounters {
+            stamps: *stamps,
+            transaction: captured.transaction,
+            records: captured.records,
+            calls: captured.calls,
+        })
+    }
+
     /// The state of a transaction whose statements run one by one.
     pub fn begin() -> Self {
         Self {

@@ -132,6 +132,7 @@ fn in_list(list: &InList, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
     if list.list.len() > COMPARED_MAX {
         let constant = |item: &Expr| match item {
             Expr::Const(value) => Some(value.clone()),
+            Expr::Param(index) => frame.params.get(*index).cloned(),
             _ => None,
         };
         let constants = kept_at(std::ptr::from_ref(list).addr(), ctx, |_| {

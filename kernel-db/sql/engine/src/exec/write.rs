@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::arena::Pooled;
 use super::entries::{self, Entry};
 use super::eval::{eval, eval_all};
+use super::heads::{self, Fields};
 use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
@@ -39,12 +40,13 @@ pub(super) const WRITE_LOCK: RowLock = RowLock {
 };
 
 /// A row that is in the way, and which key it shares with the new one. The key that ON CONFLICT names comes first: the
-/// others count only if it is free.
+/// others count only if it is free. The row under the primary key may end after `fields`.
 pub(super) fn conflict_of(
     rules: &RowRules,
     row: &[Value],
     key: &[u8],
     conflict: Option<&Conflict>,
+    fields: Fields,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<(Bytes, ConflictTarget)>> {
     let table = &rules.table;
@@ -58,7 +60,10 @@ pub(super) fn conflict_of(
     for target in named.iter().copied().chain(others) {
         let found = match target {
             ConflictTarget::Index(i) => entries::rival_row(rules, &table.indexes[i], row, ctx)?,
-            ConflictTarget::PrimaryKey => ctx.store.get_to_write(key, keys::slot_of(table, row))?,
+            ConflictTarget::PrimaryKey => {
+                let slot = keys::slot_of(table, row);
+                heads::row(fields, ctx, |ctx| ctx.store.get_to_write(key, slot))?
+            }
         };
         if let Some(found) = found {
             return Ok(Some((found, target)));

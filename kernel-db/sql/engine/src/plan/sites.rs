@@ -37,6 +37,8 @@ pub struct Found<'a> {
     /// Ids of the `Source::Working` rows that it reads.
     pub working: Vec<usize>,
     pub decisive: Vec<Decisive>,
+    /// Collected only if it is set before the walk.
+    pub(crate) params: Option<crate::literals::ParamUses>,
     /// What is known of each query level's places, outermost first.
     levels: Vec<Vec<(usize, Expr)>>,
 }
@@ -52,6 +54,7 @@ impl<'a> Found<'a> {
             tables: Vec::new(),
             working: Vec::new(),
             decisive: Vec::new(),
+            params: None,
             levels: Vec::new(),
         }
     }
@@ -397,6 +400,9 @@ impl<'a> Found<'a> {
     }
 
     pub fn expr(&mut self, expr: &Expr) {
+        if let Some(params) = &mut self.params {
+            params.note(expr);
+        }
         match expr {
             Expr::Subquery { query, .. } => self.query(query),
             Expr::Routine(call) => self.routine(call),

@@ -13,6 +13,8 @@ impl Plan {
                 source: InsertSource::Query { query, .. },
                 ..
             }) => query.note_wanted(),
+            Plan::Update(update) => update.note_wanted(),
+            Plan::Delete(delete) => delete.note_wanted(),
             Plan::With(with) => with.parts.iter_mut().for_each(|p| p.plan.note_wanted()),
             _ => {}
         }

@@ -1,8 +1,9 @@
-//! The statements of `dbos backup`, of `dbos cluster check` and of a purge.
+//! The statements of `dbos backup`, of `dbos snapshot`, of `dbos cluster check` and of a purge.
 
 use crate::DataType::{self, Bool, Bytea, Int8, Text};
 
-/// Each step is a transaction of its own, needs a superuser, and may be repeated.
+/// Each step is a transaction of its own, and may be repeated unless it creates or removes a
+/// snapshot. All but those of a snapshot's hold need a superuser.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Chooses the backup's commit stamp, and returns the catalogue and the sequences of that time.
@@ -39,10 +40,25 @@ pub enum Step {
     /// Takes a table's id and a cursor, which is empty at first. Verifies some of its rows and
     /// index entries, and returns a report as JSON and the next cursor.
     VerifyTable,
+    /// Takes a name, and a lifetime in seconds or NULL. Returns the stamp.
+    CreateSnapshot,
+    /// Takes a name.
+    RemoveSnapshot,
+    /// Takes the seconds between two snapshots, their number, and their percentage of the disk.
+    /// 0 seconds end the schedule, and NULL leaves it alone. Returns the schedule.
+    ScheduleSnapshots,
+    /// Takes a time or a snapshot's name, and a random id. Keeps that moment readable for two more
+    /// minutes if it can, and returns its stamp.
+    HoldMoment,
+    /// Takes the id of a hold.
+    ReleaseMoment,
+    /// Takes erasures as JSON and a stamp, which is 0 at first. Repeats the erasures in the next
+    /// snapshot after that stamp, and returns its stamp, or NULL at the end.
+    EraseInSnapshot,
 }
 
 impl Step {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 20] = [
         Self::Snapshot,
         Self::Hold,
         Self::Release,
@@ -57,6 +73,12 @@ impl Step {
         Self::PurgeStatus,
         Self::ListTables,
         Self::VerifyTable,
+        Self::CreateSnapshot,
+        Self::RemoveSnapshot,
+        Self::ScheduleSnapshots,
+        Self::HoldMoment,
+        Self::ReleaseMoment,
+        Self::EraseInSnapshot,
     ];
 
     pub fn text(self) -> &'static str {
@@ -75,6 +97,12 @@ impl Step {
             Self::PurgeStatus => "PURGE STATUS $1",
             Self::ListTables => "CHECK TABLES",
             Self::VerifyTable => "CHECK TABLE $1, $2",
+            Self::CreateSnapshot => "SNAPSHOT CREATE $1, $2",
+            Self::RemoveSnapshot => "SNAPSHOT REMOVE $1",
+            Self::ScheduleSnapshots => "SNAPSHOT SCHEDULE $1, $2, $3",
+            Self::HoldMoment => "SNAPSHOT HOLD $1, $2",
+            Self::ReleaseMoment => "SNAPSHOT RELEASE $1",
+            Self::EraseInSnapshot => "SNAPSHOT ERASE $1, $2",
         }
     }
 
@@ -82,10 +110,15 @@ impl Step {
         match self {
             Self::Snapshot | Self::BeginPurge | Self::ListTables => &[],
             Self::VerifyTable => &[Int8, Bytea],
-            Self::Hold | Self::Release | Self::PurgeStatus => &[Int8],
+            Self::Hold | Self::Release | Self::PurgeStatus | Self::ReleaseMoment => &[Int8],
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
             Self::Check => &[Bytea],
-            Self::BeginRestore => &[Text, Int8],
+            Self::BeginRestore
+            | Self::CreateSnapshot
+            | Self::HoldMoment
+            | Self::EraseInSnapshot => &[Text, Int8],
+            Self::RemoveSnapshot => &[Text],
+            Self::ScheduleSnapshots => &[Int8, Int8, Int8],
             Self::RestoreRows => &[Text, Bytea],
             Self::FinishRestore => &[Text, Bytea, Text],
             Self::Register => &[Int8, Text],
@@ -107,13 +140,22 @@ impl Step {
             Self::PurgeStatus => &[("report", Text)],
             Self::ListTables => &[("tables", Text)],
             Self::VerifyTable => &[("report", Text), ("resume", Bytea)],
-            Self::Hold
+            Self::CreateSnapshot | Self::EraseInSnapshot => &[("stamp", Int8)],
+            Self::HoldMoment => &[("stamp", Int8), ("is_held", Bool)],
+            Self::ScheduleSnapshots => &[("every_s", Int8), ("keep", Int8), ("disk_percent", Int8)],
+            Self::RemoveSnapshot
+            | Self::ReleaseMoment
+            | Self::Hold
             | Self::Release
             | Self::Check
             | Self::RestoreRows
             | Self::FinishRestore
             | Self::Register => &[("done", Bool)],
         }
+    }
+
+    pub fn is_of_snapshots(self) -> bool {
+        self.text().starts_with("SNAPSHOT")
     }
 
     pub fn is_restore(self) -> bool {

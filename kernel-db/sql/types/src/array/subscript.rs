@@ -8,6 +8,26 @@ use kernel_base::error::{Error, Result};
 /// The part of an array between a lower and an upper bound per dimension. Bounds are clipped to the
 /// array, and the subscripts of the result start at 1.
 pub fn slice(array: &Value, bounds: &[[i64; 2]]) -> Result<Value> {
+    if let (
+        Value::Array {
+            element,
+            items,
+            shape: None,
+        },
+        [[from, to]],
+    ) = (array, bounds)
+    {
+        let index = |bound: i64| bound.clamp(0, items.len() as i64) as usize;
+        let part = items
+            .get(index(from.saturating_sub(1))..index(*to))
+            .unwrap_or_default();
+        let is_whole = part.len() == items.len();
+        return Ok(Value::Array {
+            element: *element,
+            items: if is_whole { items.clone() } else { part.into() },
+            shape: None,
+        });
+    }
     let (element_type, whole) = (array.data_type().scalar(), dimensions(array));
     if bounds.len() > whole.len() {
         return super::value(element_type, Vec::new());

@@ -59,7 +59,7 @@ pub fn encode_into(out: &mut Vec<u8>, values: &[Value]) -> Result<()> {
                 out.push(tag::UUID);
                 out.extend_from_slice(bytes);
             }
-            other => put_bytes(out, &general::encode(other))?,
+            other => put_general(out, other)?,
         }
     }
     Ok(())
@@ -138,6 +138,21 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
     Ok(())
 }
 
+/// As `put_bytes` with the value's general format, which is written in place: an array may be large.
+fn put_general(out: &mut Vec<u8>, value: &Value) -> Result<()> {
+    let start = out.len();
+    out.extend_from_slice(&[tag::LONG, 0, 0, 0, 0]);
+    general::put(out, value);
+    let length = u32::try_from(out.len() - start - 5)
+        .map_err(|_| Error::limit_exceeded("a value is longer than 4 GiB"))?;
+    out[start + 1..start + 5].copy_from_slice(&length.to_le_bytes());
+    if u8::try_from(length).is_ok() {
+        out[start] = tag::SHORT;
+        out.drain(start + 2..start + 5);
+    }
+    Ok(())
+}
+
 /// The values of a row whose columns have these types; byte strings share the row's memory. XX001 if the bytes are no
 /// such row.
 pub fn decode(row: &Bytes, types: &[DataType]) -> Result<Vec<Value>> {
@@ -179,6 +194,14 @@ pub fn decode_wanted(
     }
     values.resize_with(end, || Value::Null);
     Ok(())
+}
+
+/// The length of the first `fields` fields of a row that begins with `bytes`. None if these end
+/// earlier.
+pub fn length_of_fields(bytes: &[u8], fields: usize) -> Option<usize> {
+    let mut rest = bytes;
+    (0..fields).try_for_each(|_| skip_field(&mut rest)).ok()?;
+    Some(bytes.len() - rest.len())
 }
 
 /// Removes one stored field from the front, whatever its type.

@@ -95,7 +95,7 @@ fn put_varying(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     put_bytes(out, bytes);
 }
 
-fn put(out: &mut Vec<u8>, value: &Value) {
+pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
     match value {
         Value::Null => out.push(tag::NULL),
         Value::Bool(false) => out.push(tag::FALSE),

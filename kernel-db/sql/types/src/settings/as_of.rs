@@ -23,7 +23,7 @@ pub(super) fn check(value: &str) -> Result<String> {
     let micros = micros.map_err(|_| {
         Error::invalid_parameter("invalid value").hint(
             "use a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', a commit \
-             stamp in microseconds, or '' for the present",
+             stamp in microseconds, a snapshot's name with SET, or '' for the present",
         )
     })?;
     time::write_timestamp(&mut canonical, micros);
@@ -55,10 +55,38 @@ pub fn write_in_the_past(what: &str) -> Error {
 }
 
 /// The hint for a time that AS OF SYSTEM TIME does not accept.
-pub const AS_OF_HINT: &str = "write a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', or a commit stamp in microseconds";
+pub const AS_OF_HINT: &str = "write a time such as '2026-01-31 12:00:00+00', an interval such as '-10s', a commit stamp in microseconds, or a snapshot's name";
+
+pub const SNAPSHOT_NAME_HINT: &str = "a name begins with a letter, has up to 63 letters, digits, \
+    '.', '_' and '-', and is not a time such as 'today'";
+
+pub fn is_snapshot_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.len() <= 63
+        && text.chars().all(is_allowed)
+        && time::parse(text, Some(0)).is_err()
+}
+
+/// An earlier moment, as a user names it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Moment {
+    Stamp(u64),
+    Snapshot(String),
+}
+
+impl Moment {
+    /// What `value` means when it is `wall_us`.
+    pub fn of(value: &Value, wall_us: i64) -> Result<Self> {
+        match value.as_str().map(str::trim) {
+            Some(name) if is_snapshot_name(name) => Ok(Self::Snapshot(name.to_owned())),
+            _ => moment(value, wall_us).map(Self::Stamp),
+        }
+    }
+}
 
 /// The commit stamp meant by `value` when it is `wall_us`; 22023 if it is none.
-pub fn moment(value: &Value, wall_us: i64) -> Result<u64> {
+fn moment(value: &Value, wall_us: i64) -> Result<u64> {
     let invalid = || {
         let shown = text::to_text(value).unwrap_or_else(|| "NULL".to_string());
         Error::invalid_parameter(format!("invalid time for AS OF SYSTEM TIME: {shown}"))

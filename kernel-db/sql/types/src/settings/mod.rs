@@ -18,7 +18,10 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::DEFAULT_USER;
 
-pub use as_of::{AS_OF, AS_OF_HINT, as_of_stamp, moment, refuse_as_of, write_in_the_past};
+pub use as_of::{
+    AS_OF, AS_OF_HINT, Moment, SNAPSHOT_NAME_HINT, as_of_stamp, is_snapshot_name, refuse_as_of,
+    write_in_the_past,
+};
 pub use checks::severity_rank;
 pub use function::{Overridden, clause, parse_clause};
 pub use path::{DEFAULT_PATH, name_scope, schema_path};

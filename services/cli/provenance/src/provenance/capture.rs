@@ -64,10 +64,6 @@ impl Table {
 
 pub async fn enable(client: &Client, args: EnableArgs, json: bool) -> Result<()> {
     let table = Table::find(client, &args.table).await?;
-    if table.name == "public.message" && Table::find(client, "public.message_batch").await.is_ok() {
-        // An event is about a row, so each message needs its own.
-        ipc::Layout::Rows.set(client).await?;
-    }
     let params: Params = &[&table.name, &args.level, &args.omit];
     let statement: String = first_field(&client.read_all(statements::ENABLE, params).await?)?;
     alter(client, &table, &statement, json).await

@@ -107,6 +107,24 @@ fn released_cluster() -> LocalCluster {
     cluster
 }
 
+/// Before protocol 14, a standing call on node 1 works only for the partitions that it leads.
+async fn assert_standing_calls_stay_on_their_node(cluster: &LocalCluster) {
+    sql(cluster, 1, "CREATE TABLE watched (k int4 PRIMARY KEY)").unwrap();
+    let connected = tokio_postgres::connect(&cluster.url(1), tokio_postgres::NoTls).await;
+    let (client, connection) = connected.unwrap();
+    tokio::spawn(connection);
+    let mut refused = 0;
+    for k in 0..4 {
+        let watch = format!("WATCH w{k} AS SELECT count(*) FROM watched WHERE k = {k}");
+        client.batch_execute(&watch).await.unwrap();
+        if let Err(error) = client.batch_execute(&format!("AWAIT w{k}")).await {
+            assert_eq!(error.code().unwrap().code(), "55000", "{error:?}");
+            refused += 1;
+        }
+    }
+    assert!(refused > 0, "node 1 leads all partitions");
+}
+
 #[test]
 #[ignore = "needs the last release, which make test-long builds"]
 fn long_a_cluster_of_the_last_release_upgrades_under_load() {
@@ -123,6 +141,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         assert_versions(&cluster, [ready, ready, old]);
         let refused = format!("{:?}", sql(&cluster, 1, new_format).unwrap_err());
         assert!(refused.contains("needs protocol version 14"), "{refused}");
+        assert_standing_calls_stay_on_their_node(&cluster).await;
         let create = "CREATE VIEW pairs AS \
             SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
         sql(&cluster, 1, create).unwrap();

@@ -22,6 +22,7 @@ fn present_cases() -> Vec<Case> {
         ("cluster/nodes", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
         ("cluster/replicas", json!([]), json!({"partition_id": 3, "leader": 1, "role": "leader"})),
         ("cluster/sessions", json!(["1", "0"]), json!({"state": "active"})),
+        ("cluster/snapshots", json!([]), json!({"name": "populated"})),
         ("activity/procedures", json!(["0"]), json!({"procedure_name": "sched.submit", "calls": 3})),
         ("activity/latencies", json!(["dbos", "sched.submit"]), json!({})),
         ("activity/hot_keys", json!([null]), json!({"key": "0"})),
@@ -108,6 +109,7 @@ fn every_panel_shows_its_data_and_every_button_works() {
     let dashboard = up(&home, "1");
     populate(&home);
     home.dbos(&["sql", "-c", "SELECT dbos_provenance_ack('peek', 0, 0)"]);
+    home.dbos(&["snapshot", "create", "populated"]);
     let files_home = &dashboard.panel("files/home", json!({"params": ["dbos"]}))[0]["home"];
     let with_history = cases_with_history(files_home.to_string().trim_matches('"'));
     let all = [present_cases(), with_history.clone()].concat();
@@ -126,6 +128,8 @@ fn every_panel_shows_its_data_and_every_button_works() {
     for case in &with_history {
         check(&dashboard, case, Some(&at));
     }
+    let deleted = with_history.iter().find(|case| case.0 == "files/show");
+    check(&dashboard, deleted.unwrap(), Some("populated"));
     let too_old = json!({"params": ["0"], "at": "2001-01-01T00:00:00Z"});
     dashboard
         .post("panels/jobs/summary", too_old)

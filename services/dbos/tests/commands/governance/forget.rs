@@ -17,12 +17,13 @@ pub(super) fn files_with(site: &Site, directory: &str, marker: &str) -> String {
     String::from_utf8(grep.env("LC_ALL", "C").output().unwrap().stdout).unwrap()
 }
 
-/// The backup `old` is from before the tables were marked, rebuilt or dropped.
+/// The backup and the snapshot `old` are from before the tables were marked, rebuilt or dropped.
 fn started(shape: &str) -> Site {
     let site = Site::new(shape);
     std::fs::write(site.path("people.sql"), include_str!("people.sql")).unwrap();
     site.run("sql -f people.sql");
     site.run("backup create old --pace 100");
+    site.run("snapshot create old");
     site.sql(
         DEFAULT,
         "ALTER TABLE person ALTER mail DROP NOT NULL; DROP TABLE draft",
@@ -76,6 +77,16 @@ fn a_forgotten_marker_is_in_no_file_of_any_node() {
     site.sql_fails(DEFAULT, &past, "72000");
     site.refused(&format!("cluster rollback --to {before} --yes"), 1, "72000");
     site.refused(&format!("replay {call}"), 1, "erase");
+
+    // The snapshot has lost the values, and the constraint that would forbid that.
+    let at_old = PEOPLE.replace("ORDER", "AS OF SYSTEM TIME 'old' ORDER");
+    assert_eq!(report["snapshots"], 1);
+    assert_eq!(rows(&site, DEFAULT, &at_old), ERASED);
+    site.run("cluster rollback --to old --yes");
+    assert_eq!(rows(&site, DEFAULT, PEOPLE), ERASED);
+    assert_eq!(rows(&site, DEFAULT, "SELECT * FROM draft"), "null,7");
+    site.sql(DEFAULT, "UPDATE person SET plan = 'free' WHERE id = 7");
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
 }
 
 #[test]
@@ -166,4 +177,26 @@ fn a_call_that_reads_an_older_snapshot_during_the_erasure_leaves_no_copy() {
     site.run("forget 7 --yes --timeout 5m");
     reader.wait().unwrap();
     assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
+}
+
+#[test]
+fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.sql(
+        DEFAULT,
+        "CREATE TABLE a (id int PRIMARY KEY, mail text NOT NULL, copied text, town text);
+         INSERT INTO a VALUES (7, 'FORGOTTEN', 'FORGOTTEN too', 'Oslo'), (8, 'm', 'c', 'Rome')",
+    );
+    site.run("snapshot create old");
+    site.sql(
+        DEFAULT,
+        "ALTER TABLE a RENAME mail TO address; ALTER TABLE a DROP copied;
+         ALTER TABLE a ALTER address DROP NOT NULL; ALTER TABLE a RENAME TO person;
+         ALTER TABLE person SET (dbos.subject = id, dbos.personal = address)",
+    );
+    site.run("forget 7 --yes --timeout 5m");
+    assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
+    site.run("cluster rollback --to old --yes");
+    let all = "SELECT concat(id, mail, copied, town) FROM a ORDER BY id";
+    assert_eq!(rows(&site, DEFAULT, all), "7Oslo;8mcRome");
 }

@@ -1,9 +1,9 @@
-//! Packed queues, topics with several shards, and the layout of the mailboxes.
+//! Packed queues and batches, and topics with several shards.
 
 use super::Shell;
 
 #[test]
-fn the_commands_use_packed_queues_sharded_topics_and_both_layouts() {
+fn the_commands_use_packed_queues_sharded_topics_and_packed_batches() {
     let shell = Shell::new(1);
     shell.ok(
         r#"dbos queue create q --packed; seq 20 | dbos queue send q --lines
@@ -15,9 +15,9 @@ fn the_commands_use_packed_queues_sharded_topics_and_both_layouts() {
         for key in a b c d; do dbos topic publish t $key --key $key; done
         test "$(dbos topic subscribe t --group g --from-start --drain --raw | sort | xargs)" = 'a b c d'
         dbos topic list --subscriptions | grep ' g '; dbos queue show sub:g | grep 'acked  *4'"#);
-    shell.ok(r#"kind() { dbos sql --json -c "SELECT relkind FROM pg_class WHERE oid = 'message'::regclass"; }
-        dbos sql -c "SELECT msg_send_batch(7, 1, '{a,b}')"; kind | grep '"v"'
-        dbos msg install --layout rows; dbos install; kind | grep '"r"'
-        dbos msg install --layout batches; kind | grep '"v"'
-        test "$(dbos msg receive 7 --limit 9 --raw | xargs)" = 'a b'"#);
+    shell.ok(r#"dbos sql -c "SELECT msg_send_packed(7, 1, '{a,b}')"
+        dbos msg unread --json | grep '"unread":2'
+        test "$(dbos msg receive 7 --limit 9 --raw | xargs)" = 'a b'
+        dbos msg send --to 7 c; dbos sql -c 'ALTER TABLE message DROP COLUMN more'
+        dbos msg unread --json | grep '"unread":1'"#);
 }

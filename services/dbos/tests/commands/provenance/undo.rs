@@ -133,7 +133,7 @@ fn undo_follows_schema_changes_and_refuses_what_it_cannot_restore() {
         )
     };
     let db = Database::new(&tables.split(' ').map(create).collect::<String>(), tables);
-    db.0.dbos(&["msg", "install", "--layout", "rows"]);
+    db.0.dbos(&["msg", "install"]);
     db.sql(
         "dbos",
         "ALTER TABLE keys SET (dbos.provenance = 'writes'); ALTER TABLE omitted SET (dbos.provenance_omit = 'w');

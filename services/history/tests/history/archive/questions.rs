@@ -38,7 +38,6 @@ fn drain_within_a_transaction(fixture: &Fixture) {
 /// Returns a time between the setup and the activity, as a literal.
 fn act(fixture: &Fixture) -> String {
     fixture.home.dbos(&["install"]);
-    fixture.home.dbos(&["msg", "install", "--layout", "rows"]);
     fixture.home.dbos(&["fs", "mkdir", "/old"]);
     fixture.kernel(SETUP);
     let before = value(fixture, "SELECT clock_timestamp()");

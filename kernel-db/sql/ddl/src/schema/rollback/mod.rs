@@ -32,6 +32,8 @@ pub struct WayBack {
     /// The oids of the objects that go back, whether or not their definitions change.
     oids: BTreeSet<u32>,
     pub neighbours: Neighbours,
+    /// A snapshot retains the garbage of that time, whether or not it is due.
+    pub is_retained: bool,
 }
 
 /// The catalogue that `store`, a snapshot of the system group, holds.
@@ -86,6 +88,7 @@ impl WayBack {
             change,
             oids,
             neighbours,
+            is_retained: false,
         })
     }
 

@@ -107,7 +107,8 @@ impl WayBack {
             };
             let own: Vec<Garbage> = pending.iter().filter(|g| g.table == id).copied().collect();
             let needed = needed(old, new, &own).ok_or_else(|| self.purged(new))?;
-            for garbage in needed {
+            reclaimed.extend(needed.iter().map(Garbage::key));
+            for garbage in needed.iter().filter(|_| !self.is_retained) {
                 let safe_until = garbage
                     .due_us
                     .saturating_sub(CLOCKS_APART_US.unsigned_abs());
@@ -115,7 +116,6 @@ impl WayBack {
                     return Err(self.purged(new));
                 }
                 deadline_us = deadline_us.min(safe_until);
-                reclaimed.push(garbage.key());
             }
             if let Some(table) = new.as_table() {
                 let then = self

@@ -80,9 +80,15 @@ impl Table {
         omitted.any(|number| self.position_of(*number).is_some())
     }
 
+    /// True if the events of `level`, which has data, need the column at `position`.
+    pub(crate) fn captures_value_of(&self, level: CaptureLevel, position: usize) -> bool {
+        let capture = self.capture.as_ref().filter(|own| own.level >= level);
+        capture.is_some_and(|own| own.shape(self).positions.contains(&position))
+    }
+
     /// True if the event of a read needs the column at `position`.
     pub fn captures_read_of(&self, position: usize) -> bool {
-        self.captures(CaptureLevel::ReadData)
+        self.captures_value_of(CaptureLevel::ReadData, position)
             || self.captures(CaptureLevel::Reads) && self.primary_key.contains(&position)
     }
 }

@@ -59,6 +59,25 @@ impl Table {
         })
     }
 
+    /// How many leading fields of a stored row hold all needed columns. None if no later field can
+    /// be large, so that the [head](kernel_base::head) of a row would spare nothing.
+    pub(crate) fn leading_fields(&self, is_needed: impl Fn(usize) -> bool) -> Option<usize> {
+        let is_plain = self.stored_fields.is_empty();
+        let position = |field| (self.stored_fields.get(field)).map_or(Some(field), |own| *own);
+        let mut fields = if is_plain {
+            self.columns.len()
+        } else {
+            self.stored_fields.len()
+        };
+        let mut may_be_large = false;
+        while fields > 0 && !position(fields - 1).is_some_and(&is_needed) {
+            fields -= 1;
+            may_be_large |=
+                position(fields).is_none_or(|at| self.columns[at].data_type.typlen() < 0);
+        }
+        may_be_large.then_some(fields)
+    }
+
     /// Adds a column after the visible ones, and returns its position.
     pub fn add_column(&mut self, column: ColumnDef) -> usize {
         let position = self.visible_columns().len();

@@ -1,25 +1,38 @@
-//! Compiled INSERT of one row, with ON CONFLICT.
+//! Compiled INSERT, with ON CONFLICT. DO UPDATE is compiled only for a single row.
 
 use super::rewrite::Rewrite;
 use super::scalar::{self, Scalar, all_hold};
+use super::select::{Select, general_rows};
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
+use crate::exec::heads::Fields;
 use crate::exec::policies::{self, Checked};
 use crate::exec::write::{
-    check_row, conflict_of, duplicate, generate, insert_row, lock_row, put_row, update_lock,
+    check_row, conflict_of, duplicate, generate, insert_row, lock_row, put_row, row_value,
+    update_lock,
 };
-use crate::exec::{ExecCtx, Frame, capture, foreign_keys, keys};
+use crate::exec::{ExecCtx, Frame, capture, cost, foreign_keys, keys};
 use crate::plan::{self, ConflictAction, ConflictTarget, InsertSource};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
+use kernel_base::head::LARGE_BYTES_MIN;
+
+/// A longer list usually runs once, so compiling it would cost more than it saves.
+const VALUES_ROWS_MAX: usize = 64;
 
 pub(super) struct Insert {
-    /// One for each column of the table.
-    values: Vec<Scalar>,
+    /// For each row of VALUES, or for all rows of the query: one value for each column of the table.
+    values: Vec<Vec<Scalar>>,
+    /// None for VALUES, and for a query that only the general executor runs.
+    query: Option<Select>,
     /// Only the primary key can conflict, and a conflict is an error. One lookup then both checks
     /// the key and writes the row.
     is_fused: bool,
     upsert: Option<Upsert>,
+    /// What ON CONFLICT needs of an existing row.
+    fields: Fields,
+    /// As `plan::Insert::replaces_rows`.
+    replaces_rows: bool,
     returning: Option<Vec<Scalar>>,
 }
 
@@ -35,11 +48,21 @@ impl Compiler {
     pub(super) fn insert(&mut self, plan: &plan::Insert) -> Option<Insert> {
         let table = &plan.rules.table;
         let mut wanted = self.wanted(&plan.rules, plan.subqueries)?;
-        let values = match &plan.source {
-            InsertSource::Values(rows) if rows.len() == 1 && !table.hidden_row_id => &rows[0],
-            _ => return None,
+        let (values, query) = match &plan.source {
+            _ if table.hidden_row_id => return None,
+            InsertSource::Values(rows) if rows.len() > VALUES_ROWS_MAX => return None,
+            InsertSource::Values(rows) => (&rows[..], None),
+            InsertSource::Query { query, columns } => {
+                self.keeps_state = true;
+                let mut select = self.select(query);
+                select.iter_mut().for_each(|own| own.is_inserted = true);
+                (std::slice::from_ref(columns), select)
+            }
         };
+        let is_one = matches!(&plan.source, InsertSource::Values(rows) if rows.len() == 1);
         let upsert = match plan.conflict.as_ref().map(|conflict| &conflict.action) {
+            // It would have to notice a row that it meets twice.
+            Some(ConflictAction::Update { .. }) if !is_one => return None,
             Some(ConflictAction::Update {
                 assignments,
                 filter,
@@ -54,9 +77,12 @@ impl Compiler {
             _ => None,
         };
         Some(Insert {
-            values: self.scalars(values),
+            values: values.iter().map(|row| self.scalars(row)).collect(),
+            query,
             is_fused: plan.conflict.is_none() && !table.indexes.iter().any(|index| index.unique),
             upsert,
+            fields: plan.conflicting_fields(),
+            replaces_rows: plan.replaces_rows(),
             returning: plan.returning.as_ref().map(|list| self.scalars(list)),
         })
     }
@@ -69,17 +95,29 @@ impl Insert {
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Rows> {
-        let mut row = Pooled::new();
-        scalar::extend(&mut row, &self.values, frame, ctx)?;
-        generate(&plan.rules, &mut row, ctx)?;
-        policies::check(&plan.rules, Checked::Inserted, &row, ctx)?;
-        check_row(&plan.rules, &row, frame, ctx)?;
-        let mut rows = Rows::new("INSERT 0");
-        if self.write(plan, &mut row, frame, ctx)? {
-            rows.count = 1;
-            if let Some(returning) = &self.returning {
-                rows.push(returning, &frame.with_row(&row), ctx)?;
+        let (mut rows, mut row) = (Rows::new("INSERT 0"), Pooled::new());
+        let mut put = |values: &[Scalar], input: &[Value], ctx: &mut ExecCtx<'_>| {
+            row.clear();
+            scalar::extend(&mut row, values, &frame.with_row(input), ctx)?;
+            generate(&plan.rules, &mut row, ctx)?;
+            policies::check(&plan.rules, Checked::Inserted, &row, ctx)?;
+            check_row(&plan.rules, &row, frame, ctx)?;
+            if !self.write(plan, &mut row, frame, ctx)? {
+                return Ok(());
             }
+            rows.count += 1;
+            let returning = self.returning.as_ref();
+            returning.map_or(Ok(()), |list| rows.push(list, &frame.with_row(&row), ctx))
+        };
+        if let InsertSource::Query { query, .. } = &plan.source {
+            // The query is read to its end before the first row is written.
+            let found = match &self.query {
+                Some(select) if select.can_run(ctx) => select.run(query, frame, ctx, usize::MAX)?,
+                _ => general_rows(query, false, usize::MAX, frame, ctx)?,
+            };
+            (found.iter()).try_for_each(|input| put(&self.values[0], input, ctx))?;
+        } else {
+            (self.values.iter()).try_for_each(|values| put(values, &[], ctx))?;
         }
         Ok(rows)
     }
@@ -94,11 +132,22 @@ impl Insert {
     ) -> Result<bool> {
         let (rules, conflict) = (&plan.rules, plan.conflict.as_ref());
         let key = keys::pooled_row_key(&rules.table, row);
+        // For a small row the lookup pays: it spares apply its own, and finds the end of a series.
+        if self.replaces_rows
+            && codec::row::length_max(row) >= LARGE_BYTES_MIN
+            && ctx.store.allows_blind_writes()
+        {
+            let value = row_value(&rules.table, row)?;
+            ctx.steps(1 + cost::of_row(value.len()))?;
+            return ctx.put(&key, value, None).map(|()| true);
+        }
         if self.is_fused {
             if !insert_row(rules, row, &key, ctx)? {
                 return Err(duplicate(rules, ConflictTarget::PrimaryKey, row, ctx));
             }
-        } else if let Some((stored, target)) = conflict_of(rules, row, &key, conflict, ctx)? {
+        } else if let Some((stored, target)) =
+            conflict_of(rules, row, &key, conflict, self.fields, ctx)?
+        {
             if !conflict.is_some_and(|conflict| conflict.handles(target)) {
                 return Err(duplicate(rules, target, row, ctx));
             }

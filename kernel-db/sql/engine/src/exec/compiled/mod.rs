@@ -6,113 +6,28 @@
 //! fields of the stored row.
 //!
 //! Statements over at most one source are compiled. The general executor runs the others: joins,
-//! grouping, sorting, WITH, and writes with triggers or subqueries. It also runs every statement of a
-//! gateway transaction, whose cost is in its round trips. Both executors share the access paths, the
-//! index maintenance and the step budget, and give the same results and errors.
+//! grouping, sorting without a small LIMIT, WITH, and writes with triggers or subqueries. It also
+//! runs every statement of a gateway transaction, whose cost is in its round trips. Both executors
+//! share the access paths, the index maintenance and the step budget, and give the same results and
+//! errors.
 
 mod insert;
 mod integer;
 mod rewrite;
+mod rows;
 mod scalar;
 mod select;
+mod top;
 mod write;
 
 use std::fmt;
 
-use super::arena::Pooled;
-use super::{Done, ExecCtx, Frame, as_statement, with_events};
+use super::{ExecCtx, Frame, as_statement, with_events};
 use crate::Value;
 use crate::plan::{Expr, Plan};
 use kernel_base::error::{Error, Result};
+pub use rows::{Rows, take};
 use scalar::{Scalar, keeps_state};
-
-/// What a statement gave, with all rows in one buffer.
-pub struct Rows {
-    /// The rows one after another.
-    values: Pooled<Value>,
-    len: usize,
-    /// Rows returned or changed.
-    pub count: u64,
-    pub(super) verb: &'static str,
-}
-
-impl Rows {
-    #[inline]
-    fn new(verb: &'static str) -> Self {
-        Self {
-            values: Pooled::new(),
-            len: 0,
-            count: 0,
-            verb,
-        }
-    }
-
-    pub fn len(&self) -> usize {
-        self.len
-    }
-
-    /// The first row. It is empty if there is none.
-    #[inline]
-    pub fn first(&mut self) -> &mut [Value] {
-        match self.len {
-            0 | 1 => &mut self.values,
-            _ => self.row(0),
-        }
-    }
-
-    /// The values of all rows.
-    pub fn values(&self) -> &[Value] {
-        &self.values
-    }
-
-    /// Row number `n`. The caller may take its values.
-    #[inline]
-    pub fn row(&mut self, n: usize) -> &mut [Value] {
-        let width = self.values.len() / self.len;
-        &mut self.values[n * width..][..width]
-    }
-
-    /// Appends the row that `list` computes.
-    #[inline]
-    fn push(&mut self, list: &[Scalar], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        self.len += 1;
-        scalar::extend(&mut self.values, list, frame, ctx)
-    }
-}
-
-/// Moves a value out of a row.
-#[inline]
-pub fn take(value: &mut Value) -> Value {
-    std::mem::replace(value, Value::Null)
-}
-
-impl From<Vec<Vec<Value>>> for Rows {
-    fn from(list: Vec<Vec<Value>>) -> Self {
-        let mut rows = Self::new("SELECT");
-        (rows.len, rows.count) = (list.len(), list.len() as u64);
-        rows.values.reserve(list.iter().map(Vec::len).sum());
-        list.into_iter().for_each(|row| rows.values.extend(row));
-        rows
-    }
-}
-
-impl From<Done> for Rows {
-    fn from(done: Done) -> Self {
-        Self {
-            verb: done.verb,
-            count: done.count,
-            ..done.rows.into()
-        }
-    }
-}
-
-impl From<Rows> for Done {
-    fn from(mut rows: Rows) -> Self {
-        let own = (0..rows.len).map(|n| rows.row(n).iter_mut().map(take).collect());
-        let own = own.collect();
-        Self::new(rows.verb, rows.count, own)
-    }
-}
 
 /// The compiled form of a plan. It runs together with that plan.
 pub struct Statement {

@@ -52,7 +52,7 @@ impl<'r> Wanted<'r> {
     }
 
     pub fn index(&mut self, index: &Index) {
-        for column in index_inputs(self.rules, index) {
+        for column in self.rules.index_inputs(index) {
             self.column(column);
         }
     }
@@ -60,19 +60,6 @@ impl<'r> Wanted<'r> {
     pub fn finish(self) -> Vec<Option<DataType>> {
         self.types
     }
-}
-
-/// The columns that the entries of an index depend on, apart from the primary key.
-fn index_inputs(rules: &RowRules, index: &Index) -> Vec<usize> {
-    let Some(computed) = rules.computed(index) else {
-        return index.columns.iter().map(|key| key.column).collect();
-    };
-    let mut inputs = Vec::new();
-    let keys = computed.keys.iter().map(|(key, _)| key);
-    for expr in keys.chain(&computed.predicate) {
-        expr.columns(&mut |column| inputs.push(column));
-    }
-    inputs
 }
 
 pub(super) struct Rewrite {
@@ -115,7 +102,7 @@ impl Compiler {
         }
         let mut indexes = Vec::new();
         for index in table.all_indexes() {
-            let inputs = index_inputs(rules, index);
+            let inputs = rules.index_inputs(index);
             let may_change = inputs.iter().any(|column| changed.contains(column));
             if may_change {
                 wanted.index(index);

@@ -1,14 +1,15 @@
-//! Compiled queries over at most one source, without grouping or sorting.
+//! Compiled queries over at most one source, without grouping. They sort only under a LIMIT.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::scalar::{Scalar, all_hold};
-use super::{Compiler, Rows};
+use super::{Compiler, Rows, top};
 use crate::catalog::Table;
 use crate::exec::arena::Pooled;
-use crate::exec::{ExecCtx, Frame, capture, limit, row_bytes, scan, source};
-use crate::plan::{Access, JoinKind, Query, QueryBody, Source, Step};
+use crate::exec::heads::{self, Fields};
+use crate::exec::{ExecCtx, Frame, capture, limit, query, row_bytes, rows_call, scan, source};
+use crate::plan::{Access, Expr, JoinKind, Query, QueryBody, RowsCall, RowsFunction, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
 
@@ -18,8 +19,13 @@ pub(super) struct Select {
     conditions: Vec<Scalar>,
     project: Vec<Scalar>,
     locks_rows: bool,
+    fields: Fields,
     /// The source, if it records its reads.
     captured: Option<Arc<Table>>,
+    /// It returns the rows of a stored function as they are.
+    is_wrapper: bool,
+    /// Its rows go into an INSERT, so `result_bytes_max` does not bound them.
+    pub is_inserted: bool,
 }
 
 impl Compiler {
@@ -38,7 +44,7 @@ impl Compiler {
         let is_plain = windows.is_empty()
             && !query.distinct
             && query.distinct_on.is_empty()
-            && query.sort.is_empty()
+            && (query.sort.is_empty() || query.limit.as_ref().is_some_and(Expr::is_pure))
             && query.late.is_empty()
             && query.sets.is_empty()
             && !query.with_ties
@@ -50,11 +56,30 @@ impl Compiler {
         };
         // Any other source may run queries.
         self.keeps_state |= steps.iter().any(|step| direct(step).is_none());
+        // So may the general executor, which sorts under a large limit.
+        self.keeps_state |= !query.sort.is_empty();
         query.limit.iter().for_each(|limit| self.note(limit));
+        let project = if query.sort.is_empty() {
+            project.get(..query.columns.len())?
+        } else {
+            project
+        };
+        let is_unchanged =
+            |(place, own): (usize, &Expr)| matches!(own, Expr::Column(c) if *c == place);
+        let is_wrapper = steps
+            .first()
+            .and_then(only_call)
+            .is_some_and(|call| call.width() == project.len())
+            && project.iter().enumerate().all(is_unchanged)
+            && conditions.is_empty()
+            && query.limit.is_none();
         Some(Select {
             filter: self.scalars(filter),
             conditions,
-            project: self.scalars(project.get(..query.columns.len())?),
+            project: self.scalars(project),
+            is_wrapper,
+            is_inserted: false,
+            fields: steps.first().and_then(heads::fields_of),
             locks_rows: !query.locks.is_empty(),
             captured: steps.first().and_then(Step::captured_table).cloned(),
         })
@@ -84,6 +109,42 @@ pub(super) fn direct(step: &Step) -> Option<(&Table, &Access, &[Option<DataType>
     }
 }
 
+/// The call of a step that reads the rows of one stored function.
+fn only_call(step: &Step) -> Option<&RowsCall> {
+    match &step.source {
+        Source::Functions {
+            calls,
+            ordinality: false,
+        } => match &calls[..] {
+            [call] if matches!(call.function, RowsFunction::Expression) && !call.as_record => {
+                Some(call)
+            }
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Runs a query in the general executor, up to `rows_max` rows.
+pub(super) fn general_rows(
+    query: &Query,
+    is_result: bool,
+    rows_max: usize,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Rows> {
+    let (mut rows, mut bytes) = (Rows::none(), 0);
+    query::run(query, frame, ctx, &mut |ctx, row| {
+        if is_result {
+            bytes += row_bytes(&row);
+            ctx.env.budget.check_result(bytes)?;
+        }
+        rows.add(row);
+        Ok(rows.len() < rows_max)
+    })?;
+    Ok(rows)
+}
+
 impl Select {
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
@@ -97,16 +158,29 @@ impl Select {
         ctx: &mut ExecCtx<'_>,
         rows_max: usize,
     ) -> Result<Rows> {
-        let mut rows = Rows::new("SELECT");
-        let limit = limit::count(
-            query.limit.as_ref(),
-            "LIMIT",
-            sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
-            frame,
-            ctx,
-        )?;
+        let mut rows = Rows::none();
+        let negative = sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE;
+        let limit = limit::count(query.limit.as_ref(), "LIMIT", negative, frame, ctx)?;
+        // A subquery's rows are no result.
+        let is_result = frame.outer.is_none() && !self.is_inserted;
+        let sorts = !query.sort.is_empty();
+        if sorts && limit.is_none_or(|limit| limit > top::ROWS_MAX) {
+            return general_rows(query, is_result, rows_max, frame, ctx);
+        }
         if limit == Some(0) || !all_hold(&self.filter, frame, ctx)? {
             return Ok(rows);
+        }
+        let step = match &query.body {
+            QueryBody::Select { steps, .. } => steps.first(),
+            _ => None,
+        };
+        if self.is_wrapper
+            && rows_max == usize::MAX
+            && let Some(call) = step.and_then(only_call)
+        {
+            rows = rows_call::expression_rows(call, frame, ctx)?;
+            ctx.steps(rows.count)?;
+            return checked(rows, is_result, ctx);
         }
         let rows_max = limit.unwrap_or(u64::MAX).min(rows_max as u64);
         let mut bytes = 0;
@@ -118,39 +192,55 @@ impl Select {
                 }
                 let before = rows.values.len();
                 rows.push(&self.project, &frame, ctx)?;
-                rows.count += 1;
-                // A subquery's rows are no result.
-                if frame.outer.is_none() {
+                if sorts {
+                    rows.sort_last(&query.sort, rows_max as usize);
+                } else if is_result {
                     bytes += row_bytes(&rows.values[before..]);
                     ctx.env.budget.check_result(bytes)?;
                 }
             }
-            Ok(match rows.count < rows_max {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
+            Ok(if sorts || (rows.len as u64) < rows_max {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
             })
         };
-        let _ = match &query.body {
-            QueryBody::Select { steps, .. } if !steps.is_empty() => {
-                each_row(&steps[0], frame, ctx, emit)?
-            }
-            _ => emit(ctx, &[])?,
+        let _ = match step {
+            Some(step) => each_row(step, self.fields, frame, ctx, emit)?,
+            None => emit(ctx, &[])?,
         };
-        Ok(rows)
+        rows.count = rows.len as u64;
+        if sorts {
+            rows.narrow(query.columns.len());
+        }
+        checked(rows, sorts && is_result, ctx)
     }
+}
+
+/// 54000 if the rows are a result, and too large for one.
+#[inline]
+fn checked(rows: Rows, is_result: bool, ctx: &ExecCtx<'_>) -> Result<Rows> {
+    if is_result {
+        ctx.env.budget.check_result(row_bytes(rows.values()))?;
+    }
+    Ok(rows)
 }
 
 #[inline]
 fn each_row(
     step: &Step,
+    fields: Fields,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
     mut emit: impl FnMut(&mut ExecCtx<'_>, &[Value]) -> Result<ControlFlow<()>>,
 ) -> Result<ControlFlow<()>> {
+    if let Source::Functions { calls, ordinality } = &step.source {
+        return rows_call::rows(calls, *ordinality, frame, ctx, &mut emit);
+    }
     let mut row = Pooled::new();
     match direct(step) {
         Some((table, access, wanted)) => {
-            scan::rows(table, access, frame, ctx, &mut |ctx, stored| {
+            scan::rows((table, fields), access, frame, ctx, &mut |ctx, stored| {
                 row.clear();
                 codec::row::decode_wanted(stored, wanted, &mut row)?;
                 emit(ctx, &row)

@@ -9,6 +9,7 @@ use super::scalar::{Scalar, all_hold};
 use super::select::direct;
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
+use crate::exec::heads::{self, Fields};
 use crate::exec::write::{WRITE_LOCK, lock_row, remove_row, update_lock};
 use crate::exec::{ExecCtx, Frame, capture, scan};
 use crate::plan::{self, Expr, RowRules, Step};
@@ -31,6 +32,7 @@ struct Search {
     filter: Vec<Scalar>,
     conditions: Vec<Scalar>,
     wanted: Vec<Option<DataType>>,
+    fields: Fields,
     returning: Option<Vec<Scalar>>,
 }
 
@@ -89,6 +91,7 @@ impl Compiler {
             filter: self.scalars(filter),
             conditions: self.conditions(step)?,
             wanted: wanted.finish(),
+            fields: heads::fields_of(step),
             returning: returning.as_ref().map(|list| self.scalars(list)),
         })
     }
@@ -109,7 +112,7 @@ impl Search {
         };
         let (mut stored, mut values) = (Pooled::new(), Pooled::new());
         if all_hold(&self.filter, frame, ctx)? {
-            let _ = scan::rows(table, access, frame, ctx, &mut |ctx, row| {
+            let _ = scan::rows((table, self.fields), access, frame, ctx, &mut |ctx, row| {
                 let begin = values.len();
                 codec::row::decode_wanted(row, &self.wanted, &mut values)?;
                 match all_hold(&self.conditions, &frame.with_row(&values[begin..]), ctx)? {

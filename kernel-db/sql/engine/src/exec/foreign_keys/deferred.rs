@@ -41,6 +41,11 @@ struct Pending {
 }
 
 impl Deferred {
+    /// True if it has neither checks nor modes.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// True if a check must run before the transaction commits.
     pub fn has_checks(&self) -> bool {
         self.0.as_ref().is_some_and(|s| !s.pending.is_empty())

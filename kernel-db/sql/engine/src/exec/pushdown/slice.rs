@@ -205,15 +205,13 @@ impl Scan<'_> {
     }
 
     fn run(self, mut operator: impl Operator, ctx: &mut ExecCtx<'_>) -> Result<Slice> {
-        let (
-            Fragment {
-                columns, filter, ..
-            },
-            limits,
-        ) = (self.fragment, self.limits);
+        let (columns, filter) = (&self.fragment.columns, &self.fragment.filter);
+        let limits = self.limits;
         let (early, late) = self.decoded(&operator);
         let mut row = vec![Value::Null; self.fragment.width];
         let (mut batch, mut resume) = (RowBatch::default(), Some(self.from.to_vec()));
+        let needed = columns.last().map_or(0, |column| column.field + 1);
+        batch.shorten = Some(Box::new(move |bytes| row::length_of_fields(bytes, needed)));
         let (mut scanned, mut input_bytes, mut checked_at) = (0, 0, 0);
         'slice: while let Some(from) = &resume {
             ctx.step()?;

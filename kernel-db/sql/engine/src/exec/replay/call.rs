@@ -194,8 +194,8 @@ impl Call {
             budget,
             wait: header.waited_us.checked_sub(1).map(Wait::after),
             lease: (header.lease > 0).then(|| Lease {
-                asked: None,
                 answer: header.lease.checked_sub(2).map(u64::cast_signed),
+                ..Lease::default()
             }),
             clock,
             context: Some(Arc::new(Context::from_bytes(&self.parts.context)?)),
@@ -211,9 +211,10 @@ pub(super) fn put_result(out: &mut Vec<u8>, result: &Result<Returned>) {
             out.push(ONE);
             put_all(out, std::slice::from_ref(value));
         }
-        Ok(Returned::Set(rows)) => {
+        Ok(Returned::Set(parts)) => {
             out.push(SET);
-            rows.iter().for_each(|row| put_all(out, row));
+            let rows = parts.iter().flat_map(|part| part.iter());
+            rows.for_each(|row| put_all(out, row));
         }
         Err(error) => {
             out.push(FAILED);

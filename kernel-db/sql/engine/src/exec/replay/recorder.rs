@@ -127,7 +127,7 @@ fn header(def: &FunctionDef, ctx: &ExecCtx<'_>) -> Header {
         seed: env.seed,
         partition: env.partition.into(),
         waited_us: (env.wait.as_ref()).map_or(0, |wait| wait.waited_us.saturating_add(1)),
-        lease: env.lease.map_or(0, |lease| lease.answer.map_or(1, answer)),
+        lease: (env.lease.as_ref()).map_or(0, |lease| lease.answer.map_or(1, answer)),
     }
 }
 

@@ -94,7 +94,7 @@ impl<'p> Run<'p> {
             Destination::Result => {
                 let columns = columns.ok_or_else(no_cursor)?;
                 self.compiler()?.check_result(&columns)?;
-                self.return_rows(ctx, rows)?;
+                self.return_rows(ctx, rows.into())?;
             }
         }
         Ok(Flow::Next)

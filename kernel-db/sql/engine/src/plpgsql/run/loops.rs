@@ -135,7 +135,7 @@ impl Run<'_> {
         into: &[Place],
         body: &[Code],
     ) -> Result<Flow> {
-        let found = rows.len() > 0;
+        let found = !rows.is_empty();
         if !found {
             self.store_row(into, &mut [])?;
         }

@@ -40,8 +40,10 @@ struct Run<'p> {
     program: &'p Program,
     frame: Pooled<Value>,
     result: Option<Value>,
-    rows: Vec<Vec<Value>>,
-    /// Of `rows`.
+    /// As in `Returned::Set`.
+    parts: Vec<Rows>,
+    /// The rows and the bytes of `parts`.
+    rows: usize,
     bytes: u64,
     row_count: i64,
     /// Errors being handled, innermost last.
@@ -64,7 +66,8 @@ impl Procedure for Program {
             program: self,
             frame,
             result: None,
-            rows: Vec::new(),
+            parts: Vec::new(),
+            rows: 0,
             bytes: 0,
             row_count: 0,
             handling: Vec::new(),
@@ -107,7 +110,7 @@ impl Run<'_> {
         match &self.program.result {
             // As in PostgreSQL, void is a value, and no NULL.
             ResultShape::Void => Ok(Returned::One(Value::Text(Arc::default()))),
-            ResultShape::Set => Ok(Returned::Set(self.rows)),
+            ResultShape::Set => Ok(Returned::Set(self.parts)),
             ResultShape::Out(slots) => {
                 let mut values: Vec<Value> = slots.iter().map(|s| self.frame[*s].clone()).collect();
                 match values.len() {
@@ -343,31 +346,40 @@ impl Run<'_> {
     }
 
     fn return_next(&mut self, ctx: &mut ExecCtx<'_>, row: &NextRow) -> Result<()> {
-        let row = match row {
-            NextRow::Value(value) => vec![self.value(ctx, value)?],
-            NextRow::Slots(slots) => slots.iter().map(|s| self.frame[*s].clone()).collect(),
+        let computed;
+        let (values, slots) = match row {
+            NextRow::Value(value) => {
+                computed = [self.value(ctx, value)?];
+                (&computed[..], &[0][..])
+            }
+            NextRow::Slots(slots) => (&self.frame[..], &slots[..]),
         };
-        self.bytes += row_bytes(&row);
-        self.rows.push(row);
+        let row = slots.iter().map(|slot| &values[*slot]);
+        self.bytes += row.clone().map(|value| value.bytes() as u64).sum::<u64>();
+        self.rows += 1;
+        part_for(&mut self.parts, slots.len()).add(row.cloned());
         self.check_rows(ctx)
     }
 
     fn return_query(&mut self, ctx: &mut ExecCtx<'_>, query: &Prepared) -> Result<()> {
-        let rows = query.run_quiet(ctx, &self.frame)?.rows;
+        let rows = query.run_first(usize::MAX, ctx, &self.frame)?;
         self.return_rows(ctx, rows)
     }
 
-    fn return_rows(&mut self, ctx: &ExecCtx<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
+    fn return_rows(&mut self, ctx: &ExecCtx<'_>, rows: Rows) -> Result<()> {
         self.row_count = i64::try_from(rows.len()).unwrap_or(i64::MAX);
         self.set_found(self.row_count > 0);
-        self.bytes += rows.iter().map(|row| row_bytes(row)).sum::<u64>();
-        self.rows.append(&mut rows);
+        self.rows += rows.len();
+        self.bytes += row_bytes(rows.values());
+        if !rows.is_empty() {
+            part_for(&mut self.parts, rows.width()).append(rows);
+        }
         self.check_rows(ctx)
     }
 
     fn check_rows(&self, ctx: &ExecCtx<'_>) -> Result<()> {
         ctx.env.budget.check_result(self.bytes)?;
-        if self.rows.len() <= ROWS_MAX {
+        if self.rows <= ROWS_MAX {
             return Ok(());
         }
         Err(Error::limit_exceeded(format!(
@@ -397,6 +409,15 @@ impl Run<'_> {
         }
         Ok(())
     }
+}
+
+/// The part of a result that takes further rows of this width.
+fn part_for(parts: &mut Vec<Rows>, width: usize) -> &mut Rows {
+    if parts.last().is_none_or(|last| last.width() != width) {
+        parts.push(Rows::none());
+    }
+    let last = parts.len() - 1;
+    &mut parts[last]
 }
 
 /// Converts as an assignment in plpgsql does: by a cast if there is one, else through the value's text.

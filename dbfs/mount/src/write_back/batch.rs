@@ -1,0 +1,104 @@
+//! The new inodes that a mount has not stored yet, and the claims that hide their absence.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use dbfs::posix::{Inode, Unstored};
+use dbos_client::{Lease, LeaseId};
+
+/// These keep the transaction short, and within one log entry.
+const INODES_MAX: usize = 128;
+const BYTES_MAX: usize = 1 << 20;
+/// A claim takes no more changes when less than this is left of it.
+const CLAIM_MARGIN: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+pub(crate) struct Batch {
+    /// Each with its place in the order of creation.
+    inodes: HashMap<i64, (usize, Unstored)>,
+    added: usize,
+    /// An upper bound of the content.
+    pub bytes: usize,
+    /// The stored directories with new entries, each with the number of its new subdirectories.
+    touched: HashMap<i64, (Inode, i32)>,
+    /// By directory.
+    claims: HashMap<i64, Lease>,
+}
+
+impl Batch {
+    pub fn is_empty(&self) -> bool {
+        self.claims.is_empty()
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.added.max(self.claims.len()) >= INODES_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// True if the database may not have the present state of this inode, or of its entries.
+    pub fn involves(&self, number: i64) -> bool {
+        self.claims.contains_key(&number) || self.inodes.contains_key(&number)
+    }
+
+    pub fn claim(&self, directory: i64) -> Option<Lease> {
+        self.claims.get(&directory).copied()
+    }
+
+    /// True if the directory may take another change.
+    pub fn is_claimed(&self, directory: i64) -> bool {
+        self.claim(directory)
+            .is_some_and(|claim| claim.until > Instant::now() + CLAIM_MARGIN)
+    }
+
+    pub fn has_claim(&self, id: LeaseId) -> bool {
+        self.claims.values().any(|claim| claim.id == id)
+    }
+
+    pub fn add_claim(&mut self, directory: i64, claim: Lease) {
+        self.claims.insert(directory, claim);
+    }
+
+    pub fn claims(&self) -> impl Iterator<Item = (i64, LeaseId)> {
+        self.claims
+            .iter()
+            .map(|(directory, claim)| (*directory, claim.id))
+    }
+
+    pub fn get(&mut self, number: i64) -> Option<&mut Unstored> {
+        self.inodes.get_mut(&number).map(|(_, unstored)| unstored)
+    }
+
+    pub fn add(&mut self, unstored: Unstored) {
+        self.added += 1;
+        self.bytes += unstored.data.len();
+        self.inodes
+            .insert(unstored.inode.number, (self.added, unstored));
+    }
+
+    pub fn remove(&mut self, number: i64) -> Option<Unstored> {
+        self.inodes.remove(&number).map(|(_, unstored)| unstored)
+    }
+
+    /// Records the row of a directory whose entries have changed.
+    pub fn touch(&mut self, directory: &Inode, subdirectories: i32) {
+        if let Some(unstored) = self.get(directory.number) {
+            unstored.inode.clone_from(directory);
+        } else {
+            let earlier = self
+                .touched
+                .get(&directory.number)
+                .map_or(0, |(_, count)| *count);
+            self.touched.insert(
+                directory.number,
+                (directory.clone(), earlier + subdirectories),
+            );
+        }
+    }
+
+    /// The arguments of `Volume::store_batch`.
+    pub fn contents(&self) -> (Vec<Unstored>, Vec<(Inode, i32)>) {
+        let mut inodes: Vec<_> = self.inodes.values().collect();
+        inodes.sort_unstable_by_key(|(place, _)| *place);
+        let inodes = inodes.into_iter().map(|(_, unstored)| unstored.clone());
+        (inodes.collect(), self.touched.values().cloned().collect())
+    }
+}

@@ -1,0 +1,256 @@
+//! The changes that a mount with `--write-back` makes in its own memory.
+//!
+//! Each function returns `None` or false if it cannot make its change. The caller then sends it as usual.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use dbfs::posix::{Changes, Inode, NewInode, Unstored};
+use dbos_client::LeaseId;
+use tokio::sync::RwLockReadGuard;
+
+use crate::buffer::Buffer;
+use crate::leased::{Known, Name};
+use crate::lock;
+use crate::state::State;
+
+/// A file that grows beyond this is stored, and then written as usual.
+const FILE_BYTES_MAX: i64 = 128 << 10;
+/// The database decides whether a path of more bytes is too long.
+const PATH_BYTES_MAX: usize = 4096;
+
+impl State {
+    pub async fn create_locally(
+        &self,
+        (directory, name): (i64, &str),
+        new: NewInode<'_>,
+    ) -> Option<Inode> {
+        let _gate = self.enter().await?;
+        let above = free_name(&mut lock(&self.known), (directory, name))?;
+        let claim = self.claim(directory).await?;
+        if new.mode & libc::S_IFMT == Inode::DIRECTORY {
+            let planned = self.volume.unstored((&above, name), new, now());
+            self.lease(&planned.inode, Some(claim)).await;
+            self.claim(new.number).await?;
+        }
+        let mut known = lock(&self.known);
+        let above = free_name(&mut known, (directory, name))?;
+        let unstored = self.volume.unstored((&above, name), new, now());
+        let inode = unstored.inode.clone();
+        if inode.is_directory() {
+            known.live(inode.number)?;
+        }
+        self.set_entry(&mut known, (above, name), Some(&inode), inode.created);
+        known.set_row(inode.clone(), cover(&unstored));
+        known.batch.add(unstored);
+        Some(inode)
+    }
+
+    /// Drops a file that was never stored, unless it is open.
+    pub async fn remove_locally(&self, (directory, name): (i64, &str)) -> Option<()> {
+        self.unstored_file(&mut lock(&self.known), (directory, name))?;
+        let _gate = self.enter().await?;
+        let mut known = lock(&self.known);
+        let number = self.unstored_file(&mut known, (directory, name))?;
+        // An open that has not got this far will not find the row.
+        if self.session.as_ref()?.holds(number) {
+            return None;
+        }
+        let above = known.row(directory)?;
+        self.set_entry(&mut known, (above, name), None, now());
+        known.batch.remove(number);
+        known.remove_row(number);
+        self.promises.withdraw_attributes(self.ino(number));
+        Some(())
+    }
+
+    /// Moves a file that is not stored yet to a free name.
+    pub async fn rename_locally(&self, from: (i64, &str), to: (i64, &str)) -> Option<()> {
+        self.unstored_file(&mut lock(&self.known), from)?;
+        let _gate = self.enter().await?;
+        free_name(&mut lock(&self.known), to)?;
+        self.claim(to.0).await?;
+        let (mut known, time) = (lock(&self.known), now());
+        let (source, target) = (known.row(from.0)?, free_name(&mut known, to)?);
+        let number = self.unstored_file(&mut known, from)?;
+        let mut moved = known.batch.remove(number)?;
+        moved.directory = to.0;
+        let inode = &mut moved.inode;
+        (inode.parent, inode.name, inode.changed) = (target.path(), to.1.into(), time);
+        self.set_entry(&mut known, (source, from.1), None, time);
+        self.set_entry(&mut known, (target, to.1), Some(&moved.inode), time);
+        known.batch.add(moved);
+        self.promises
+            .follow_rename([from, to].map(|(directory, name)| {
+                (
+                    self.ino(directory),
+                    known.any_ticket(directory).map(|ticket| ticket.lease),
+                    name,
+                )
+            }));
+        self.publish(&mut known, number)
+    }
+
+    pub async fn change_locally(&self, number: i64, changes: Changes) -> Option<()> {
+        let fits = changes.size.is_none_or(|size| size <= FILE_BYTES_MAX);
+        self.update(number, |unstored| {
+            fits.then(|| unstored.change(changes, now()))
+        })
+        .await
+    }
+
+    pub async fn write_locally(&self, number: i64, buffer: &Buffer) -> Option<()> {
+        let write = |unstored: &mut Unstored| {
+            let mut inode = unstored.inode.clone();
+            buffer.apply_to(&mut inode);
+            if inode.size > FILE_BYTES_MAX {
+                return None;
+            }
+            let data = &mut unstored.data;
+            for write in &buffer.writes {
+                let start = write.offset.map_or(data.len(), |offset| offset as usize);
+                let end = start + write.data.len();
+                data.resize(data.len().max(end), 0);
+                data[start..end].copy_from_slice(&write.data);
+            }
+            (inode.stored_bytes, inode.version) = (inode.size, inode.version + 1);
+            unstored.inode = inode;
+            Some(())
+        };
+        self.update(number, write).await
+    }
+
+    /// The bytes from `start` up to `stop` of a file that is not stored yet.
+    pub fn read_locally(&self, number: i64, (start, stop): (u64, u64)) -> Option<Bytes> {
+        let mut known = lock(&self.known);
+        let data = &known.batch.get(number)?.data;
+        let within = |at: u64| at.min(data.len() as u64) as usize;
+        Some(Bytes::copy_from_slice(&data[within(start)..within(stop)]))
+    }
+
+    async fn update(
+        &self,
+        number: i64,
+        change: impl FnOnce(&mut Unstored) -> Option<()>,
+    ) -> Option<()> {
+        lock(&self.known).batch.get(number)?;
+        let _gate = self.write_back.as_ref()?.gate.read().await;
+        let mut known = lock(&self.known);
+        let directory = known.batch.get(number)?.directory;
+        known.batch.is_claimed(directory).then_some(())?;
+        known.covered(number)?;
+        let unstored = known.batch.get(number)?;
+        let before = unstored.data.len();
+        change(unstored)?;
+        known.batch.bytes += unstored.data.len().saturating_sub(before);
+        self.publish(&mut known, number)
+    }
+
+    /// Makes the row of an inode in the batch the one that the mount answers with.
+    fn publish(&self, known: &mut Known, number: i64) -> Option<()> {
+        let unstored = known.batch.get(number)?;
+        let (inode, cover) = (unstored.inode.clone(), cover(unstored));
+        self.note(&inode);
+        known.set_row(inode, cover);
+        self.promises.withdraw_attributes(self.ino(number));
+        Some(())
+    }
+
+    /// Gives a name of the claimed directory `above` to an inode, or frees it.
+    fn set_entry(
+        &self,
+        known: &mut Known,
+        (mut above, name): (Inode, &str),
+        inode: Option<&Inode>,
+        time: SystemTime,
+    ) {
+        if let Some(directory) = known.directories.get_mut(&above.number) {
+            directory.set_name(
+                name,
+                inode.map_or(Name::Absent, |inode| Name::Is(inode.number)),
+            );
+            directory.changed = time;
+            directory.generation += 1;
+        }
+        let subdirectories = u32::from(above.links > 1 && inode.is_some_and(Inode::is_directory));
+        (above.modified, above.changed) = (time, time);
+        above.links += subdirectories;
+        known.batch.touch(&above, subdirectories as i32);
+        let number = above.number;
+        known.set_row(above, number);
+        self.promises.withdraw_attributes(self.ino(number));
+    }
+
+    /// The number of the entry, if it is in the batch and is no directory.
+    fn unstored_file(&self, known: &mut Known, (directory, name): (i64, &str)) -> Option<i64> {
+        let entry = known
+            .batch
+            .is_claimed(directory)
+            .then(|| known.child(directory, name))???;
+        (known.batch.get(entry.number).is_some() && !entry.is_directory()).then_some(entry.number)
+    }
+
+    /// Makes room in the batch, and keeps it from being stored while the guard exists.
+    async fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
+        let write_back = self.write_back.as_ref()?;
+        // Only the database can refuse a change that does not fit into a quota.
+        self.refresh_quota().await.ok()?;
+        if lock(&self.quota_left).is_some() {
+            return None;
+        }
+        loop {
+            let gate = write_back.gate.read().await;
+            if !lock(&self.known).batch.is_full() {
+                let is_paused =
+                    lock(&write_back.paused_until).is_some_and(|end| Instant::now() < end);
+                return (!is_paused).then_some(gate);
+            }
+            drop(gate);
+            self.store_batch().await;
+        }
+    }
+
+    /// Returns the claim on a directory that may take another change. The caller has [entered](Self::enter).
+    async fn claim(&self, directory: i64) -> Option<LeaseId> {
+        let lease = {
+            let mut known = lock(&self.known);
+            if let Some(claim) = known.batch.claim(directory) {
+                return known.batch.is_claimed(directory).then_some(claim.id);
+            }
+            known.live(directory)?.lease.id
+        };
+        let leases = self.leases.as_ref()?;
+        let claim = leases.claim(lease, "directory").await.ok()??;
+        let mut known = lock(&self.known);
+        if known.pauses.is_surprise(claim.id) {
+            return None;
+        }
+        known.batch.add_claim(directory, claim);
+        self.write_back.as_ref()?.begun.notify_one();
+        known.batch.is_claimed(directory).then_some(claim.id)
+    }
+}
+
+/// The row of the directory, if the name is known to be free in it.
+fn free_name(known: &mut Known, (directory, name): (i64, &str)) -> Option<Inode> {
+    let above = known.live(directory)?;
+    let is_free = above.name(name) == Name::Absent && above.path.len() < PATH_BYTES_MAX;
+    is_free.then(|| known.row(directory))?
+}
+
+/// The directory whose lease covers a new inode.
+fn cover(unstored: &Unstored) -> i64 {
+    if unstored.inode.is_directory() {
+        unstored.inode.number
+    } else {
+        unstored.directory
+    }
+}
+
+/// The time in whole microseconds, as it will be stored.
+pub(crate) fn now() -> SystemTime {
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    UNIX_EPOCH + Duration::from_micros(now.as_micros() as u64)
+}

@@ -1,0 +1,126 @@
+//! New inodes that a client has made in its own memory, and stores together.
+
+use std::time::{Duration, SystemTime};
+
+use dbos_client::{Params, Result, field};
+
+use super::inode::{TYPE_BITS, split_time};
+use super::{Changes, Inode, NewInode, Volume};
+use crate::Kind;
+
+/// An inode that the database does not have yet.
+#[derive(Clone, Debug)]
+pub struct Unstored {
+    pub directory: i64,
+    pub inode: Inode,
+    pub data: Vec<u8>,
+}
+
+impl Unstored {
+    /// As [`Volume::set_attributes`], at the time `now`.
+    pub fn change(&mut self, changes: Changes, now: SystemTime) {
+        let inode = &mut self.inode;
+        let clamped = |time| {
+            let (time, nanos) = split_time(time);
+            time + Duration::from_nanos(nanos as u64)
+        };
+        inode.mode = (changes.mode).map_or(inode.mode, |mode| inode.file_type() | mode & 0o7777);
+        (inode.uid, inode.gid) = (changes.uid.or(inode.uid), changes.gid.or(inode.gid));
+        inode.accessed = changes.accessed.map_or(inode.accessed, clamped);
+        inode.modified = changes.modified.map_or(inode.modified, clamped);
+        inode.changed = now;
+        if let Some(size) = changes.size.filter(|size| *size != inode.size) {
+            self.data.resize(size as usize, 0);
+            (inode.size, inode.stored_bytes) = (size, size);
+            inode.version += 1;
+        }
+    }
+}
+
+impl Volume {
+    /// What [`Volume::create`] would make at the time `now`.
+    pub fn unstored(&self, entry: (&Inode, &str), new: NewInode<'_>, now: SystemTime) -> Unstored {
+        let ((directory, name), size) = (entry, new.data.len() as i64);
+        let is_directory = new.mode & TYPE_BITS == Inode::DIRECTORY;
+        let set_group = directory.mode & 0o2000;
+        let inode = Inode {
+            number: new.number,
+            kind: if is_directory {
+                Kind::Directory
+            } else {
+                Kind::Localized
+            },
+            parent: directory.path(),
+            name: name.into(),
+            size,
+            block_size: self.tree.block_size(),
+            version: 0,
+            mode: new.mode | if is_directory { set_group } else { 0 },
+            uid: new.uid,
+            gid: if set_group == 0 {
+                new.gid
+            } else {
+                directory.gid
+            },
+            device: new.device,
+            links: if is_directory { 2 } else { 1 },
+            stored_bytes: size,
+            has_xattrs: false,
+            created: now,
+            accessed: now,
+            modified: now,
+            changed: now,
+        };
+        let (directory, data) = (directory.number, new.data.to_vec());
+        Unstored {
+            directory,
+            inode,
+            data,
+        }
+    }
+
+    /// Stores inodes in one transaction, each after its directory. `touched` has the directories that
+    /// existed before, each with the number of its new subdirectories. Returns the inodes whose name was
+    /// taken, with the name that they have got. One without a name is dropped, as its directory is gone.
+    pub async fn store_batch(
+        &self,
+        new: &[Unstored],
+        touched: &[(Inode, i32)],
+    ) -> Result<Vec<(i64, Option<String>)>> {
+        macro_rules! each {
+            ($inode:ident => $value:expr) => {
+                Vec::from_iter(new.iter().map(|Unstored { inode: $inode, .. }| $value))
+            };
+        }
+        let args: Params<'_> = &[
+            &self.tree.block_size(),
+            &Vec::from_iter(new.iter().map(|new| new.directory)),
+            &each!(inode => &inode.name[..]),
+            &each!(inode => inode.number),
+            &each!(inode => inode.mode as i32),
+            &each!(inode => inode.uid.map(i64::from)),
+            &each!(inode => inode.gid.map(i64::from)),
+            &each!(inode => i64::from(inode.device)),
+            &each!(inode => inode.links as i32),
+            &each!(inode => inode.version),
+            &Vec::from_iter(new.iter().map(|new| &new.data[..])),
+            &each!(inode => inode.created),
+            &each!(inode => split_time(inode.accessed).0),
+            &each!(inode => split_time(inode.accessed).1),
+            &each!(inode => split_time(inode.modified).0),
+            &each!(inode => split_time(inode.modified).1),
+            &each!(inode => inode.changed),
+            &Vec::from_iter(touched.iter().map(|(inode, _)| inode.number)),
+            &Vec::from_iter(touched.iter().map(|(inode, _)| inode.changed)),
+            &Vec::from_iter(touched.iter().map(|(_, subdirectories)| *subdirectories)),
+        ];
+        // As with buffered writes, the programs cannot repeat their calls.
+        let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
+        let rows = self
+            .retrying_on(&full, || self.call("store_batch", args))
+            .await?;
+        rows.iter()
+            .map(|row| Ok((field(row, 0)?, field(row, 1)?)))
+            .collect()
+    }
+}

@@ -1,0 +1,96 @@
+//! Erases people's values inside the snapshots, for `dbos forget`.
+//!
+//! The erasure runs over a snapshot's rows and catalogue, as it does after the restore of a backup.
+//! Its writes become [amendments](Amendment). The purge that follows removes the replaced versions.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use super::NamedSnapshots;
+use crate::admin::steps::on_thread;
+use crate::cluster::{Kept, KeptList};
+use crate::peers::placement::SYSTEM;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Budget;
+use kernel_replication::txn_manager::Explicit;
+use kernel_sql::schema::erase_in_snapshot;
+use kernel_storage::Amendment;
+
+impl NamedSnapshots {
+    /// Changes the first whole moment after the stamp `after`. Returns its stamp, if there is one.
+    pub async fn erase(
+        &self,
+        erasures: &str,
+        after: u64,
+        deadline: Instant,
+    ) -> Result<Option<u64>> {
+        let list = self.snapshots.kept(deadline).await?;
+        list.require_stamps()?;
+        let later = |kept: &&Kept| kept.is_whole && kept.stamp > Some(after);
+        let Some(kept) = (list.moments.iter().filter(later)).min_by_key(|kept| kept.stamp) else {
+            return Ok(None);
+        };
+        let ts = kept.stamp.unwrap_or(0);
+        let amendments = self.amendments(kept, erasures, deadline).await;
+        let change = |list: &mut KeptList, txn: &mut Explicit| {
+            // A snapshot that was removed meanwhile needs nothing, and may have failed the read.
+            let Some(current) = list.at(ts).filter(|own| own.is_whole) else {
+                return Ok(());
+            };
+            if current.erasures != kept.erasures {
+                let message = "another erasure has changed the snapshot";
+                return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
+            }
+            let amendments = amendments?;
+            let count = kept.erasures + u64::from(!amendments.is_empty());
+            for (group, amendment) in amendments {
+                let (key, value) = amendment.to_row(count);
+                txn.write(group, key, Some(value));
+            }
+            let same = list.moments.iter_mut().filter(|own| own.stamp == Some(ts));
+            same.for_each(|own| own.erasures = count);
+            Ok(())
+        };
+        self.snapshots.change_kept(deadline, change).await?;
+        Ok(Some(ts))
+    }
+
+    /// Each with its group.
+    async fn amendments(
+        &self,
+        kept: &Kept,
+        erasures: &str,
+        deadline: Instant,
+    ) -> Result<Vec<(u32, Amendment)>> {
+        let erasures: Vec<_> = serde_json::from_str(erasures)
+            .map_err(|_| crate::admin::steps::invalid("list of erasures"))?;
+        let (ts, snapshots) = (kept.stamp.unwrap_or(0), &self.snapshots);
+        let then = snapshots.catalog_of(kept, deadline).await?;
+        let partitions = snapshots.partitions_in(&then);
+        let groups: Vec<u32> = (1..=partitions).collect();
+        let mut store = snapshots
+            .open(&groups, ts, Arc::default(), deadline)
+            .await?;
+        store.route_among(partitions);
+        let mut env = self.cluster.txn_env(None);
+        (env.partitions, env.budget) = (partitions, Budget::until(Arc::default()));
+        self.schema.refresh(deadline).await?;
+        let now = self.schema.catalog();
+        let erased =
+            on_thread(move || erase_in_snapshot((&then, &now), &erasures, &mut store, &mut env));
+        let erased = erased.await?;
+        let mut all = Vec::new();
+        for (key, value) in erased.objects {
+            let value = Some(value);
+            all.push((SYSTEM, Amendment { ts, key, value }));
+        }
+        for (key, slot, value) in erased.rows {
+            let owner = slot.map(|slot| u32::from(slot) % partitions + 1);
+            let groups = owner.map_or(1..=partitions, |group| group..=group);
+            let amendment = Amendment { ts, key, value };
+            all.extend(groups.map(|group| (group, amendment.clone())));
+        }
+        Ok(all)
+    }
+}

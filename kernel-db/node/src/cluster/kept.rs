@@ -1,0 +1,267 @@
+//! The list of the moments that stay readable beyond the history window.
+//!
+//! The list is one row of the system group. A transaction that changes its stamps also writes the
+//! [`Pins`] of every group, so the list and the stores always agree.
+//!
+//! A **whole** moment also keeps its catalogue and the storage of the tables that were dropped or
+//! replaced since. Every named snapshot is whole. A **hold** has no name, and ends unless its owner
+//! renews it.
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashMap};
+use std::num::NonZeroUsize;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use lru::LruCache;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::Snapshots;
+use crate::peers::placement::SYSTEM;
+use kernel_base::error::{Error, Result};
+use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::transaction::RowLock;
+use kernel_replication::txn_manager::{Bounds, Explicit, gone};
+use kernel_sql::catalog::Catalog;
+use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
+use kernel_storage::{PINS_KEY, Pins, StateSnapshot};
+
+const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0snapshots");
+const CATALOGUES_CACHED: NonZeroUsize = NonZeroUsize::new(8).unwrap();
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct KeptList {
+    /// In the order of their creation.
+    pub moments: Vec<Kept>,
+    pub schedule: Option<Schedule>,
+    /// That of the pins.
+    version: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Kept {
+    pub id: u64,
+    /// None for a hold.
+    pub name: Option<String>,
+    /// None while the stamp is being chosen.
+    pub stamp: Option<u64>,
+    pub expires_us: Option<u64>,
+    pub is_whole: bool,
+    pub is_scheduled: bool,
+    /// How many erasures have changed it.
+    pub erasures: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Schedule {
+    pub every_s: u64,
+    /// The number of scheduled snapshots that stay.
+    pub keep: u64,
+    /// The share of a node's disk above which scheduled snapshots are removed.
+    pub disk_percent: u64,
+    /// When the last one was taken.
+    pub last_us: u64,
+}
+
+impl KeptList {
+    pub fn named(&self, name: &str) -> Option<&Kept> {
+        let mut all = self.moments.iter();
+        all.find(|kept| kept.name.as_deref() == Some(name))
+    }
+
+    /// A whole moment is preferred.
+    pub fn at(&self, ts: u64) -> Option<&Kept> {
+        let all = self.moments.iter().filter(|kept| kept.stamp == Some(ts));
+        all.max_by_key(|kept| kept.is_whole)
+    }
+
+    pub fn has_whole(&self) -> bool {
+        self.moments.iter().any(|kept| kept.is_whole)
+    }
+
+    /// 55P03 while a snapshot has no stamp, because what it will see is unknown.
+    pub fn require_stamps(&self) -> Result<()> {
+        match self.pins().is_open {
+            true => Err(Error::retry(
+                sqlstate::LOCK_NOT_AVAILABLE,
+                "a snapshot is being taken",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    fn pins(&self) -> Pins {
+        let stamps: BTreeSet<u64> = self.moments.iter().filter_map(|kept| kept.stamp).collect();
+        Pins {
+            version: self.version,
+            stamps: stamps.into_iter().collect(),
+            is_open: self.moments.iter().any(|kept| kept.stamp.is_none()),
+        }
+    }
+
+    fn of_row(row: Option<&Bytes>) -> Result<Self> {
+        row.map_or_else(|| Ok(Self::default()), |row| decode(row))
+    }
+}
+
+/// Storage ids, each with the id of an index or with None for the whole.
+type Storage = BTreeSet<(u32, Option<u16>)>;
+
+/// What one event loop remembers of the list.
+pub(super) struct Caches {
+    /// The row that it read last.
+    list: RefCell<(Option<Bytes>, Rc<KeptList>)>,
+    /// By stamp and number of erasures.
+    catalogues: RefCell<LruCache<(u64, u64), Arc<Catalog>>>,
+    /// By stamp.
+    storage: RefCell<HashMap<u64, Rc<Storage>>>,
+}
+
+impl Default for Caches {
+    fn default() -> Self {
+        Self {
+            list: RefCell::default(),
+            catalogues: RefCell::new(LruCache::new(CATALOGUES_CACHED)),
+            storage: RefCell::default(),
+        }
+    }
+}
+
+fn bounds(deadline: Instant) -> Bounds {
+    Bounds {
+        cancel: Arc::default(),
+        overtime: Default::default(),
+        deadline: deadline.into_std(),
+        lock_wait: None,
+    }
+}
+
+async fn lock(
+    txn: &Explicit,
+    (group, key): (u32, Bytes),
+    mode: LockMode,
+    deadline: Instant,
+) -> Result<Option<Bytes>> {
+    let (wait, bounds) = (WaitPolicy::Wait, bounds(deadline));
+    let rows = txn.lock(
+        group,
+        vec![key],
+        Vec::new(),
+        RowLock { mode, wait },
+        &bounds,
+    );
+    Ok(rows.await?.pop().flatten())
+}
+
+impl Snapshots {
+    /// The list with all changes that were committed before this call.
+    pub async fn kept(&self, deadline: Instant) -> Result<Rc<KeptList>> {
+        let txn = self.txns.begin(0);
+        self.remember(lock(&txn, (SYSTEM, KEY), LockMode::Share, deadline).await?)
+    }
+
+    /// The list in this node's replica of the system group, which may lag.
+    pub fn kept_here(&self) -> Result<Rc<KeptList>> {
+        let store = self.cluster.event_loop.store(SYSTEM).ok_or_else(gone)?;
+        self.remember(store.get(&KEY)?.map(|row| row.value))
+    }
+
+    /// True if the list that this loop read last has the stamp, or the list in this node's replica.
+    pub(super) fn may_be_kept(&self, ts: u64) -> bool {
+        let was_read = self.caches.list.borrow().1.at(ts).is_some();
+        was_read || self.kept_here().is_ok_and(|list| list.at(ts).is_some())
+    }
+
+    fn remember(&self, row: Option<Bytes>) -> Result<Rc<KeptList>> {
+        let mut last = self.caches.list.borrow_mut();
+        if last.0 != row {
+            let list = Rc::new(KeptList::of_row(row.as_ref())?);
+            *last = (row, list);
+        }
+        Ok(Rc::clone(&last.1))
+    }
+
+    /// Changes the list in one transaction, to which `change` may add writes.
+    pub async fn change_kept<T>(
+        &self,
+        deadline: Instant,
+        change: impl FnOnce(&mut KeptList, &mut Explicit) -> Result<T>,
+    ) -> Result<T> {
+        let pins_of = |group| (group, Bytes::from_static(PINS_KEY));
+        let mut txn = self.txns.begin(0);
+        // This lock orders the writers. Readers of the list do not wait while a partition is down.
+        lock(&txn, pins_of(SYSTEM), LockMode::Update, deadline).await?;
+        let before = self.kept(deadline).await?;
+        let mut list = KeptList::clone(&before);
+        let result = change(&mut list, &mut txn)?;
+        if list == *before {
+            return Ok(result);
+        }
+        if list.pins() != before.pins() {
+            list.version += 1;
+            let groups = SYSTEM..=self.cluster.placement.partitions();
+            let locks = groups.clone().skip(1);
+            let locks = locks.map(|group| lock(&txn, pins_of(group), LockMode::Update, deadline));
+            try_join_all(locks).await?;
+            for (group, key) in groups.map(pins_of) {
+                txn.write(group, key, Some(list.pins().to_bytes()));
+            }
+        }
+        lock(&txn, (SYSTEM, KEY), LockMode::Update, deadline).await?;
+        txn.write(SYSTEM, KEY, Some(encode(&list)?));
+        txn.commit(&[], &bounds(deadline)).await?;
+        Ok(result)
+    }
+
+    /// Reads the catalogue of an earlier time from the system group.
+    pub async fn catalog_at(&self, ts: u64, deadline: Instant) -> Result<Arc<Catalog>> {
+        let mut store = self.open(&[SYSTEM], ts, Arc::default(), deadline).await?;
+        let mut env = self.cluster.txn_env(None);
+        let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
+        let read = tokio::task::spawn_blocking(read).await;
+        read.unwrap_or_else(|_| Err(gone()))
+    }
+
+    /// The catalogue of a whole moment.
+    pub async fn catalog_of(&self, kept: &Kept, deadline: Instant) -> Result<Arc<Catalog>> {
+        let key = (kept.stamp.unwrap_or(0), kept.erasures);
+        if let Some(catalog) = self.caches.catalogues.borrow_mut().get(&key) {
+            return Ok(Arc::clone(catalog));
+        }
+        let catalog = self.catalog_at(key.0, deadline).await?;
+        (self.caches.catalogues.borrow_mut()).put(key, Arc::clone(&catalog));
+        Ok(catalog)
+    }
+
+    /// The number of partitions under the catalogue of an earlier time.
+    pub fn partitions_in(&self, then: &Catalog) -> u32 {
+        (then.layout()).map_or(self.cluster.config.partitions, |own| own.partitions)
+    }
+
+    /// Splits garbage, which was listed before this call, into what some whole moment sees and the rest.
+    pub async fn split_garbage(
+        &self,
+        garbage: Vec<Garbage>,
+        deadline: Instant,
+    ) -> Result<(Vec<Garbage>, Vec<Garbage>)> {
+        let list = self.kept(deadline).await?;
+        list.require_stamps()?;
+        (self.caches.storage.borrow_mut()).retain(|ts, _| list.at(*ts).is_some());
+        let whole = list.moments.iter().filter(|kept| kept.is_whole);
+        let mut seen = Vec::new();
+        for ts in whole.filter_map(|kept| kept.stamp) {
+            let known = self.caches.storage.borrow().get(&ts).cloned();
+            let storage = match known {
+                Some(storage) => storage,
+                None => Rc::new(self.catalog_at(ts, deadline).await?.storage()),
+            };
+            (self.caches.storage.borrow_mut()).insert(ts, Rc::clone(&storage));
+            seen.push(storage);
+        }
+        let is_seen = |own: &Garbage| seen.iter().any(|ids| ids.contains(&(own.table, own.index)));
+        Ok(garbage.into_iter().partition(is_seen))
+    }
+}

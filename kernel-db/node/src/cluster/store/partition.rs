@@ -1,0 +1,41 @@
+//! Reads of a single partition, whatever the slots of the keys.
+
+use bytes::Bytes;
+
+use super::ClusterStore;
+use kernel_base::error::Result;
+use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
+use kernel_replication::txn_manager::Source;
+use kernel_storage::StateSnapshot;
+
+impl ClusterStore {
+    /// The timestamp and the replica, if the store reads only one partition, and that on this node.
+    pub fn only_local(&self) -> Option<(u64, &dyn StateSnapshot)> {
+        match self.sources.values().next() {
+            Some(Source::Here(state)) if self.sources.len() == 1 => Some((self.ts, &**state)),
+            _ => None,
+        }
+    }
+}
+
+/// One partition of a `ClusterStore`.
+pub struct OnePartition<'a> {
+    pub(super) store: &'a mut ClusterStore,
+    pub(super) group: u32,
+}
+
+impl RowStore for OnePartition<'_> {
+    fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.store.point(self.group, key)
+    }
+
+    fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
+        self.store.range(self.group, scan, out)
+    }
+}
+
+impl LockStore for OnePartition<'_> {}
+
+impl SequenceStore for OnePartition<'_> {}
+
+impl JournalStore for OnePartition<'_> {}

@@ -1,0 +1,206 @@
+//! One statement of an open transaction, as the body that the transaction manager runs.
+//!
+//! A leader on another node gets its text, its parameters and its environment, and plans it again.
+//! That is possible while the transaction's executor state is only counters: no schema change,
+//! deferred check, notification or advisory lock.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use super::super::Gateway;
+use super::super::plans::CachedPlan;
+use crate::protocol::{self as peer, decode_values, encode_values};
+use crate::system_tables::cluster_view::ClusterView;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Budget, Store, TxnEnv};
+use kernel_replication::partition::Task;
+use kernel_replication::txn_manager::{Body, Received, declined, gone};
+use kernel_sql::Value;
+use kernel_sql::catalog::{Catalog, Dependencies};
+use kernel_sql::cluster::SystemTables;
+use kernel_sql::exec::advisory::Answers;
+use kernel_sql::exec::{ExecCtx, StatementResult, TxnCounters, TxnState};
+use kernel_sql::schema::SchemaAccess;
+use kernel_sql::transaction::Outcomes;
+
+/// What a run of a dynamic statement leaves, whether or not it succeeds.
+pub(super) type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
+
+pub(super) struct Statement {
+    pub plan: Arc<CachedPlan>,
+    pub params: Arc<[Value]>,
+    pub system: Arc<ClusterView>,
+    pub env: TxnEnv,
+    pub state: TxnState,
+    pub answers: Answers,
+    /// The committed catalogue.
+    pub committed: Arc<Catalog>,
+    pub dynamic: Option<(SchemaAccess, Report)>,
+    /// The group whose leader may run it.
+    pub group: Option<u32>,
+}
+
+/// The one group of `scope`, if the plan is short and reads or writes only tables there.
+pub(super) fn only_group(plan: &CachedPlan, scope: &[u32]) -> Option<u32> {
+    let prepared = &plan.prepared;
+    let suits = prepared.touches_tables()
+        && !prepared.is_dynamic()
+        && !plan.reads_system()
+        && !prepared.is_long.load(Ordering::Relaxed);
+    scope.first().copied().filter(|_| suits && scope.len() == 1)
+}
+
+impl Body for Statement {
+    type Output = (StatementResult, TxnState, Answers);
+
+    fn writes(&self) -> bool {
+        self.plan.prepared.writes()
+    }
+
+    fn group(&self) -> Option<u32> {
+        self.group
+    }
+
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
+        let mut env = TxnEnv {
+            budget,
+            ..self.env.clone()
+        };
+        let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
+        let system: Option<&dyn SystemTables> = Some(&*self.system);
+        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
+        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
+        if let Some(schema) = &mut ctx.state.schema {
+            schema.use_handle(&self.plan.catalog);
+        }
+        ctx.schema_access = access.as_mut();
+        let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
+        let Some((_, report)) = &self.dynamic else {
+            return Ok((run()?, ctx.state, ctx.answers));
+        };
+        let (outcome, read) = Dependencies::record(&self.committed, run);
+        let (state, answers) = (ctx.state, ctx.answers);
+        let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
+        *report = (access.unwrap_or_default(), read);
+        Ok((outcome?, state, answers))
+    }
+
+    fn encode_body(&self) -> Option<Bytes> {
+        if !self.answers.given.is_empty() {
+            return None;
+        }
+        let encoded = Encoded {
+            schema_version: self.committed.version,
+            statement: peer::Statement {
+                text: self.plan.text.to_string(),
+                param_oids: self.plan.param_oids.clone(),
+                params: encode_values(&self.params),
+            },
+            context: self.env.context.as_ref()?.to_bytes(),
+            wall_us: self.env.wall_us,
+            statement_us: self.env.clock.statement_us,
+            seed: self.env.seed,
+            partition: self.env.partition,
+            counters: self.state.counters()?,
+        };
+        Some(encoded.encode_to_vec().into())
+    }
+
+    fn encode_output(&self, (result, state, _): &Self::Output) -> Option<Bytes> {
+        let encoded = EncodedOutput {
+            counters: state.counters()?,
+            result: Outcomes::encode(std::slice::from_ref(result)),
+        };
+        Some(encoded.encode_to_vec().into())
+    }
+
+    fn decode_output(&self, bytes: Bytes) -> Result<Self::Output> {
+        let malformed = || Error::internal("malformed result of a forwarded statement");
+        let encoded = EncodedOutput::decode(bytes).map_err(|_| malformed())?;
+        let result = Outcomes::decode(&encoded.result)?.pop();
+        let result = result.ok_or_else(malformed)?;
+        Ok((result, encoded.counters.into(), Answers::default()))
+    }
+}
+
+/// A [`Statement`] between nodes.
+#[derive(prost::Message)]
+struct Encoded {
+    #[prost(uint64, tag = "1")]
+    schema_version: u64,
+    #[prost(message, required, tag = "2")]
+    statement: peer::Statement,
+    #[prost(bytes = "bytes", tag = "3")]
+    context: Bytes,
+    #[prost(int64, tag = "4")]
+    wall_us: i64,
+    #[prost(int64, optional, tag = "5")]
+    statement_us: Option<i64>,
+    #[prost(fixed64, tag = "6")]
+    seed: u64,
+    #[prost(uint32, tag = "7")]
+    partition: u32,
+    #[prost(message, required, tag = "8")]
+    counters: TxnCounters,
+}
+
+#[derive(prost::Message)]
+struct EncodedOutput {
+    #[prost(bytes = "bytes", tag = "1")]
+    result: Bytes,
+    #[prost(message, required, tag = "2")]
+    counters: TxnCounters,
+}
+
+impl Gateway {
+    /// Runs a statement of another gateway's transaction at the leader of `group` here.
+    pub fn run_forwarded_statement(
+        &self,
+        group: u32,
+        request: Bytes,
+    ) -> impl Future<Output = Result<Bytes>> + use<> {
+        let (config, now) = (self.txns.config(), Instant::now());
+        let received = Received::decode(config, (group, request), now, |body| self.rebuild(body));
+        // Submitted before this returns, so that a later withdrawal cannot overtake it.
+        let submitted = received.map(|received| {
+            let received = received?;
+            let task = Task::Shipped(received.statement());
+            Some((self.event_loop.submit_task(group, task, None), received))
+        });
+        async move {
+            let Some((reply, received)) = submitted? else {
+                return Ok(declined());
+            };
+            reply.await.unwrap_or_else(|_| Err(gone()))?;
+            received.into_response()
+        }
+    }
+
+    /// None unless this node has the sender's catalogue, and so makes the sender's plan.
+    fn rebuild(&self, body: Bytes) -> Option<Statement> {
+        let (encoded, committed) = (Encoded::decode(body).ok()?, self.schema.catalog());
+        if encoded.schema_version != committed.version {
+            return None;
+        }
+        let (context, scope) = self.contexts.borrow_mut().decode(&encoded.context).ok()?;
+        let sent = encoded.statement;
+        let mut env = self.cluster.txn_env(Some(context));
+        (env.wall_us, env.seed) = (encoded.wall_us, encoded.seed);
+        (env.partition, env.clock.statement_us) = (encoded.partition, encoded.statement_us);
+        Some(Statement {
+            plan: self.plan(&scope, &sent.text, &sent.param_oids).ok()?,
+            params: decode_values(sent.params).ok()?.into(),
+            system: Arc::clone(&self.status.view),
+            env,
+            state: encoded.counters.into(),
+            answers: Answers::default(),
+            committed,
+            dynamic: None,
+            group: None,
+        })
+    }
+}

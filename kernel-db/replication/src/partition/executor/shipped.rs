@@ -1,0 +1,92 @@
+//! Runs a statement of an explicit transaction that its gateway has shipped (`txn::shipping`).
+//!
+//! The statement reads the overlay and takes locks by the code that serves a gateway's requests. It
+//! writes only to its transaction's buffer. One response stands for all of its requests, so it
+//! waits for the entries in flight if any of theirs would have (I4).
+
+use std::sync::Arc;
+
+use super::Executor;
+use super::work::Step;
+use crate::partition::queues::Wait;
+use crate::partition::replica::{Now, ReplicaConfig, Request};
+use crate::txn::messages::{Answer, Nothing, Span, Work};
+use crate::txn::shipping::{Leader, Progress, ShippedStatement};
+use kernel_base::error::{Error, Result};
+use kernel_storage::StateStore;
+
+struct Serving<'a, S: StateStore> {
+    executor: &'a mut Executor<S>,
+    config: &'a ReplicaConfig,
+    now: Now,
+    request: u64,
+    /// What the last request would wait for.
+    wait: Option<Wait>,
+    saw_uncommitted: bool,
+}
+
+/// Returns true, as `execute_now` does for all work of a gateway's transactions.
+pub(super) fn execute<S: StateStore>(
+    executor: &mut Executor<S>,
+    config: &ReplicaConfig,
+    now: Now,
+    statement: Arc<dyn ShippedStatement>,
+    request: Request,
+) -> bool {
+    let step = run(executor, config, now, request.id, &*statement);
+    executor.take_step(now, request, step);
+    true
+}
+
+fn run<S: StateStore>(
+    executor: &mut Executor<S>,
+    config: &ReplicaConfig,
+    now: Now,
+    request: u64,
+    statement: &dyn ShippedStatement,
+) -> Result<Step> {
+    let mut serving = Serving {
+        executor,
+        config,
+        now,
+        request,
+        wait: None,
+        saw_uncommitted: false,
+    };
+    let done = Answer::Done(Nothing {});
+    match (statement.run(&mut serving)?, serving.wait) {
+        (Progress::Ended, _) if serving.saw_uncommitted => Ok(Step::Answer(done)),
+        (Progress::Ended, _) => Ok(Step::Leased(done)),
+        (Progress::Waits, Some(wait)) => Ok(Step::Wait(wait)),
+        (Progress::Waits, None) => Err(Error::internal("a statement waits for nothing")),
+    }
+}
+
+impl<S: StateStore> Leader for Serving<'_, S> {
+    fn serve(&mut self, work: &Work) -> Result<Option<Answer>> {
+        let (config, now, id) = (self.config, self.now, self.request);
+        self.executor.steps += 1;
+        let step = match work {
+            Work::Lock(lock) => self.executor.lock(config, now, id, lock),
+            Work::Read(read) => self.executor.read(config, now, id, read),
+            Work::Counter(counter) => self.executor.counter(now, counter),
+            _ => Err(Error::internal("a statement made an unexpected request")),
+        };
+        Ok(match step? {
+            Step::Leased(answer) => Some(answer),
+            Step::Answer(answer) => {
+                self.saw_uncommitted = true;
+                Some(answer)
+            }
+            Step::Wait(wait) => {
+                self.wait = Some(wait);
+                None
+            }
+            _ => None,
+        })
+    }
+
+    fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool {
+        self.executor.check_unchanged(span, ts).is_ok()
+    }
+}

@@ -1,0 +1,32 @@
+//! A planned transfer of leadership, and what the leader logs before it.
+
+use super::{Executor, Output, Replica};
+use kernel_storage::StateStore;
+
+impl<S: StateStore> Replica<S> {
+    pub(super) fn transfer(&mut self, to: u64, out: &mut Vec<Output>) {
+        self.propose_read_events(out);
+        // One at a time: raft-rs gives one that does not succeed up after an election timeout. An executor that opened behind it would
+        // trust its lease.
+        if let Some(executor) = &mut self.executor
+            && self.driver.can_propose()
+            && to != self.config.node
+        {
+            executor.reads().lease().suspend();
+            executor.journal().leave();
+            self.driver.transfer(to);
+        }
+    }
+
+    /// The events of reads wait in this leader's memory, and would be lost with it.
+    fn propose_read_events(&mut self, out: &mut Vec<Output>) {
+        let Some(journal) = self.executor.as_mut().map(Executor::journal) else {
+            return;
+        };
+        journal.tick();
+        if journal.is_due() {
+            self.flush = true;
+            self.propose(out);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The interface between a partition's leader and a statement that a gateway has shipped to it.
+//!
+//! The statement makes the same requests as it would from the gateway, but the leader serves each
+//! at once, and nothing else runs in between. The statement is in the memory that the event
+//! loops of the leader's node share.
+
+use std::fmt::Debug;
+
+use super::messages::{Answer, Span, TxnId, Work};
+use kernel_base::error::Result;
+
+/// A leader while it runs a shipped statement.
+pub trait Leader {
+    /// Serves a `Lock`, a `Read` or a `Counter`. None: the request would have to wait.
+    fn serve(&mut self, work: &Work) -> Result<Option<Answer>>;
+    /// True if the newest rows of `span` are known to be those of a snapshot at `ts`.
+    fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool;
+}
+
+/// How a run at the leader has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// The leader responds with `Done` once all that it has served is committed (I4).
+    Ended,
+    /// The leader parks the statement in place of its last request, and then runs it again.
+    Waits,
+}
+
+/// One statement of an explicit transaction. It keeps its own result, which the gateway may use only
+/// after the leader's response.
+pub trait ShippedStatement: Debug + Send + Sync {
+    fn txn(&self) -> TxnId;
+    /// An error is that of a request, and becomes the leader's response.
+    fn run(&self, leader: &mut dyn Leader) -> Result<Progress>;
+}

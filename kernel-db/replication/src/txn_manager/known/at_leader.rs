@@ -1,0 +1,472 @@
+//! The rows of a statement that runs at its partition's leader.
+//!
+//! Where a run at the gateway would end to fetch something, this one asks the [`Leader`] and goes on.
+//! Nothing else runs in the partition meanwhile, so its newest rows are a snapshot for READ
+//! COMMITTED. At the higher levels they stand for the transaction's snapshot, as long as each key and
+//! range that is read has not changed since.
+//!
+//! The run only reads the transaction's cache. It collects what it locks and reads as [`Findings`],
+//! which enter the cache after the leader's response, because they may rest on uncommitted entries
+//! until then (I4).
+
+use bytes::Bytes;
+
+use super::escalation::RANGE_WEIGHT;
+use super::read_set::covered;
+use super::rows::WRITE;
+use super::{Got, How, Known, Need, Range, View};
+use crate::txn::messages::{
+    self, Answer, Counter, CounterOp, Findings, HeldKey, HeldRange, Lock, LockMode, Read,
+    Requester, Span, TxnId, WaitPolicy, Work, user_table_of,
+};
+use crate::txn::shipping::Leader;
+use crate::txn_manager::buffer::Buffer;
+use crate::txn_manager::store::{Intent, Row, Rows};
+use kernel_base::error::{Error, Result};
+use kernel_base::head::is_head;
+use kernel_base::sequence::{Position, Series};
+use kernel_base::transaction::{RowLock, Scan};
+
+/// The weight of the reads and locks of one run. It bounds the time on the leader's event loop,
+/// and the work that is wasted if the gateway has to run the statement after all.
+const WEIGHT_MAX: usize = 256;
+/// A read for a snapshot also searches the partition's recent changes.
+const SNAPSHOT_READ_WEIGHT: usize = 4;
+/// Rows that one run may read.
+const ROWS_MAX: u64 = 2048;
+
+/// The transaction behind a run's requests.
+pub struct Sender {
+    pub txn: TxnId,
+    pub requester: Requester,
+    pub group: u32,
+    /// The tables whose shared lock it holds.
+    pub tables: Vec<u32>,
+}
+
+/// Why a run cannot go on. Its result does not count, whatever the body has made of the error.
+pub enum Stop {
+    /// The gateway must run the statement.
+    Declined,
+    /// A read has met an undecided write.
+    Undecided,
+    /// This request waits for a lock.
+    Queued(Box<Work>),
+    Failed(Error),
+}
+
+/// What a run has relied on besides its row locks.
+#[derive(Clone, Copy, Default)]
+pub struct Summary {
+    pub has_unlocked_reads: bool,
+    pub has_row_ids: bool,
+}
+
+/// See the module's documentation.
+pub struct LeaderRows<'a> {
+    known: &'a mut Known,
+    leader: &'a mut dyn Leader,
+    sender: &'a Sender,
+    /// The timestamp of the transaction's snapshot. None at READ COMMITTED.
+    since: Option<u64>,
+    weight_left: usize,
+    rows_left: u64,
+    pub findings: Findings,
+    pub stop: Option<Stop>,
+}
+
+/// False for an index entry, and for a key of the kernel.
+fn is_user_row(key: &[u8]) -> bool {
+    user_table_of(key).is_some() && key.get(4..6) == Some(&[0, 0])
+}
+
+impl Known {
+    /// Adds the findings of a run whose result counts.
+    pub fn learn_findings(&mut self, group: u32, findings: Findings) -> Result<()> {
+        self.avoids_waits |= findings.avoids_waits;
+        for locked in findings.keys {
+            let (mode, wait) = (locked.mode(), WaitPolicy::Wait);
+            let (lock, row) = (RowLock { mode, wait }, Some(locked.value));
+            self.learn_lock(group, locked.key, lock, locked.checked, row)?;
+        }
+        for held in findings.ranges {
+            let range = Range {
+                group,
+                from: held.span.from,
+                to: held.span.to,
+                reverse: held.reverse,
+                how: How::Newest(Some((LockMode::Update, false))),
+            };
+            let rows = held.keys.into_iter().zip(held.values).collect();
+            let limit = held.limit as usize;
+            self.learn(vec![Need::Range { range, limit }], vec![Got::Rows(rows)])?;
+        }
+        let is_locked = |span: &Span| {
+            let held = self.held.get(&(group, span.from.clone()));
+            span.is_key() && held.is_some_and(|held| held.mode >= LockMode::Share)
+        };
+        self.at_leader = Some(Summary {
+            has_unlocked_reads: !findings.reads.iter().all(is_locked),
+            has_row_ids: findings.has_row_ids,
+        });
+        if self.is_validated() {
+            for span in findings.reads {
+                self.look_at(group, span);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_validated(&self) -> bool {
+        matches!(&self.view, View::Snapshot(at) if at.validated)
+    }
+}
+
+impl<'a> LeaderRows<'a> {
+    pub fn new(known: &'a mut Known, leader: &'a mut dyn Leader, sender: &'a Sender) -> Self {
+        known.begin_run();
+        Self {
+            since: known.view.snapshot_ts(),
+            weight_left: known.room_for_locks().min(WEIGHT_MAX),
+            rows_left: known.limits.rows.min(ROWS_MAX),
+            known,
+            leader,
+            sender,
+            findings: Findings::default(),
+            stop: None,
+        }
+    }
+
+    fn end<T>(&mut self, stop: Stop) -> Result<T> {
+        self.stop.get_or_insert(stop);
+        Err(Error::internal("the statement's run at its leader ended"))
+    }
+
+    /// Fails unless the run may make an access of this weight in `group`.
+    fn admit(&mut self, group: u32, weight: usize) -> Result<()> {
+        if self.stop.is_some() || group != self.sender.group || weight > self.weight_left {
+            return self.end(Stop::Declined);
+        }
+        self.weight_left -= weight;
+        Ok(())
+    }
+
+    /// Makes a request that takes locks. The gateway's run handles NOWAIT's error and brief waits.
+    pub fn acquire(&mut self, work: Work) -> Result<Answer> {
+        self.findings.has_asked = true;
+        let (tables, waits) = match &work {
+            Work::Lock(lock) => (&lock.tables[..], lock.wait() == WaitPolicy::Wait),
+            Work::Read(read) => (&read.tables[..], true),
+            _ => (&[][..], false),
+        };
+        let answer = match self.leader.serve(&work) {
+            Ok(Some(answer)) => answer,
+            Ok(None) if waits => return self.end(Stop::Queued(Box::new(work))),
+            Err(error) if error.sqlstate() != sqlstate::LOCK_NOT_AVAILABLE => {
+                return self.end(Stop::Failed(error));
+            }
+            Ok(None) | Err(_) => return self.end(Stop::Declined),
+        };
+        let (term, epoch, version) = match &answer {
+            Answer::Locked(locked) => (locked.term, locked.epoch, Some(locked.schema_version)),
+            Answer::Rows(rows) => (rows.term, rows.epoch, Some(rows.schema_version)),
+            Answer::Counted(counted) => (counted.term, counted.epoch, None),
+            _ => return self.end(Stop::Declined),
+        };
+        let findings = &mut self.findings;
+        findings.tables.extend(tables);
+        findings.schema_version = findings.schema_version.max(version);
+        // Where everything was skipped there is no lock to lose.
+        if epoch > 0 {
+            (findings.term, findings.epoch) = (term, epoch);
+        }
+        Ok(answer)
+    }
+
+    /// Those of `tables` whose shared lock the transaction lacks, each once.
+    fn unlocked_tables(&self, tables: impl Iterator<Item = u32>) -> Vec<u32> {
+        let is_held = |t: &u32| self.sender.tables.contains(t) || self.findings.tables.contains(t);
+        let mut missing: Vec<u32> = tables.filter(|table| !is_held(table)).collect();
+        missing.sort_unstable();
+        missing.dedup();
+        missing
+    }
+
+    /// Locks what the run has written since `mark` without a lock: its tables, and its rows that have
+    /// a row id. The commit would need a request of its own for those rows.
+    pub fn lock_written(&mut self, buffer: &Buffer, mark: usize) -> Result<()> {
+        let group = self.sender.group;
+        self.admit(group, 0)?;
+        if self.findings.has_row_ids {
+            let rows = buffer.new_keys(mark).filter(|key| is_user_row(key));
+            let rows: Vec<_> = rows.map(|key| (group, key.clone())).collect();
+            self.lock_newest(&rows, WRITE)?;
+        }
+        let tables = self.unlocked_tables(buffer.tables().map(|(table, _)| table));
+        if tables.is_empty() {
+            return Ok(());
+        }
+        let request = Lock {
+            txn: self.sender.txn,
+            requester: self.sender.requester,
+            tables,
+            ..Lock::default()
+        };
+        self.acquire(Work::Lock(request)).map(drop)
+    }
+
+    /// The transaction's lock on a key, from this run or an earlier statement.
+    fn held(&self, key: &Bytes) -> Option<HeldKey> {
+        let new = self.findings.keys.iter().rfind(|locked| locked.key == *key);
+        new.cloned().or_else(|| {
+            let held = self.known.held.get(&(self.sender.group, key.clone()))?;
+            Some(HeldKey {
+                key: key.clone(),
+                mode: held.mode.into(),
+                checked: held.checked,
+                value: held.value.clone(),
+            })
+        })
+    }
+
+    /// Locks those of `keys` for which `lacks` holds. Returns false for each key that was skipped.
+    /// `since` makes it fail with 40001 for a key that has changed after that timestamp.
+    fn lock_missing(
+        &mut self,
+        keys: &[(u32, Bytes)],
+        lock: RowLock,
+        since: Option<u64>,
+        lacks: impl Fn(Option<HeldKey>) -> bool,
+    ) -> Result<Vec<bool>> {
+        let mut missing = Vec::new();
+        for (index, (group, key)) in keys.iter().enumerate() {
+            let is_missing = lacks(self.held(key));
+            self.admit(*group, usize::from(is_missing))?;
+            missing.extend(is_missing.then_some(index));
+        }
+        let mut granted = vec![true; keys.len()];
+        if missing.is_empty() {
+            return Ok(granted);
+        }
+        let asked = || missing.iter().map(|index| &keys[*index].1);
+        let request = Lock {
+            txn: self.sender.txn,
+            requester: self.sender.requester,
+            keys: asked().cloned().collect(),
+            tables: self.unlocked_tables(asked().filter_map(|key| user_table_of(key))),
+            mode: lock.mode.into(),
+            wait: lock.wait.into(),
+            since,
+            overtakes: !lock.mode.is_exclusive(),
+            accepts_heads: self.known.accepts_heads,
+            ..Lock::default()
+        };
+        let Answer::Locked(locked) = self.acquire(Work::Lock(request))? else {
+            return self.end(Stop::Declined);
+        };
+        for (index, row) in missing.into_iter().zip(locked.rows) {
+            granted[index] = !row.skipped;
+            if !row.skipped {
+                let key = keys[index].1.clone();
+                let before = self.held(&key);
+                let mode = (before.as_ref()).map_or(lock.mode, |held| held.mode().max(lock.mode));
+                self.findings.keys.push(HeldKey {
+                    key,
+                    mode: mode.into(),
+                    checked: since.is_some() || before.is_some_and(|held| held.checked),
+                    value: row.value,
+                });
+            }
+        }
+        Ok(granted)
+    }
+
+    /// Locks keys whose newest rows count, whatever the snapshot.
+    fn lock_newest(&mut self, keys: &[(u32, Bytes)], mode: LockMode) -> Result<()> {
+        let wait = WaitPolicy::Wait;
+        let wants_rows = !self.known.accepts_heads;
+        let is_short = |held: &HeldKey| wants_rows && held.value.as_deref().is_some_and(is_head);
+        let lacks = |held: Option<HeldKey>| held.is_none_or(|h| h.mode() < mode || is_short(&h));
+        (self.lock_missing(keys, RowLock { mode, wait }, None, lacks)).map(drop)
+    }
+
+    fn read_request(&self, from: Bytes, to: Bytes, reverse: bool, limit: usize) -> Read {
+        Read {
+            txn: self.sender.txn,
+            requester: self.sender.requester,
+            from,
+            to,
+            reverse,
+            // One row too many shows that the bound is exceeded.
+            limit: (limit as u64).min(self.rows_left + 1) as u32,
+            accepts_heads: self.known.accepts_heads,
+            ..Read::default()
+        }
+    }
+
+    fn rows_of(&mut self, answer: Answer) -> Result<Vec<Row>> {
+        let fits = |page: &messages::Rows| !page.more && page.keys.len() as u64 <= self.rows_left;
+        let page = match answer {
+            Answer::Rows(page) if fits(&page) => page,
+            _ => return self.end(Stop::Declined),
+        };
+        self.rows_left -= page.keys.len() as u64;
+        self.findings.schema_version = self.findings.schema_version.max(Some(page.schema_version));
+        Ok(page.keys.into_iter().zip(page.values).collect())
+    }
+
+    /// Reads without a lock. `span_of` tells what the rows are all of.
+    fn look(&mut self, read: Read, span_of: impl FnOnce(&[Row]) -> Span) -> Result<Vec<Row>> {
+        let weight = self.since.map_or(1, |_| SNAPSHOT_READ_WEIGHT);
+        self.admit(self.sender.group, weight)?;
+        let rows = match self.leader.serve(&Work::Read(read)) {
+            Ok(Some(answer)) => self.rows_of(answer)?,
+            Ok(None) if self.since.is_none() => return self.end(Stop::Undecided),
+            Ok(None) | Err(_) => return self.end(Stop::Declined),
+        };
+        let span = span_of(&rows);
+        if let Some(ts) = self.since
+            && !self.leader.is_unchanged(&span, ts)
+        {
+            return self.end(Stop::Declined);
+        }
+        self.findings.reads.push(span);
+        Ok(rows)
+    }
+
+    /// The newest rows of a range that is about to be written into.
+    fn lock_range(&mut self, scan: Scan<'_>) -> Result<Vec<Row>> {
+        let (group, mode) = (self.sender.group, LockMode::Update);
+        self.admit(group, RANGE_WEIGHT)?;
+        let [from, to] = [scan.from, scan.to].map(Bytes::copy_from_slice);
+        let span = Span::range(from.clone(), to.clone());
+        let read = Read {
+            mode: Some(mode.into()),
+            tables: self.unlocked_tables(user_table_of(scan.from).into_iter()),
+            ..self.read_request(from, to, scan.reverse, scan.limit)
+        };
+        let answer = self.acquire(Work::Read(read))?;
+        let rows = self.rows_of(answer)?;
+        let (keys, values) = rows.iter().cloned().unzip();
+        self.findings.ranges.push(HeldRange {
+            span,
+            reverse: scan.reverse,
+            limit: scan.limit as u64,
+            keys,
+            values,
+        });
+        Ok(rows)
+    }
+}
+
+impl Rows for LeaderRows<'_> {
+    fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
+        self.admit(group, 0)?;
+        let key = Bytes::copy_from_slice(key);
+        let mode = match intent {
+            Intent::Write => WRITE,
+            Intent::Reference => LockMode::KeyShare,
+            Intent::Look | Intent::Lock(_) => {
+                // FOR KEY SHARE does not keep the row from changing.
+                if self.since.is_none()
+                    && let Some(held) = self.held(&key).filter(|h| h.mode() >= LockMode::Share)
+                    && self.known.serves(held.value.as_ref())
+                {
+                    return Ok(held.value);
+                }
+                let read = self.read_request(key.clone(), Bytes::new(), false, 1);
+                let mut rows = self.look(read, |_| Span::key(key))?;
+                return Ok(rows.pop().map(|(_, value)| value));
+            }
+        };
+        self.lock_newest(&[(group, key.clone())], mode)?;
+        Ok(self.held(&key).and_then(|held| held.value))
+    }
+
+    fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
+        if groups != [self.sender.group] || scan.from >= scan.to {
+            return self.end(Stop::Declined);
+        }
+        let rows = match intent {
+            Intent::Write | Intent::Reference => self.lock_range(scan)?,
+            Intent::Look | Intent::Lock(_) => {
+                let [from, to] = [scan.from, scan.to].map(Bytes::copy_from_slice);
+                let read = self.read_request(from, to, scan.reverse, scan.limit);
+                self.look(read, |rows| covered(scan, rows))?
+            }
+        };
+        Ok(vec![rows])
+    }
+
+    fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()> {
+        self.lock_newest(keys, WRITE)
+    }
+
+    fn expect_ranges(&mut self, _ranges: &[(u32, Scan<'_>)]) -> Result<()> {
+        Ok(())
+    }
+
+    fn are_of_one_moment(&self) -> bool {
+        self.since.is_some()
+    }
+
+    fn has_read(&self, group: u32, key: &[u8]) -> bool {
+        let is_new = || self.findings.reads.iter().any(|span| span.contains(key));
+        self.known.has_read(group, key)
+            || (self.known.is_validated() && group == self.sender.group && is_new())
+    }
+
+    fn lock(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
+        self.findings.avoids_waits |= lock.wait != WaitPolicy::Wait;
+        let since = self.since;
+        let enough = |held: HeldKey| held.mode() >= lock.mode && (held.checked || since.is_none());
+        self.lock_missing(keys, lock, since, |held| !held.is_some_and(enough))
+    }
+
+    fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
+        // No other transaction can have locked a row that this one has inserted.
+        let weak = |held: HeldKey| held.mode() < lock.mode && held.value.is_some();
+        self.lock_missing(keys, lock, None, |held| held.is_some_and(weak))
+    }
+
+    fn accept_heads(&mut self, accepts: bool) {
+        self.known.accepts_heads = accepts;
+    }
+
+    fn may_block(&self) -> bool {
+        false
+    }
+
+    fn draw(&mut self, group: u32, key: &[u8]) -> Result<u64> {
+        self.admit(group, 1)?;
+        let place = (group, Bytes::copy_from_slice(key));
+        // Ids that an earlier statement has left are lower, and rows keep their order of insertion.
+        if let Some(id) = (self.known.drawn.get_mut(&place)).and_then(|drawn| drawn.take()) {
+            return Ok(id);
+        }
+        self.findings.has_row_ids = true;
+        let request = Counter {
+            txn: self.sender.txn,
+            key: place.1,
+            op: Some(CounterOp::RowIds(1)),
+        };
+        match self.acquire(Work::Counter(request))? {
+            Answer::Counted(counted) => Ok(counted.run.first.unsigned_abs()),
+            _ => self.end(Stop::Declined),
+        }
+    }
+
+    // A step on a sequence must be committed before its value is used, and must not be repeated.
+
+    fn next_value(&mut self, _group: u32, _key: &[u8], _series: Series) -> Result<Option<i64>> {
+        self.end(Stop::Declined)
+    }
+
+    fn set_position(&mut self, _group: u32, _key: &[u8], _position: Position) -> Result<()> {
+        self.end(Stop::Declined)
+    }
+
+    fn counter_row(&mut self, _group: u32, _key: &[u8]) -> Result<Option<Bytes>> {
+        self.end(Stop::Declined)
+    }
+}

@@ -1,0 +1,29 @@
+//! A machine's log: the production segment log over a log and segments in memory.
+
+use std::sync::Arc;
+
+use kernel_base::error::Result;
+use kernel_base::injected_bugs::Injection;
+use kernel_storage::memory::{LogLoss, MemLog};
+use kernel_storage::segments::log::{SegmentLog, SegmentLogOptions};
+use kernel_storage::segments::memory::MemSegments;
+
+pub type Log = SegmentLog<MemLog, MemSegments>;
+
+/// With `has_segments`, about half of the entries go to segments, which take a few entries each.
+pub fn new_log(has_segments: bool, injected: Injection) -> Result<Arc<Log>> {
+    let options = SegmentLogOptions {
+        entry_bytes_min: if has_segments { 100 } else { usize::MAX },
+        segment_bytes: 2000,
+        injected,
+        ..SegmentLogOptions::default()
+    };
+    Log::open(Arc::default(), MemSegments::default(), options).map(Arc::new)
+}
+
+/// Loses what was not synced, as [`MemLog::crash`] does, and opens the log again.
+pub fn crash(log: &Log, seed: u64) -> Result<LogLoss> {
+    let loss = log.inner().crash(seed);
+    log.files().crash();
+    log.reload().map(|()| loss)
+}

@@ -1,0 +1,314 @@
+//! Applies entries to the recent changes, and spills those to RocksDB.
+
+use std::borrow::Cow;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use rocksdb::WriteBatch;
+
+use super::keys::{FORGETFUL, PINS, rocks_error};
+use super::rows::{read_row, read_rows};
+use super::shared::BLOB_BYTES_MIN;
+use super::values::{VALUE_BYTES_MIN, Values};
+use super::write::{History, apply_rare, is_rare, spill_as_batch, spill_as_file, write};
+use super::{RECENT_BYTES_MAX, RocksState, Writer, amended};
+use crate::gaps::Gaps;
+use crate::pins::{Amendment, PINS_KEY, Pins};
+use crate::segments::SegmentFiles;
+use crate::state::{AppliedEntry, Op, StateMeta, StateStore, Versioned, has_history};
+use kernel_base::error::{Error, Result};
+use kernel_base::journal::is_journal_key;
+
+/// While all partitions together are over their bound, those with more than this spill.
+const RECENT_BYTES_MIN: usize = 1 << 20;
+/// Changes written under one lock of the recent ones, which readers on the event loop may wait for.
+const LOCK_OPS: usize = 16;
+
+/// True for a write whose value goes to a segment. A row without history is too short-lived.
+fn is_large(op: &Op) -> bool {
+    matches!(op, Op::Put { key, value, .. } if value.len() >= VALUE_BYTES_MIN && has_history(key))
+}
+
+impl RocksState {
+    /// See `StateStore::apply`.
+    pub(super) fn apply_all(&self, entries: &[AppliedEntry]) -> Result<()> {
+        let mut writer = self.lock_writer();
+        let mut meta = self.meta();
+        let start = meta.applied_index;
+        let new = entries.iter().filter(|e| e.index > start);
+        let new: Vec<_> = new
+            .map(|e| self.with_references(e))
+            .collect::<Result<_>>()?;
+        let new: Vec<&AppliedEntry> = new.iter().map(|entry| &**entry).collect();
+        for entry in &new {
+            meta.advance(entry);
+        }
+        if new.iter().any(|entry| is_rare(entry)) {
+            return self.apply_directly(&mut writer, &new, meta);
+        }
+        // Until the applied index is there too: I8.
+        writer.broken = true;
+        for entry in &new {
+            self.apply_entry(entry)?;
+        }
+        *self.lock_meta() = meta;
+        writer.broken = false;
+        let own = self.read_recent().bytes();
+        self.reclaim.wrote(own.saturating_sub(writer.counted));
+        let all = self.count(&mut writer, own);
+        let bound = self.shared.buffer_bytes;
+        let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
+        if own > own_max || (all > bound && own > RECENT_BYTES_MIN) {
+            writer.head_start = 0;
+            self.spill(&mut writer)?;
+        }
+        Ok(())
+    }
+
+    /// The entry with references in place of its large values.
+    fn with_references<'e>(&self, entry: &'e AppliedEntry) -> Result<Cow<'e, AppliedEntry>> {
+        if !entry.changes().any(|(_, op)| is_large(op)) || !self.shared.has_new_formats() {
+            return Ok(Cow::Borrowed(entry));
+        }
+        let mut references = Vec::new();
+        for (_, op) in entry.changes().filter(|(_, op)| is_large(op)) {
+            let Op::Put { key, value, .. } = op else {
+                continue;
+            };
+            let patch = entry.patches.get(key);
+            let old = patch.map(|_| self.stored_row(key)).transpose()?.flatten();
+            references.push(match patch.zip(old) {
+                Some((patch, old)) => Values::patched(value, &old.value, patch)?,
+                None => Values::whole(value),
+            });
+        }
+        self.values.store(&mut references)?;
+        // The rest is copied, because a slice would keep the whole log entry in memory.
+        let (mut entry, mut references) = (entry.clone(), references.iter());
+        let copy = |bytes: &mut Bytes| *bytes = Bytes::copy_from_slice(bytes);
+        let settled = entry.sections.iter_mut().flat_map(|s| &mut s.ops);
+        for op in entry.ops.iter_mut().chain(settled) {
+            let reference = is_large(op).then(|| references.next()).flatten();
+            match op {
+                Op::Put { key, value, .. } => {
+                    copy(key);
+                    match reference {
+                        Some(reference) => *value = reference.encode(),
+                        None if value.len() < VALUE_BYTES_MIN => copy(value),
+                        None => {}
+                    }
+                }
+                Op::Delete { key } => copy(key),
+                Op::DeleteRange { .. } => {}
+            }
+        }
+        for (key, row) in &mut entry.replaced {
+            copy(key);
+            copy(&mut row.value);
+        }
+        entry.sessions.iter_mut().for_each(|s| copy(&mut s.reply));
+        Ok(Cow::Owned(entry))
+    }
+
+    /// The current row, with a reference in place of a large value.
+    pub(super) fn stored_row(&self, key: &[u8]) -> Result<Option<Versioned>> {
+        if let Some(row) = self.read_recent().get(key) {
+            return Ok(row.clone());
+        }
+        self.shared.count_lookups(1);
+        read_row(&self.db, key)
+    }
+
+    /// Writes entries with rare changes to RocksDB at once.
+    fn apply_directly(
+        &self,
+        writer: &mut Writer,
+        entries: &[&AppliedEntry],
+        meta: StateMeta,
+    ) -> Result<()> {
+        self.spill(writer)?;
+        self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
+        let mut batch = WriteBatch::default();
+        let (mut pins, mut is_amended) = (None, false);
+        for (_, op) in entries.iter().flat_map(|entry| entry.changes()) {
+            match op {
+                Op::Put { key, value, .. } if key == PINS_KEY => {
+                    let before = pins.unwrap_or_else(|| Pins::clone(&self.retention.pins()));
+                    pins = Some(self.complete_pins(&before, Pins::from_bytes(value)?));
+                }
+                Op::Put { key, value, .. } => {
+                    if let Some(amendment) = Amendment::of_row(key, value) {
+                        amended::put(&mut batch, &amendment);
+                        self.has_amendments.store(true, Ordering::SeqCst);
+                        is_amended = true;
+                    }
+                }
+                Op::DeleteRange { from, .. } if !is_journal_key(from) => self.sweeps.note_unknown(),
+                Op::Delete { .. } | Op::DeleteRange { .. } => {}
+            }
+        }
+        if let Some(pins) = &pins {
+            batch.put(PINS, pins.to_bytes());
+        }
+        self.raise_purge_watermark(entries)?;
+        apply_rare(&self.db, batch, entries, &meta, self.history_format(true)?)?;
+        if let Some(pins) = pins {
+            self.retention.set_pins(pins);
+        }
+        if is_amended {
+            self.retention.request_sweep();
+        }
+        self.reclaim.estimate().add_entries(entries);
+        // These rows bypass the recent changes, so gaps that were found meanwhile may be wrong.
+        *self.write_recent().gaps() = Gaps::default();
+        self.spilled.store(meta.applied_index, Ordering::SeqCst);
+        writer.unflushed = true;
+        *self.lock_meta() = meta;
+        Ok(())
+    }
+
+    /// `wanted` without the new stamps whose history this replica has lost or is about to purge.
+    fn complete_pins(&self, before: &Pins, mut wanted: Pins) -> Pins {
+        let (start, purged) = (self.history_start(), self.purged_ts.load(Ordering::SeqCst));
+        let is_complete = |ts: u64| ts >= start && (before.is_open || ts >= purged);
+        (wanted.stamps).retain(|ts| before.contains(*ts) || is_complete(*ts));
+        wanted
+    }
+
+    /// How to write old versions now. A small write may `merge` them with the newest run.
+    fn history_format(&self, merge: bool) -> Result<History> {
+        if !self.shared.has_new_formats() {
+            self.has_time_ordered.store(true, Ordering::SeqCst);
+            return Ok(History::ByTime);
+        }
+        let small = if merge { self.small_run()? } else { None };
+        let (replaced, versions) = small.unwrap_or_default();
+        Ok(History::ByKey { replaced, versions })
+    }
+
+    /// Gives the recent changes to RocksDB; they are then durable if they went as a file.
+    pub(super) fn spill(&self, writer: &mut Writer) -> Result<()> {
+        if writer.broken {
+            return Err(Error::internal(
+                "the state store cannot flush after a failed apply",
+            ));
+        }
+        if !writer.forgetful && self.forgotten.load(Ordering::SeqCst) > 0 {
+            let mut batch = WriteBatch::default();
+            batch.put(FORGETFUL, []);
+            write(&self.db, batch)?;
+            (writer.forgetful, writer.unflushed) = (true, true);
+        }
+        // After a failed sync, a later one may succeed although bytes are lost.
+        (self.values.files.sync()).inspect_err(|_| writer.broken = true)?;
+        let recent = self.read_recent();
+        let meta = self.meta();
+        self.stored_ts.store(meta.last_ts, Ordering::SeqCst);
+        // I8: rows, history, sessions and the applied index are one atomic write.
+        // A flush gives large values files of their own at once; out of a file of all records they would be copied once more.
+        let by_flush =
+            recent.bytes() < self.shared.file_bytes_min || recent.is_of_large(BLOB_BYTES_MIN);
+        if by_flush {
+            if recent.bytes() > 0 {
+                let history = self.history_format(!recent.ended_after(0).is_empty())?;
+                spill_as_batch(&self.db, &recent, &meta, history)?;
+                self.spilled.store(meta.applied_index, Ordering::SeqCst);
+                writer.unflushed = true;
+            }
+        } else {
+            if std::mem::take(&mut writer.unflushed) {
+                self.db.flush().map_err(rocks_error)?;
+            }
+            let (options, history) = (self.shared.options(), self.history_format(false)?);
+            spill_as_file(
+                &self.db,
+                (&options, &self.spill_path),
+                &recent,
+                &meta,
+                history,
+            )?;
+            self.spilled.store(meta.applied_index, Ordering::SeqCst);
+        }
+        drop(recent);
+        // Freed behind the lock: readers on the event loop would wait for it.
+        let spilled = std::mem::take(&mut *self.write_recent());
+        self.reclaim.estimate().add_spill(spilled.superseded());
+        self.sweeps
+            .note_released(meta.last_ts, spilled.released_bytes());
+        if by_flush && !spilled.growth().is_empty() {
+            let growth = spilled.growth().clone();
+            self.unflushed().push_back((meta.applied_index, growth));
+        }
+        drop(spilled);
+        self.count(writer, 0);
+        Ok(())
+    }
+
+    fn apply_entry(&self, entry: &AppliedEntry) -> Result<()> {
+        for versions in entry.replaced.chunks(LOCK_OPS) {
+            let mut recent = self.write_recent();
+            for (key, row) in versions {
+                recent.learn(key, row);
+            }
+        }
+        let own = std::iter::once((entry.ts, &entry.ops));
+        let settled = entry
+            .sections
+            .iter()
+            .map(|section| (section.ts, &section.ops));
+        let pieces = own
+            .chain(settled)
+            .flat_map(|(ts, ops)| ops.chunks(LOCK_OPS).map(move |ops| (ts, ops)));
+        for (ts, ops) in pieces {
+            let mut unread = Vec::new();
+            let mut recent = self.write_recent();
+            // Apply records the missing history under the lock, so the next reader sees the record.
+            let history = self.keeps_history();
+            if !history {
+                self.forgotten.fetch_max(ts, Ordering::SeqCst);
+            }
+            for op in ops {
+                let (key, value, fresh) = match op {
+                    Op::Put { key, value, fresh } => (key, Some(value), *fresh),
+                    Op::Delete { key } => (key, None, false),
+                    Op::DeleteRange { .. } => {
+                        return Err(Error::internal(
+                            "a range deletion cannot be buffered with row changes",
+                        ));
+                    }
+                };
+                let stored = match (fresh, history && has_history(key)) {
+                    (true, _) => Some(None),
+                    (false, true) => None,
+                    // That there may be one is enough.
+                    (false, false) => Some(Some(Versioned {
+                        ts,
+                        value: Bytes::new(),
+                    })),
+                };
+                if !recent.write(key, value, (ts, history), stored) {
+                    unread.push((key, value));
+                }
+            }
+            drop(recent);
+            if unread.is_empty() {
+                continue;
+            }
+            self.shared.count_lookups(unread.len());
+            // Without the lock: readers on the event loop would wait for the disk.
+            let stored = read_rows(&self.db, unread.iter().map(|(key, _)| *key))?;
+            let mut recent = self.write_recent();
+            for ((key, value), stored) in unread.into_iter().zip(stored) {
+                recent.write(key, value, (ts, history), Some(stored));
+            }
+        }
+        let mut recent = self.write_recent();
+        for record in &entry.sessions {
+            recent.keep_reply(record);
+        }
+        for &(session, below) in &entry.released {
+            recent.release(session, below);
+        }
+        Ok(())
+    }
+}

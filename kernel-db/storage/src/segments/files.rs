@@ -1,0 +1,310 @@
+//! Segments as the files `<id>.seg` of a directory.
+//!
+//! A file begins with a magic number and a count (u64 each). With the count 0, an offset is the
+//! position in the file. Otherwise so many ranges follow, each an offset and a length, and then
+//! their bytes without gaps. The references carry the checksums.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufWriter, ErrorKind, IoSlice, Write as _};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+
+use super::{Extent, SegmentFiles, damaged, joined};
+use crate::files::{paths, remove_file, sync_dir};
+use crate::format::io_error;
+use kernel_base::error::Result;
+
+const MAGIC: [u8; 8] = *b"dbos-seg";
+const HEADER_BYTES: u64 = 16;
+const RANGE_BYTES: u64 = 16;
+const EXTENSION: &str = "seg";
+/// A replacement before its rename.
+const UNFINISHED: &str = "seg-new";
+/// Files of one directory that stay open for reads.
+const OPEN_MAX: usize = 16;
+
+/// See the module's documentation.
+pub struct DiskSegments {
+    dir: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    sizes: BTreeMap<u64, u64>,
+    open: HashMap<u64, Arc<Reader>>,
+    unsynced: BTreeSet<u64>,
+    has_new_names: bool,
+}
+
+struct Reader {
+    file: File,
+    /// Each range's offset, length and position. Empty for a file that was never replaced.
+    ranges: Vec<(u64, u64, u64)>,
+}
+
+impl Reader {
+    fn open(path: &Path) -> io::Result<Self> {
+        let (file, mut header) = (File::open(path)?, [[0; 8]; 2]);
+        file.read_exact_at(header.as_flattened_mut(), 0)?;
+        let count = u64::from_be_bytes(header[1]);
+        if header[0] != MAGIC || count > file.metadata()?.len() / RANGE_BYTES {
+            return Err(ErrorKind::InvalidData.into());
+        }
+        let mut table = vec![[[0; 8]; 2]; count as usize];
+        file.read_exact_at(table.as_flattened_mut().as_flattened_mut(), HEADER_BYTES)?;
+        let mut next = HEADER_BYTES + count * RANGE_BYTES;
+        let range = |fields: [[u8; 8]; 2]| {
+            let ([offset, length], position) = (fields.map(u64::from_be_bytes), next);
+            next = next.saturating_add(length);
+            (offset, length, position)
+        };
+        let ranges = table.into_iter().map(range).collect();
+        Ok(Self { file, ranges })
+    }
+
+    fn read(&self, extent: Extent, out: &mut Vec<u8>) -> io::Result<()> {
+        let position = self.position(extent).ok_or(ErrorKind::UnexpectedEof)?;
+        let start = out.len();
+        out.resize(start + extent.length as usize, 0);
+        self.file.read_exact_at(&mut out[start..], position)
+    }
+
+    fn position(&self, extent: Extent) -> Option<u64> {
+        if self.ranges.is_empty() {
+            return Some(extent.offset);
+        }
+        let behind = (self.ranges).partition_point(|range| range.0 <= extent.offset);
+        let (offset, length, position) = self.ranges[behind.checked_sub(1)?];
+        let skipped = extent.offset - offset;
+        (skipped + extent.length <= length).then(|| position.saturating_add(skipped))
+    }
+}
+
+impl DiskSegments {
+    /// `dir` exists, and may hold other files too.
+    pub fn open(dir: &Path) -> Result<Self> {
+        let mut state = State::default();
+        for path in paths(dir)? {
+            let stem = path.file_stem().and_then(|stem| stem.to_str());
+            let id = stem.and_then(|stem| u64::from_str_radix(stem, 16).ok());
+            match (id, path.extension().and_then(|e| e.to_str())) {
+                (Some(id), Some(EXTENSION)) => {
+                    let stat = fs::metadata(&path).map_err(|e| io_error("stat", &path, &e))?;
+                    state.sizes.insert(id, stat.len());
+                }
+                (Some(_), Some(UNFINISHED)) => remove_file(&path)?,
+                _ => {}
+            }
+        }
+        Ok(Self {
+            dir: dir.to_path_buf(),
+            state: Mutex::new(state),
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn file(&self, segment: u64) -> PathBuf {
+        self.dir.join(format!("{segment:016x}.{EXTENSION}"))
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.state().sizes.values().sum()
+    }
+
+    /// Links another directory's segment into this one. Returns false if that is impossible, or if
+    /// this directory has a different file for it.
+    pub(crate) fn adopt(&self, segment: u64, from: &Path) -> bool {
+        let own = self.file(segment);
+        let is_new = fs::hard_link(from, &own).is_ok();
+        let Ok(stat) = fs::metadata(&own) else {
+            return false;
+        };
+        let mut state = self.state();
+        state.has_new_names |= is_new;
+        state.sizes.insert(segment, stat.len());
+        // A replacement holds only some ranges, whichever directory has made it.
+        drop(state);
+        fs::metadata(from).is_ok_and(|theirs| theirs.ino() == stat.ino())
+            && self.reader(segment).is_ok_and(|r| r.ranges.is_empty())
+    }
+
+    /// Links all segments into the directory `to`.
+    pub(crate) fn link_all(&self, to: &Path) -> Result<()> {
+        for (segment, _) in self.sizes() {
+            let from = self.file(segment);
+            let link = to.join(from.file_name().unwrap_or_default());
+            let copy = |_| fs::copy(&from, &link).map(drop);
+            (fs::hard_link(&from, &link).or_else(copy)).map_err(|e| io_error("link", &from, &e))?;
+        }
+        sync_dir(to)
+    }
+
+    fn reader(&self, segment: u64) -> io::Result<Arc<Reader>> {
+        // Opened under the lock, so that no file enters the cache after it was replaced.
+        let mut state = self.state();
+        if let Some(reader) = state.open.get(&segment) {
+            return Ok(Arc::clone(reader));
+        }
+        let reader = Arc::new(Reader::open(&self.file(segment))?);
+        if state.open.len() >= OPEN_MAX
+            && let Some(other) = state.open.keys().next().copied()
+        {
+            state.open.remove(&other);
+        }
+        state.open.insert(segment, Arc::clone(&reader));
+        Ok(reader)
+    }
+
+    /// Writes the replacement of a segment beside it. [`Self::replace`] puts it in place.
+    pub(crate) fn prepare(&self, segment: u64, extents: Vec<Extent>) -> Result<()> {
+        let (extents, path) = (joined(extents), self.unfinished(segment));
+        let failed = |error| io_error("write", &path, &error);
+        let mut table = [MAGIC, (extents.len() as u64).to_be_bytes()].concat();
+        for extent in &extents {
+            table.extend(
+                [extent.offset, extent.length]
+                    .map(u64::to_be_bytes)
+                    .concat(),
+            );
+        }
+        let mut file = BufWriter::new(File::create(&path).map_err(failed)?);
+        file.write_all(&table).map_err(failed)?;
+        let mut bytes = Vec::new();
+        for extent in extents {
+            bytes.clear();
+            self.read(extent, &mut bytes)?;
+            file.write_all(&bytes).map_err(failed)?;
+        }
+        file.flush().map_err(failed)?;
+        file.get_ref().sync_all().map_err(failed)
+    }
+
+    pub(crate) fn replace(&self, segment: u64) -> Result<()> {
+        let (new, own) = (self.unfinished(segment), self.file(segment));
+        let size = fs::metadata(&new).map_err(|e| io_error("stat", &new, &e))?;
+        // An open file outlives its name, so freeing its blocks does not happen under the lock.
+        let _old = File::open(&own);
+        let mut state = self.state();
+        fs::rename(&new, &own).map_err(|e| io_error("rename", &new, &e))?;
+        state.sizes.insert(segment, size.len());
+        state.open.remove(&segment);
+        state.has_new_names = true;
+        Ok(())
+    }
+
+    pub(crate) fn abandon(&self, segment: u64) -> Result<()> {
+        remove_file(&self.unfinished(segment))
+    }
+
+    fn unfinished(&self, segment: u64) -> PathBuf {
+        self.file(segment).with_extension(UNFINISHED)
+    }
+}
+
+impl SegmentFiles for DiskSegments {
+    fn create(&self, owner: u16) -> Result<u64> {
+        // Random, because a checkpoint brings the segments of another node.
+        let segment = u64::from(owner) << 48 | rand::random::<u64>() >> 16;
+        let path = self.file(segment);
+        let written =
+            File::create_new(&path).and_then(|mut f| f.write_all(&[MAGIC, [0; 8]].concat()));
+        written.map_err(|error| io_error("create", &path, &error))?;
+        let mut state = self.state();
+        state.sizes.insert(segment, HEADER_BYTES);
+        state.has_new_names = true;
+        Ok(segment)
+    }
+
+    fn append(&self, segment: u64, pieces: &[Bytes]) -> Result<Vec<Extent>> {
+        let path = self.file(segment);
+        let write = || -> io::Result<u64> {
+            let mut file = OpenOptions::new().append(true).open(&path)?;
+            let start = file.metadata()?.len();
+            let mut slices: Vec<_> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
+            let mut rest = &mut slices[..];
+            while !rest.is_empty() {
+                let written = file.write_vectored(rest)?;
+                IoSlice::advance_slices(&mut rest, written);
+            }
+            Ok(start)
+        };
+        let mut end = write().map_err(|error| io_error("write", &path, &error))?;
+        let place = |piece: &Bytes| {
+            let (offset, length) = (end, piece.len() as u64);
+            end += length;
+            Extent {
+                segment,
+                offset,
+                length,
+            }
+        };
+        let extents = pieces.iter().map(place).collect();
+        let mut state = self.state();
+        state.sizes.insert(segment, end);
+        state.unsynced.insert(segment);
+        Ok(extents)
+    }
+
+    fn sync(&self) -> Result<()> {
+        let (unsynced, has_new_names) = {
+            let state = &mut *self.state();
+            let names = std::mem::take(&mut state.has_new_names);
+            (std::mem::take(&mut state.unsynced), names)
+        };
+        for path in unsynced.into_iter().map(|segment| self.file(segment)) {
+            let synced = File::open(&path).and_then(|file| file.sync_data());
+            synced.map_err(|error| io_error("sync", &path, &error))?;
+        }
+        match has_new_names {
+            true => sync_dir(&self.dir),
+            false => Ok(()),
+        }
+    }
+
+    fn read(&self, extent: Extent, out: &mut Vec<u8>) -> Result<()> {
+        let read = (self.reader(extent.segment)).and_then(|reader| reader.read(extent, out));
+        read.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => damaged(extent.segment, "the file is missing"),
+            ErrorKind::UnexpectedEof => damaged(extent.segment, "a value is missing"),
+            ErrorKind::InvalidData | ErrorKind::InvalidInput => {
+                damaged(extent.segment, "its header is invalid")
+            }
+            _ => io_error("read", &self.file(extent.segment), &error),
+        })
+    }
+
+    fn sizes(&self) -> Vec<(u64, u64)> {
+        let state = self.state();
+        state.sizes.iter().map(|(id, size)| (*id, *size)).collect()
+    }
+
+    fn remove(&self, segment: u64) -> Result<()> {
+        remove_file(&self.file(segment))?;
+        let mut state = self.state();
+        state.sizes.remove(&segment);
+        state.unsynced.remove(&segment);
+        state.has_new_names = true;
+        let open = state.open.remove(&segment);
+        drop(state);
+        drop(open);
+        Ok(())
+    }
+
+    fn keep_only(&self, segment: u64, extents: Vec<Extent>) -> Result<()> {
+        self.prepare(segment, extents)?;
+        self.replace(segment)?;
+        sync_dir(&self.dir)
+    }
+
+    fn path(&self, segment: u64) -> Option<PathBuf> {
+        Some(self.file(segment))
+    }
+}

@@ -1,0 +1,87 @@
+//! Remembers which buffers of log entries are in segments, by their addresses in memory.
+//!
+//! A value reaches the state store as a slice of its entry, perhaps through a prepared record. Its
+//! address therefore tells where it is on the disk, and no layer in between needs to know. The
+//! table holds each buffer, so that no other data can take its address.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+
+use super::Extent;
+
+/// Beyond this the oldest buffers are forgotten. Their values are then written a second time.
+const BYTES_MAX: usize = 128 << 20;
+
+/// See the module's documentation. A node has one.
+#[derive(Default)]
+pub struct Placed(Mutex<Buffers>);
+
+#[derive(Default)]
+struct Buffers {
+    by_address: BTreeMap<usize, Buffer>,
+    /// Oldest first.
+    addresses: VecDeque<usize>,
+    bytes: usize,
+}
+
+struct Buffer {
+    bytes: Bytes,
+    extent: Extent,
+    file: Arc<Path>,
+}
+
+impl Placed {
+    fn buffers(&self) -> MutexGuard<'_, Buffers> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `bytes` are durable at `extent` of `file`.
+    pub(super) fn insert(&self, bytes: &Bytes, extent: Extent, file: PathBuf) {
+        // A buffer that only this table holds will not be asked for.
+        self.forget(|buffer| buffer.bytes.is_unique());
+        let (buffers, address) = (&mut *self.buffers(), bytes.as_ptr().addr());
+        let buffer = Buffer {
+            bytes: bytes.clone(),
+            extent,
+            file: file.into(),
+        };
+        match buffers.by_address.insert(address, buffer) {
+            Some(before) => buffers.bytes -= before.bytes.len(),
+            None => buffers.addresses.push_back(address),
+        }
+        buffers.bytes += bytes.len();
+        while buffers.bytes > BYTES_MAX
+            && let Some(oldest) = buffers.addresses.pop_front()
+        {
+            let gone = buffers.by_address.remove(&oldest);
+            buffers.bytes -= gone.map_or(0, |buffer| buffer.bytes.len());
+        }
+    }
+
+    pub(super) fn forget_segment(&self, segment: u64) {
+        self.forget(|buffer| buffer.extent.segment == segment);
+    }
+
+    fn forget(&self, is_gone: impl Fn(&Buffer) -> bool) {
+        let Buffers {
+            by_address,
+            addresses,
+            bytes,
+        } = &mut *self.buffers();
+        by_address.retain(|_, buffer| !is_gone(buffer));
+        addresses.retain(|address| by_address.contains_key(address));
+        *bytes = by_address.values().map(|buffer| buffer.bytes.len()).sum();
+    }
+
+    /// Where `value` is, if it is a slice of such a buffer.
+    pub(crate) fn find(&self, value: &[u8]) -> Option<(Extent, Arc<Path>)> {
+        let (buffers, address) = (self.buffers(), value.as_ptr().addr());
+        let (start, buffer) = buffers.by_address.range(..=address).next_back()?;
+        let skipped = address - start;
+        let extent = buffer.extent.part(skipped as u64, value.len() as u64);
+        (skipped + value.len() <= buffer.bytes.len()).then(|| (extent, Arc::clone(&buffer.file)))
+    }
+}

@@ -1,0 +1,2 @@
+-- The named snapshots, newest first.
+SELECT name, stamp FROM dbos.snapshots ORDER BY stamp DESC

@@ -1,0 +1,185 @@
+//! The bytes that a node reads and writes for a file, by its metrics and the counters of its process.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::FileExt;
+
+use testkit::wait_until;
+
+use crate::harness::{FileSystem, assert_same, can_mount, pattern, read};
+
+const SIZE: usize = 64 << 20;
+/// From the SQL port of a local cluster's node.
+const METRICS_PORT_OFFSET: u16 = 150;
+
+/// Under memory durability the log holds a copy of each value.
+fn durable() -> Option<FileSystem> {
+    can_mount().then(|| FileSystem::with_flags(&["--nodes", "1", "--durability", "fsync"]))
+}
+
+/// The bytes that the node reads and writes during `work`, divided by `count`.
+fn cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> (f64, f64) {
+    let pid = &system.status().unwrap()["nodes"][0]["pid"];
+    let counter = |name: &str| -> f64 {
+        let io = read(format!("/proc/{pid}/io"));
+        let value = io.lines().find_map(|line| line.strip_prefix(name));
+        value.unwrap().parse().unwrap()
+    };
+    let both = || ["rchar: ", "wchar: "].map(counter);
+    let before = both();
+    work();
+    let [read, written] = [0, 1].map(|n| (both()[n] - before[n]) / count as f64);
+    (read, written)
+}
+
+/// With the capture of `dbos up`.
+fn captured() -> Option<FileSystem> {
+    let system = durable()?;
+    for (table, options) in [
+        ("directory", "'write_data'"),
+        ("localized_file", "'reads', dbos.provenance_omit = 'data'"),
+        ("parallel_file", "'reads', dbos.provenance_omit = 'data'"),
+    ] {
+        system.sql(&format!(
+            "ALTER TABLE {table} SET (dbos.provenance = {options})"
+        ));
+    }
+    Some(system)
+}
+
+/// The bytes that the node logs and the syncs of its log during `work`, divided by `count`.
+fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 2] {
+    let url = system.cluster.url(1);
+    let port = url.rsplit(':').next().unwrap().split('/').next().unwrap();
+    let port = port.parse::<u16>().unwrap() + METRICS_PORT_OFFSET;
+    let both = || {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        stream.write_all(request).unwrap();
+        let mut text = String::new();
+        stream.read_to_string(&mut text).unwrap();
+        [
+            "dbos_log_written_bytes_total",
+            "raft_engine_sync_log_duration_seconds_count",
+        ]
+        .map(|name| {
+            let line = text.lines().find(|line| line.starts_with(name)).unwrap();
+            line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()
+        })
+    };
+    let before = both();
+    work();
+    let after = both();
+    [0, 1].map(|n| (after[n] - before[n]) / count as f64)
+}
+
+#[test]
+fn small_synced_writes_log_little_more_than_their_size() {
+    let Some(system) = captured() else {
+        return;
+    };
+    let mount = system.mount();
+    let mut log = File::create(mount.join("log")).unwrap();
+    let [bytes, syncs] = log_cost(&system, 600, || {
+        for line in pattern(60_000).chunks(100) {
+            log.write_all(line).unwrap();
+            log.sync_all().unwrap();
+        }
+    });
+    assert!(
+        bytes <= 1_000.0 && syncs < 1.2,
+        "{bytes} bytes, {syncs} syncs"
+    );
+
+    let mut content = pattern(16 << 20);
+    fs::write(mount.join("f"), &content).unwrap();
+    let file = File::options().write(true).open(mount.join("f")).unwrap();
+    let [bytes, syncs] = log_cost(&system, 200, || {
+        for offset in (0..200).map(|n| n * 19 * 4096) {
+            content[offset..offset + 4096].fill(255);
+            file.write_all_at(&[255; 4096], offset as u64).unwrap();
+            file.sync_all().unwrap();
+        }
+    });
+    // A resolution gets a sync of its own if a busy machine delays the next write.
+    assert!(
+        bytes <= 6_000.0 && syncs < 2.0,
+        "{bytes} bytes, {syncs} syncs"
+    );
+    drop(file);
+    assert_same(&fs::read(mount.join("f")).unwrap(), &content);
+    system.check();
+}
+
+#[test]
+fn deleting_a_large_file_does_not_read_it() {
+    let Some(system) = captured() else {
+        return;
+    };
+    system.put("/f", &pattern(SIZE));
+    fs::write(system.mount().join("g"), pattern(SIZE)).unwrap();
+    // The restart leaves no block in memory.
+    system.cluster.dbos(&["cluster", "down"]).unwrap();
+    system.cluster.dbos(&["cluster", "up"]).unwrap();
+    let mount = system.mount();
+    let (read, _) = cost(&system, 2 * SIZE, || {
+        fs::remove_file(mount.join("f")).unwrap();
+        fs::remove_file(mount.join("g")).unwrap();
+        let rows = "SELECT count(*) FROM directory";
+        wait_until("the files are collected", || system.sql(rows) == ["0"]);
+    });
+    assert!(read < 0.01, "{read}");
+}
+
+#[test]
+fn a_large_file_is_written_once_and_restored_in_one_pass() {
+    let Some(system) = durable() else {
+        return;
+    };
+    let (mount, content) = (system.mount(), pattern(SIZE));
+    let (_, written) = cost(&system, SIZE, || {
+        fs::write(mount.join("f"), &content).unwrap()
+    });
+    assert!((1.0..1.15).contains(&written), "{written}");
+    system.cluster.dbos(&["snapshot", "create", "s"]).unwrap();
+
+    let file = File::options().write(true).open(mount.join("f")).unwrap();
+    let (_, written) = cost(&system, 200, || {
+        for n in 0..200 {
+            file.write_all_at(&[255; 4096], n * 77 * 4096).unwrap();
+            file.sync_all().unwrap();
+        }
+    });
+    assert!(written < 16_000.0, "{written}");
+    drop(file);
+
+    let (_, written) = cost(&system, SIZE, || {
+        fs::remove_file(mount.join("f")).unwrap();
+        let rows = "SELECT count(*) FROM directory";
+        wait_until("the file is collected", || system.sql(rows) == ["0"]);
+    });
+    assert!(written < 0.05, "{written}");
+    let (read, _) = cost(&system, SIZE, || {
+        drop(system.run(&["restore", "/f", "--to", "s"]))
+    });
+    assert!(read < 2.0, "{read}");
+    assert_same(&fs::read(mount.join("f")).unwrap(), &content);
+}
+
+#[test]
+fn a_synced_append_does_not_write_its_block_again() {
+    let Some(system) = durable() else {
+        return;
+    };
+    let mount = system.mount();
+    let mut file = File::create(mount.join("log")).unwrap();
+    let (_, written) = cost(&system, 600, || {
+        for line in pattern(60_000).chunks(100) {
+            file.write_all(line).unwrap();
+            file.sync_all().unwrap();
+        }
+    });
+    assert!(written < 4_000.0, "{written}");
+    assert_same(&fs::read(mount.join("log")).unwrap(), &pattern(60_000));
+}

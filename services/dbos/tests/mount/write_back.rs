@@ -1,0 +1,170 @@
+//! `--write-back`: other clients see the new files at once, and an fsync makes them durable.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::thread::sleep;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::Signal;
+
+use crate::harness::{FileSystem, Mount, Transaction, assert_errno, names, read};
+use crate::tree;
+
+fn mount(system: &FileSystem) -> Mount {
+    system.mount_with(&["--write-back"])
+}
+
+#[test]
+fn a_tree_is_stored_as_its_programs_have_seen_it() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    tree::create(&own.join("t"));
+    let seen = tree::describe(&own.join("t"));
+    assert_eq!(tree::describe(&system.mount().join("t")), seen);
+    system.check();
+}
+
+#[test]
+fn every_kind_of_reader_sees_a_file_that_was_just_closed() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let (own, other) = (mount(&system), system.mount());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = runtime.block_on(testkit::sql::connect(&system.cluster.url(1)));
+    let home = &system.sql("SELECT home FROM fs_user")[0];
+    let in_partition = format!("directory WHERE home = {home} AND");
+    let readers = [
+        ("", in_partition.as_str(), ""),
+        ("", "fs.files WHERE", ""),
+        (
+            "BEGIN ISOLATION LEVEL READ COMMITTED;",
+            &in_partition,
+            "; COMMIT",
+        ),
+        (
+            "BEGIN ISOLATION LEVEL SERIALIZABLE;",
+            &in_partition,
+            "; COMMIT",
+        ),
+    ];
+    for round in 0..10 {
+        for (kind, (begin, rows, end)) in readers.iter().enumerate() {
+            let directory = format!("{round}-{kind}");
+            fs::create_dir(own.join(&directory)).unwrap();
+            fs::write(own.join(&directory).join("f"), "new").unwrap();
+            // It divides by zero if the row is missing.
+            let check = format!(
+                "{begin} SELECT 1 / count(*) FROM {rows} parent = '/{directory}' AND size = 3 {end}"
+            );
+            runtime
+                .block_on(client.batch_execute(&check))
+                .expect(&check);
+        }
+    }
+    for round in 0..10 {
+        let directory = format!("0-0/{round}");
+        fs::create_dir(own.join(&directory)).unwrap();
+        fs::write(own.join(&directory).join("f"), &directory).unwrap();
+        assert_eq!(read(other.join(&directory).join("f")), directory);
+    }
+    system.check();
+}
+
+#[test]
+fn a_killed_mount_keeps_what_was_synced_and_a_prefix_of_the_rest() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    fs::create_dir(own.join("d")).unwrap();
+    let path = |n: usize| own.join(format!("d/{n:04}"));
+    (0..300).for_each(|n| fs::write(path(n), n.to_string()).unwrap());
+    File::open(path(299)).unwrap().sync_all().unwrap();
+    (300..330).for_each(|n| fs::write(path(n), n.to_string()).unwrap());
+    own.signal(Signal::KILL);
+
+    let other = system.mount();
+    let kept = names(other.join("d"));
+    assert!(kept.len() >= 300, "{}", kept.len());
+    for (n, name) in kept.iter().enumerate() {
+        assert_eq!(*name, format!("{n:04}"));
+        let content = read(other.join("d").join(name));
+        let may_be_empty = n >= 300 && n + 1 == kept.len();
+        assert!(
+            content == n.to_string() || may_be_empty && content.is_empty(),
+            "{name}: {content}"
+        );
+    }
+    system.check();
+}
+
+#[test]
+fn a_paused_mount_loses_no_file_to_a_name_that_was_taken_meanwhile() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    let directory = File::open(own.root()).unwrap();
+    assert!(names(own.root()).is_empty());
+    // The batch waits for this lock until the mount's leases have ended.
+    let holder = "SELECT 1 FROM fs.root FOR SHARE";
+    let locking = Transaction::begin(&system, holder);
+    fs::write(own.join("f"), "first").unwrap();
+    own.signal(Signal::STOP);
+    sleep(Duration::from_millis(1500));
+    system.sql(
+        "INSERT INTO directory (home, user_name, parent, name, kind, file_id) \
+         SELECT home, user_name, '/', 'f', 1, 77 FROM fs_user",
+    );
+    locking.commit();
+    own.signal(Signal::CONT);
+
+    assert_errno(directory.sync_all(), Errno::IO);
+    directory.sync_all().unwrap();
+    let found = names(own.root());
+    assert!(
+        found.len() == 2 && found[1].starts_with("f.conflict-"),
+        "{found:?}"
+    );
+    assert_eq!(
+        [&found[0], &found[1]].map(|name| read(own.join(name))),
+        ["", "first"]
+    );
+    system.check();
+}
+
+#[test]
+fn a_transaction_that_has_locked_the_tree_holds_up_no_batch() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    fs::create_dir(own.join("d")).unwrap();
+    File::open(own.root()).unwrap().sync_all().unwrap();
+    let locking = Transaction::begin(&system, "SELECT fs.lock_tree(home, user_name) FROM fs_user");
+    fs::write(own.join("d/f"), "precious").unwrap();
+    assert_eq!(
+        system.sql("SELECT size FROM directory WHERE name = 'f'"),
+        ["8"]
+    );
+    locking.commit();
+    system.check();
+}
+
+#[test]
+fn a_quota_still_refuses_the_write_itself() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let own = mount(&system);
+    fs::write(own.join("small"), "fits").unwrap();
+    system.sql("SELECT fs.set_quota(home, user_name, 10000) FROM fs_user");
+    let mut file = File::create(own.join("large")).unwrap();
+    assert_errno(file.write_all(&[1; 20_000]), Errno::DQUOT);
+    assert_eq!(read(own.join("small")), "fits");
+    system.check();
+}
