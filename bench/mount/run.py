@@ -12,7 +12,7 @@ and no mount outlives it.
 
 import argparse
 import json
-import os
+import shutil
 import statistics
 import sys
 import tempfile
@@ -20,21 +20,15 @@ from collections import defaultdict
 from pathlib import Path
 
 import workloads
-from systems import MOOSEFS_ADDRESS, SYSTEMS, BenchError, Programs, System, run
+from harness import Missing, add_paths, isolate, positive, require, start
+from systems import MOOSEFS_ADDRESS, SYSTEMS, Programs, System, run
 
-ROWS = ("small", "unpack", "sequential", "cached", "directory")
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parents[2] / "target"))
+ROWS = ("small", "unpack", "git", "sequential", "cached", "directory")
 # The directory row runs two servers at once.
 PORTS = (5440, 5460)
 
 # The rates of each round, by measure and then by system.
 Samples = dict[str, dict[str, list[float]]]
-
-
-def positive(text: str) -> int:
-    if not text.isdecimal() or int(text) == 0:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
-    return int(text)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -51,20 +45,14 @@ def parse_arguments() -> argparse.Namespace:
     for name, default, text in (
         ("--pairs", 5, "rounds"),
         ("--files", 2000, "files for each operation of the small, cached and directory rows"),
-        ("--tree-files", 5000, "files in the unpacked tree"),
+        ("--tree-files", 5000, "files in the tree of the unpack and git rows"),
         ("--mib", 1024, "size of the sequential row's file"),
         ("--cached-mib", 64, "size of the cached row's large file"),
         ("--entries", 1_000_000, "entries of the larger directory; the smaller has a tenth"),
     ):
         parser.add_argument(name, type=positive, default=default, help=f"{text} [{default:,}]")
-    for name, path, text in (
-        ("--dbos", TARGET / "release/dbos", "the binary"),
-        ("--peers", TARGET / "mount-tools", "the folder that mount-tools.sh has filled"),
-        ("--scratch", Path("/var/tmp"), "a folder on the disk to measure"),
-    ):
-        parser.add_argument(name, type=Path, default=path, help=f"{text} [{path}]")
+    add_paths(parser)
     parser.add_argument("--json", action="store_true", help="print every sample as JSON")
-    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.entries < 10:
         parser.error("--entries must be at least 10")
@@ -85,15 +73,12 @@ class Series:
     def installed(self) -> list[str]:
         names = []
         for name in dict.fromkeys(self.arguments.systems or SYSTEMS):
-            missing = [need for need in SYSTEMS[name].needs if not self.programs.find(need)]
-            if not missing:
-                names.append(name)
-            elif self.arguments.systems:
-                raise BenchError(
-                    f"{name} needs {missing[0]}: run scripts/build/mount-tools.sh peers"
-                )
+            if self.arguments.systems:
+                require(self.programs, name, SYSTEMS[name])
+            if lack := SYSTEMS[name].lacks(self.programs):
+                print(f"{name} is left out: it needs {lack}", file=sys.stderr)
             else:
-                print(f"{name} is not installed", file=sys.stderr)
+                names.append(name)
         return names
 
     def system(self, name: str, port: int) -> System:
@@ -107,8 +92,12 @@ class Series:
 
     def compare_systems(self, names: list[str]) -> None:
         arguments, archive = self.arguments, self.scratch / "tree.tar"
-        if "unpack" in arguments.rows:
+        has_tree = not {"unpack", "git"}.isdisjoint(arguments.rows)
+        if has_tree:
             workloads.write_source_archive(archive, arguments.tree_files)
+        repository = self.scratch / "repository"
+        if "git" in arguments.rows:
+            workloads.commit_archive(archive, repository)
         for turn in range(arguments.pairs):
             print(f"round {turn + 1} of {arguments.pairs}", file=sys.stderr)
             for name in reversed(names) if turn % 2 else names:
@@ -117,8 +106,10 @@ class Series:
                     self.fdatasync_us.append(workloads.fdatasync_us(self.scratch))
                     if "small" in arguments.rows:
                         rates |= workloads.small_files(system, arguments.files)
-                    if "unpack" in arguments.rows:
+                    if has_tree:
                         rates |= workloads.unpack(system, archive, arguments.tree_files)
+                    if "git" in arguments.rows:
+                        rates |= workloads.git_status(system, repository, arguments.tree_files)
                     if "cached" in arguments.rows:
                         rates |= workloads.cached(system, arguments.files, arguments.cached_mib)
                     if "sequential" in arguments.rows:
@@ -182,12 +173,9 @@ def report(series: Series) -> None:
 
 def main() -> None:
     arguments = parse_arguments()
-    if os.geteuid() != 0:
-        raise BenchError("the benchmark creates namespaces: run it as root")
-    if not arguments.isolated:
-        namespaces = ["--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv, "--isolated"])
-    run("ip", "link", "set", "lo", "up")
+    isolate(arguments)
+    if "git" in arguments.rows and not shutil.which("git"):
+        raise Missing("the row git needs git")
     run("ip", "address", "add", f"{MOOSEFS_ADDRESS}/32", "dev", "lo")
     with tempfile.TemporaryDirectory(prefix="mount-bench-", dir=arguments.scratch) as scratch:
         series = Series(arguments, Path(scratch).resolve())
@@ -196,9 +184,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except (BenchError, OSError) as error:
-        sys.exit(f"mount-bench: {error}")
-    except KeyboardInterrupt:
-        sys.exit(130)
+    start(main)

@@ -1,14 +1,14 @@
 """Starts, mounts and stops the file systems that the benchmark compares.
 
-Each one has one server and one copy of the data. The caller provides a private network namespace,
-so the ports are free and no server can reach another host.
+Each one has one server and one copy of the data, unless its class says otherwise. The caller
+provides a private network namespace, so the ports are free and no server can reach another machine.
 """
 
 import os
 import shutil
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
@@ -45,13 +45,35 @@ class Programs:
         return shutil.which(name, path=os.pathsep.join(path))
 
 
+@dataclass(frozen=True)
+class Host:
+    """A network namespace. `enter` goes before a command that runs in it."""
+
+    address: str
+    enter: tuple[str, ...] = ()
+
+
+HERE = Host(MOOSEFS_ADDRESS)
+
+
 class System:
     """A file system in a new folder. As a context manager, it runs and is mounted at `root`."""
 
     needs: tuple[str, ...] = ()
 
-    def __init__(self, programs: Programs, folder: Path, port: int) -> None:
+    @classmethod
+    def lacks(cls, programs: Programs) -> str | None:
+        """What the system needs and this machine does not have."""
+        for need in cls.needs:
+            if not programs.find(need):
+                return f"{need}: run scripts/build/mount-tools.sh peers"
+        return None if os.path.exists("/dev/fuse") else "/dev/fuse"
+
+    def __init__(
+        self, programs: Programs, folder: Path, port: int, hosts: Sequence[Host] = (HERE,)
+    ) -> None:
         self.programs = programs
+        self.hosts = hosts
         self.folder = folder
         self.port = port
         self.root = folder / "mount"
@@ -93,10 +115,10 @@ class System:
         """The command of a client that stays in the foreground."""
         raise NotImplementedError
 
-    def spawn(self, program: Word, *args: Word) -> subprocess.Popen[bytes]:
+    def spawn(self, program: Word, *args: Word, host: Host = HERE) -> subprocess.Popen[bytes]:
         with self.log.open("ab") as log:
             return subprocess.Popen(
-                [self.programs.find(str(program)) or program, *args],
+                [*host.enter, self.programs.find(str(program)) or program, *args],
                 cwd=self.folder,
                 env=self.env,
                 stdin=subprocess.DEVNULL,
@@ -113,8 +135,9 @@ class System:
                 raise BenchError(f"{type(self).__name__}: gave up waiting for {what}:\n{log}")
             time.sleep(0.05)
 
-    def wait_for_port(self, port: int) -> None:
-        self.wait_for(f"port {port}", lambda: bool(run("ss", "-Hltn", f"sport = :{port}")))
+    def wait_for_port(self, port: int, host: Host = HERE) -> None:
+        listeners = [*host.enter, "ss", "-Hltn", f"sport = :{port}"]
+        self.wait_for(f"port {port}", lambda: bool(run(*listeners)))
 
     def mount(self) -> None:
         self.client = self.spawn(*self.mount_command())
@@ -164,6 +187,10 @@ def evict(path: Path) -> None:
 class Local(System):
     """The file system that holds the other systems' data. It keeps its cached metadata."""
 
+    @classmethod
+    def lacks(cls, programs: Programs) -> str | None:
+        return None
+
     def mount(self) -> None:
         pass
 
@@ -201,58 +228,93 @@ class Dbos(System):
         )
 
 
+class DbosWriteBack(Dbos):
+    """The same node. The mount commits in batches, so only fsync makes a change durable."""
+
+    @classmethod
+    def lacks(cls, programs: Programs) -> str | None:
+        if "--write-back" not in run(programs.dbos, "fs", "mount", "--help"):
+            return "a dbos that has `fs mount --write-back`"
+        return super().lacks(programs)
+
+    def mount_command(self) -> list[Word]:
+        return [*super().mount_command(), "--write-back"]
+
+
+class DbosUp(Dbos):
+    """The default `dbos up`: three nodes, three replicas, workers and capture of provenance."""
+
+    def start(self) -> None:
+        self.env["XDG_DATA_HOME"] = str(self.data)
+        self.dbos("up", "--port", str(self.port))
+
+
 class MooseFs(System):
-    """The master syncs each change, and the chunk server syncs a chunk when it closes it."""
+    """The master syncs each change, and a chunk server syncs a chunk when it closes it.
+
+    Each host has a chunk server, and the first also has the master.
+    """
 
     needs = ("mfsmaster", "mfschunkserver", "mfsmount", "mfssetgoal")
     synced = True
+    mount_options = "mfsnice=0,mfsallowoomkiller,mfsentrycacheto=1"
 
-    def serve(self, program: str, **settings: object) -> None:
-        state = self.data / program
-        state.mkdir(exist_ok=True)
+    def serve(self, host: Host, program: str, state: Path, **settings: object) -> None:
         # By default the servers raise their priority above that of the benchmark.
         settings.update(WORKING_USER="root", WORKING_GROUP="root", NICE_LEVEL=0)
         settings.update(DISABLE_OOM_KILLER=0, DATA_PATH=state)
-        config = self.folder / f"{program}.cfg"
+        config = state / f"{program}.cfg"
         config.write_text("".join(f"{name} = {value}\n" for name, value in settings.items()))
-        self.servers.append(self.spawn(program, "-f", "-c", config))
+        self.servers.append(self.spawn(program, "-f", "-c", config, host=host))
 
     def start(self) -> None:
         self.env["LD_LIBRARY_PATH"] = os.pathsep.join(
             map(str, self.programs.peers.glob("moosefs/usr/lib/*-linux-gnu"))
         )
-        exports, disks = self.folder / "exports.cfg", self.folder / "disks.cfg"
-        exports.write_text("* / rw,alldirs,admin,maproot=0:0\n")
-        disks.write_text(f"{self.data / 'chunks'}\n")
-        (self.data / "chunks").mkdir()
-        (self.data / "mfsmaster").mkdir()
-        (self.data / "mfsmaster/metadata.mfs").write_text("MFSM NEW")
+        master = self.data / "master"
+        master.mkdir()
+        (master / "metadata.mfs").write_text("MFSM NEW")
+        (master / "exports.cfg").write_text("* / rw,alldirs,admin,maproot=0:0\n")
         self.serve(
+            self.hosts[0],
             "mfsmaster",
-            EXPORTS_FILENAME=exports,
+            master,
+            EXPORTS_FILENAME=master / "exports.cfg",
             CHANGELOG_SAVE_MODE=2 if self.synced else 0,
             MATOCL_LISTEN_PORT=self.port,
             MATOCS_LISTEN_PORT=self.port + 1,
             MATOML_LISTEN_PORT=self.port + 2,
         )
-        self.wait_for_port(self.port)
+        self.wait_for_port(self.port, self.hosts[0])
+        for host in self.hosts:
+            self.start_chunk_server(host)
+
+    def start_chunk_server(self, host: Host) -> None:
+        state = self.data / host.address
+        (state / "chunks").mkdir(parents=True)
+        (state / "disks.cfg").write_text(f"{state / 'chunks'}\n")
         self.serve(
+            host,
             "mfschunkserver",
-            HDD_CONF_FILENAME=disks,
+            state,
+            HDD_CONF_FILENAME=state / "disks.cfg",
             HDD_FSYNC_BEFORE_CLOSE=int(self.synced),
-            MASTER_HOST=MOOSEFS_ADDRESS,
+            MASTER_HOST=self.hosts[0].address,
             MASTER_PORT=self.port + 1,
             CSSERV_LISTEN_PORT=self.port + 3,
         )
 
     def mount_command(self) -> list[Word]:
-        master = ["-H", MOOSEFS_ADDRESS, "-P", str(self.port)]
-        options = "mfsnice=0,mfsallowoomkiller,mfsentrycacheto=1"
-        return ["mfsmount", "-f", *master, "-o", options, self.root]
+        master = ["-H", self.hosts[0].address, "-P", str(self.port)]
+        return ["mfsmount", "-f", *master, "-o", self.mount_options, self.root]
+
+    def has_chunk_servers(self) -> bool:
+        registered = self.log.read_bytes().count(b"chunkserver register end")
+        return registered >= len(self.hosts) and os.statvfs(self.root).f_bavail > 0
 
     def warm_up(self) -> None:
         run(self.programs.find("mfssetgoal") or "mfssetgoal", "1", self.root)
-        self.wait_for("the chunk server", lambda: os.statvfs(self.root).f_bavail > 0)
+        self.wait_for("the chunk servers", self.has_chunk_servers)
         super().warm_up()
 
 
@@ -289,6 +351,8 @@ class SeaweedFs(System):
 
 SYSTEMS: dict[str, type[System]] = {
     "dbos": Dbos,
+    "dbos-write-back": DbosWriteBack,
+    "dbos-up": DbosUp,
     "moosefs": MooseFs,
     "moosefs-unsynced": MooseFsUnsynced,
     "seaweedfs": SeaweedFs,

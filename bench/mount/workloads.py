@@ -3,6 +3,7 @@
 import io
 import os
 import random
+import shutil
 import statistics
 import sys
 import tarfile
@@ -102,6 +103,34 @@ def unpack(system: System, archive: Path, count: int) -> Rates:
     return {"unpack, files/s": count / seconds}
 
 
+def git(tree: Path, *args: str) -> str:
+    """Runs git without the configuration of the user or the machine."""
+    env = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+    return run("git", "-C", tree, *args, env=env)
+
+
+def commit_archive(archive: Path, tree: Path) -> None:
+    """Unpacks the archive into a new repository on the local disk, whose objects form one pack."""
+    tree.mkdir()
+    run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", tree)
+    git(tree, "init", "--quiet", "--template=")
+    git(tree, "-c", "core.bigFileThreshold=0", "-c", "pack.compression=0", "add", ".")
+    git(tree, "-c", "user.name=bench", "-c", "user.email=bench@example.org", "commit", "-qm", "Add")
+
+
+def git_status(system: System, repository: Path, count: int) -> Rates:
+    """Runs `git status` in the unpacked tree. The first run fills the index and is not measured."""
+    tree = system.root / "tree"
+    shutil.copytree(repository / ".git", tree / ".git", copy_function=shutil.copyfile)
+
+    def status(_: str) -> None:
+        if changes := git(tree, "status", "--porcelain"):
+            raise BenchError(f"git sees changes in {tree}: {changes[:200]}")
+
+    rates = [count * rate(status, [""]) for _ in range(1 + CACHED_PASSES)]
+    return {"git status, files/s": statistics.median(rates[1:])}
+
+
 def write_large(path: Path, mib: int) -> float:
     """Writes and syncs incompressible data. Returns MiB/s."""
     # Each block starts at another offset, so no two blocks are equal.
@@ -136,15 +165,17 @@ def sequential(system: System, mib: int) -> Rates:
 
 
 def cached(system: System, count: int, mib: int) -> Rates:
-    """Reads files again, each time through a new descriptor. The first pass is not measured."""
+    """Stats files again, and reads them through new descriptors. A first pass is not measured."""
     paths = new_paths(system.root / "cached", count)
     large = system.root / "cached-large"
     for path in paths:
         create(path, SMALL_FILE)
     write_large(large, mib)
+    stat_rates = [rate(os.stat, paths) for _ in range(1 + CACHED_PASSES)]
     small_rates = [rate(read_small, paths) for _ in range(1 + CACHED_PASSES)]
     large_rates = [read_large(large, mib) for _ in range(1 + CACHED_PASSES)]
     return {
+        "cached stat, files/s": statistics.median(stat_rates[1:]),
         "cached read of 4 KiB, files/s": statistics.median(small_rates[1:]),
         "cached read, MiB/s": statistics.median(large_rates[1:]),
     }

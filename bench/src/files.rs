@@ -33,6 +33,8 @@ pub(crate) const AGGREGATE_MIN: u64 = 20_000;
 pub const RETAINED: &str = "dbos-bench-retained";
 /// Blocks of the mixes' operations.
 pub const MIX: usize = 20;
+/// Parallel files that are made at once.
+const FILL_STREAMS: usize = 4;
 /// Bytes written at once while files are made.
 const FILL_BYTES: usize = 256 << 10;
 
@@ -448,19 +450,24 @@ fn check_size(data: &[u8], size: usize) -> anyhow::Result<()> {
 }
 
 /// Parallel files of a fixed length that operations go through from end to end, again and again.
+/// The files are dealt to the users in turn.
 async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Operation> {
     let layout = run.layout;
-    let tree = run.tree(0);
-    // A retained layout may have some of the files already.
-    for stream in u32::try_from(run.count().await?)?..in_flight {
-        let path = format!("/{stream}");
+    let fill = async |stream: u32| {
+        let (tree, path) = (run.tree(stream.into()), format!("/{stream}"));
         tree.create(&path, Kind::Parallel, None).await?;
         let bytes = layout.block * layout.blocks as usize;
-        write_all(&tree, &path, bytes, layout.request_bytes()).await?;
-    }
-    let free: Vec<(u32, u64)> = (0..in_flight).map(|stream| (stream, 0)).collect();
+        write_all(&tree, &path, bytes, layout.request_bytes()).await
+    };
+    // A retained layout may have some of the files already.
+    let missing = u32::try_from(run.count().await?)?..in_flight;
+    stream::iter(missing.map(anyhow::Ok))
+        .try_for_each_concurrent(FILL_STREAMS, &fill)
+        .await?;
+    let free = (0..in_flight).map(|stream| (stream, layout.first_block()));
+    let free: Vec<(u32, u64)> = free.collect();
     let step = async move |n, (stream, block): &mut (u32, u64)| {
-        let path = format!("/{stream}");
+        let (tree, path) = (run.tree((*stream).into()), format!("/{stream}"));
         let at = (*block as usize * layout.block) as i64;
         *block = (*block + layout.request) % layout.blocks;
         let bytes = layout.request_bytes();

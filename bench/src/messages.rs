@@ -137,7 +137,7 @@ pub(crate) trait Post {
     }
 }
 
-/// Rows: a batch is one transaction and one call.
+/// Rows: a batch is one transaction and one call. On a cluster it is packed into one row.
 struct SqlPost {
     messages: Messages,
     data: Vec<u8>,
@@ -156,7 +156,7 @@ impl Post for SqlPost {
         let mut left = count;
         while left > 0 {
             let batch = vec![self.data.as_slice(); left.min(BATCH_MAX)];
-            self.messages.send_batch(to, from, &batch).await?;
+            self.messages.send_packed(to, from, &batch).await?;
             left -= batch.len();
         }
         Ok(())

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use procfs::process::{Process, Task, all_processes};
+use procfs::process::{Process, Task, all_processes_with_root};
 use procfs::{CurrentSI, KernelStats};
 use serde::{Deserialize, Serialize};
 
 /// Threads with less of the time than this are left out.
 const SHARE_MIN: f64 = 0.01;
+const PROCESSES: &str = "/proc";
 
 /// Of all threads of the machine, the kernel's included. Those that ended meanwhile are told by process, without their waits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -93,17 +95,18 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// On a thread of its own: a look takes some milliseconds.
-    pub fn start(warm_up: Duration, duration: Duration) -> Self {
+    /// On a thread of its own: a look takes some milliseconds. `processes` replaces /proc.
+    pub fn start(processes: Option<PathBuf>, warm_up: Duration, duration: Duration) -> Self {
+        let processes = processes.unwrap_or_else(|| PROCESSES.into());
         let (stop, stopped) = channel();
         let thread = std::thread::spawn(move || {
             if stopped.recv_timeout(warm_up) != Err(RecvTimeoutError::Timeout) {
                 return None;
             }
-            let (before, start, clock) = (sample()?, Instant::now(), Ticks::now());
+            let (before, start, clock) = (sample(&processes)?, Instant::now(), Ticks::now());
             let _ = stopped.recv_timeout(duration);
             let (elapsed, stolen) = (start.elapsed(), Ticks::now().stolen_since(clock));
-            let after = sample()?;
+            let after = sample(&processes)?;
             Some(Samples {
                 before,
                 after,
@@ -173,11 +176,11 @@ impl Samples {
 }
 
 /// `None` where the system does not tell.
-fn sample() -> Option<Sample> {
+fn sample(processes: &Path) -> Option<Sample> {
     let own = i32::try_from(std::process::id()).ok()?;
     let mut sample = Sample::new();
     // Processes and threads may end while they are looked at.
-    for process in all_processes().ok()?.flatten() {
+    for process in all_processes_with_root(processes).ok()?.flatten() {
         let Ok(stat) = process.stat() else { continue };
         let name = if process.pid == own {
             "client"
@@ -283,7 +286,7 @@ mod tests {
 
     #[test]
     fn the_time_of_a_busy_thread_is_seen() {
-        let (before, start) = (sample().unwrap(), Instant::now());
+        let (before, start) = (sample(Path::new(PROCESSES)).unwrap(), Instant::now());
         let busy = std::thread::Builder::new().name("busy-7".into());
         let (told, tell) = channel();
         let spin = move || {
@@ -295,7 +298,7 @@ mod tests {
         };
         let busy = busy.spawn(spin).unwrap();
         tell.recv().unwrap();
-        let after = sample().unwrap();
+        let after = sample(Path::new(PROCESSES)).unwrap();
         let elapsed = start.elapsed();
         busy.thread().unpark();
         busy.join().unwrap();
@@ -325,7 +328,7 @@ mod tests {
 
     #[test]
     fn a_run_that_ends_in_its_warm_up_has_nothing_to_say() {
-        let watch = Watch::start(Duration::from_secs(60), Duration::from_secs(60));
+        let watch = Watch::start(None, Duration::from_secs(60), Duration::from_secs(60));
         assert_eq!(watch.end(1), None);
     }
 

@@ -41,8 +41,6 @@ impl Capture {
             }
             Kind::Ipc(_) => {
                 ipc::install(&client).await?;
-                // Only this layout has a row, and so an event, for each message.
-                ipc::Layout::Rows.set(&client).await?;
                 &["mailbox", "message"]
             }
             Kind::Fs { .. } => {

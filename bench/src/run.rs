@@ -292,7 +292,7 @@ pub async fn measure(
     let before = target.fdatasync(load.duration);
     let retries = client.as_ref().map(|client| client.stats().retries);
     let operation = prepared.operation.clone();
-    let watch = Watch::start(load.warm_up, load.duration);
+    let watch = Watch::start(target.processes.clone(), load.warm_up, load.duration);
     let show = |passed: Duration, done| {
         let s = passed.as_secs();
         progress(format!("{in_flight} in flight: {done} done after {s} s"));
@@ -461,7 +461,7 @@ async fn measure_threads(
         load.warm_up = Duration::ZERO;
     }
     let before = target.fdatasync(load.duration);
-    let watch = Watch::start(load.warm_up, load.duration);
+    let watch = Watch::start(target.processes.clone(), load.warm_up, load.duration);
     let measured = load::run_threads(load, std::mem::take(&mut prepared.operations)).await;
     let mut report = report(target, options, &load, &measured);
     report.processors = watch.end(measured.completed);

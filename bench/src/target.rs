@@ -147,6 +147,9 @@ pub struct Target {
     pub durability: Option<String>,
     /// The target and the load generator run on different cores, so an open loop may busy-wait.
     pub has_own_cores: bool,
+    /// The /proc of the target's own process namespace, if it has one. Processor time is then that
+    /// of the processes in it, and not of the whole machine.
+    pub processes: Option<PathBuf>,
     /// A system that is no database.
     pub(crate) peer: Option<Peer>,
     /// Stopped and removed on drop.

@@ -123,6 +123,7 @@ impl Load {
             rate: self.rate,
             duration: self.duration,
         };
+        let _joined = systems.join_network(&self.system)?;
         let target = systems.target(&self.system)?;
         let pinned = target
             .has_own_cores

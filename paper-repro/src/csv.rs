@@ -1,7 +1,7 @@
 //! Records as CSV files, one an experiment.
 
 use anyhow::{Context, bail};
-use bench::Latency;
+use bench::{Latency, Processors, Thread};
 use serde::Deserialize;
 
 use crate::plan::Experiment;
@@ -99,12 +99,15 @@ struct Line {
     misses: Option<u64>,
     miss_p50_us: Option<f64>,
     miss_p99_us: Option<f64>,
+    processors_busy: Option<f64>,
+    processors_stolen: Option<f64>,
+    processors_us_per_operation: String,
     memory_mib: String,
     version: String,
 }
 
-/// The inverse of [`text`]. The records have no CPU use, durations or error texts: a report takes
-/// those from [`crate::run_info`].
+/// The inverse of [`text`]. The records have no wake-ups, waits, durations or error texts: a
+/// report takes those from [`crate::run_info`].
 pub fn records(experiment: &Experiment, text: &str) -> anyhow::Result<Vec<Record>> {
     let mut records: Vec<Record> = Vec::new();
     for line in ::csv::Reader::from_reader(text.as_bytes()).deserialize::<Line>() {
@@ -164,6 +167,31 @@ impl Line {
         })
     }
 
+    fn processors(&self) -> Option<Processors> {
+        let (mut threads, mut name) = (Vec::new(), String::new());
+        for part in self.processors_us_per_operation.split_terminator(", ") {
+            let time = part
+                .rsplit_once(' ')
+                .and_then(|(end, us)| Some((end, us.parse().ok()?)));
+            let Some((end, run_us)) = time else {
+                // The name has a comma.
+                name = format!("{name}{part}, ");
+                continue;
+            };
+            threads.push(Thread {
+                name: std::mem::take(&mut name) + end,
+                run_us,
+                wait_us: 0.0,
+                turns: 0.0,
+            });
+        }
+        Some(Processors {
+            busy: self.processors_busy?,
+            stolen: self.processors_stolen?,
+            threads,
+        })
+    }
+
     fn row(&self) -> anyhow::Result<Row> {
         let timed = |count: Option<u64>, p50_us: Option<f64>, p99_us: Option<f64>| {
             Some(Timed {
@@ -191,7 +219,7 @@ impl Line {
             fdatasync_p99: self
                 .fdatasync_p99_before_us
                 .zip(self.fdatasync_p99_after_us),
-            processors: None,
+            processors: self.processors(),
             cache: (cache != Cache::default()).then_some(cache),
             memory: memory.with_context(|| format!("invalid memory_mib {:?}", self.memory_mib))?,
         })
@@ -201,7 +229,7 @@ impl Line {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::tests::{record, results};
+    use crate::record::tests::{processors, record, results};
     use crate::verify::tests::experiment;
 
     #[test]
@@ -240,6 +268,10 @@ mod tests {
         time_line.rows.push(Row {
             x: 1.5,
             memory: vec![("state files".into(), 2.5), ("rows".into(), 0.0)],
+            processors: Some(processors(&[
+                ("dbos apply", 1.5),
+                ("client, ended threads", 2.0),
+            ])),
             ..Row::default()
         });
         let all = vec![failed, time_line, run(2.0)];

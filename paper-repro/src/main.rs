@@ -85,7 +85,7 @@ struct Args {
     /// Runs of each point [default: 5; smoke: 1]
     #[arg(long)]
     repeats: Option<u32>,
-    /// Start no new run after this many minutes. Run the same command to resume [default: 42 for
+    /// Start no new run after this many minutes. Run the same command to resume [default: 57 for
     /// the whole default report, otherwise no limit]
     #[arg(long)]
     minutes: Option<u64>,
@@ -101,7 +101,8 @@ struct Args {
     /// Do not measure: write the report from the records in the results folder
     #[arg(long)]
     report: bool,
-    /// Do not measure: write the report, and publish it to docs/report and the README
+    /// Do not measure: write the report, and publish it to docs/report and the README. With
+    /// --only, replace only those experiments, and label them with their commit and date
     #[arg(long)]
     publish: bool,
     /// Do not measure: render docs/report and the README's figures from the data in docs/report
@@ -264,6 +265,7 @@ fn written_again(
         .with_context(|| format!("no results in {}: run `make repro` first", out.display()))?;
     let origin: Origin = serde_json::from_str(&text).context("reading origin.json")?;
     let journal = Journal::open(&out.join(JOURNAL))?;
+    let mut due = plan::select(args.scale, false, &args.only)?;
     if args.publish {
         if origin.base.is_some() {
             bail!(
@@ -271,14 +273,19 @@ fn written_again(
                 out.display()
             );
         }
-        let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
-        let mut due = plan::all(args.scale, false);
-        due.retain(|e| e.figure.runs_at(args.scale) || recorded(e.name()));
+        if args.only.is_empty() {
+            let recorded = |name| journal.records.iter().any(|r| r.experiment == name);
+            due = plan::all(args.scale, false);
+            due.retain(|e| e.figure.runs_at(args.scale) || recorded(e.name()));
+        }
         output::check(&due, repeats, &journal.records)?;
     }
     let faults = write(args.scale, repeats, &origin, &journal, out)?;
-    if args.publish {
+    if args.publish && args.only.is_empty() {
         published::publish(out, repository)?;
+    } else if args.publish {
+        let names: Vec<&str> = due.iter().map(Experiment::name).collect();
+        published::update(out, repository, &names)?;
     }
     Ok(faults)
 }
@@ -308,7 +315,7 @@ fn write(
     let parts = Parts {
         run: &RunInfo::new(
             (scale, repeats),
-            &origin.machine,
+            (&origin.machine, &last_day(out)?),
             &shown,
             &results,
             profile::read(out),
@@ -328,11 +335,23 @@ fn write(
     for fault in &faults {
         eprintln!("{fault}");
     }
+    for shown in parts.figures() {
+        for gap in shown.gaps() {
+            eprintln!("{}: {gap}", shown.figure.name);
+        }
+    }
     if !missing.is_empty() {
         eprintln!("not measured yet: {}", missing.join(", "));
     }
     println!("{}", out.join(output::REPORT).display());
     Ok(faults.len())
+}
+
+/// The day of the last record in `out`, in UTC.
+fn last_day(out: &Path) -> anyhow::Result<String> {
+    let written = out.join(JOURNAL).metadata()?.modified()?;
+    let time = humantime::format_rfc3339_seconds(written).to_string();
+    Ok(time.split('T').next().unwrap_or_default().into())
 }
 
 /// The records of `out`, if they are of this origin; others are set aside under their commit's name.

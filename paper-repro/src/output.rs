@@ -69,12 +69,12 @@ pub fn check(experiments: &[Experiment], repeats: u32, records: &[Record]) -> an
             );
         }
     }
-    let optional = |name: &str| {
+    let needs_peers = |name: &str| {
         experiments
             .iter()
-            .any(|e| e.figure.optional && e.name() == name)
+            .any(|e| !e.figure.optional && e.name() == name)
     };
-    let needed = records.iter().filter(|r| !optional(&r.experiment));
+    let needed = records.iter().filter(|r| needs_peers(&r.experiment));
     let missing = needed.filter_map(|record| match &record.status {
         Status::NotInstalled(why) => Some(format!("{} ({why})", record.series)),
         _ => None,

@@ -22,8 +22,13 @@ pub fn initialise(url: &str, flag: &str) -> anyhow::Result<()> {
 }
 
 /// Runs the built-in workload with `protocol` (simple or prepared), and returns pgbench's output.
+/// Every server runs it at READ COMMITTED, which is PostgreSQL's default.
 pub fn built_in(url: &str, protocol: &str, flags: &[String]) -> anyhow::Result<String> {
     let mut command = command()?;
+    command.env(
+        "PGOPTIONS",
+        r"-c default_transaction_isolation=read\ committed",
+    );
     command.args(["--no-vacuum", "--protocol", protocol]);
     runs::output(command.args(flags).arg(url))
 }

@@ -9,8 +9,8 @@ use crate::figures::{self, Figure};
 use crate::scale::Scale;
 use crate::systems::System;
 
-/// The default report starts no run after this many minutes, so that it ends within 45.
-pub const DEFAULT_MINUTES_MAX: u64 = 42;
+/// The default report starts no run after this many minutes, so that it ends within an hour.
+pub const DEFAULT_MINUTES_MAX: u64 = 57;
 /// Ends the name of a series that runs on the binary of `--base`.
 pub const BASE: &str = " (base)";
 
@@ -174,9 +174,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_report_is_planned_for_about_39_minutes() {
+    fn the_default_report_is_planned_for_about_50_minutes() {
         let minutes = planned(Scale::Default, Scale::Default.repeats()).as_secs_f64() / 60.0;
-        assert!((37.0..41.0).contains(&minutes), "{minutes}");
+        assert!((48.0..53.0).contains(&minutes), "{minutes}");
     }
 
     #[test]

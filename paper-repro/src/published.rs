@@ -1,7 +1,8 @@
 //! The committed report in `docs/report`, and its headline figures in the README.
 //!
 //! The CSV files and `run.json` are the data. The page, the plots, the summary and the README's
-//! headlines are always rendered from them.
+//! headlines are always rendered from them. A later run may replace some experiments; `run.json`
+//! then names their commit and date.
 
 use std::fs;
 use std::path::Path;
@@ -34,9 +35,7 @@ struct Data {
 
 impl Data {
     fn read(folder: &Path) -> anyhow::Result<Self> {
-        let path = folder.join(run_info::FILE);
-        let run: RunInfo = serde_json::from_str(&read(&path)?)
-            .with_context(|| format!("cannot parse {}", path.display()))?;
+        let run = read_run(folder)?;
         let all = plan::all(run.scale, false).into_iter();
         let (experiments, absent): (Vec<_>, Vec<_>) =
             all.partition(|e| run.usage(e.name()).is_some());
@@ -44,9 +43,11 @@ impl Data {
         for experiment in &experiments {
             let path = folder.join(format!("{}.csv", experiment.name()));
             let parsed = csv::records(experiment, &read(&path)?);
-            records.extend(parsed.with_context(|| format!("cannot parse {}", path.display()))?);
+            let parsed = parsed.with_context(|| format!("cannot parse {}", path.display()))?;
+            let repeats = run.repeats_of(experiment.name());
+            output::check(std::slice::from_ref(experiment), repeats, &parsed)?;
+            records.extend(parsed);
         }
-        output::check(&experiments, run.repeats, &records)?;
         let absent = absent.iter().filter(|e| e.figure.runs_at(run.scale));
         Ok(Self {
             results: output::results(&experiments, &records),
@@ -92,6 +93,34 @@ pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
     render(repository)
 }
 
+/// Replaces the committed data of the experiments `names` with that of `out`, and renders all.
+pub fn update(out: &Path, repository: &Path, names: &[&str]) -> anyhow::Result<()> {
+    // Fail before anything is replaced.
+    between_marks(&read(&repository.join(README))?, "")?;
+    let folder = repository.join(FOLDER);
+    let mut run = read_run(&folder)?;
+    run.update(read_run(out)?, names)?;
+    let table = |name: &&str| {
+        let file = format!("{name}.csv");
+        Ok((
+            folder.join(&file),
+            read(&out.join(output::TABLES).join(file))?,
+        ))
+    };
+    for (path, text) in names
+        .iter()
+        .map(table)
+        .collect::<anyhow::Result<Vec<_>>>()?
+    {
+        fs::write(path, text)?;
+    }
+    fs::write(
+        folder.join(run_info::FILE),
+        serde_json::to_string_pretty(&run)? + "\n",
+    )?;
+    render(repository)
+}
+
 /// Writes the page, the plots, the summary and the README's block from the committed data.
 pub fn render(repository: &Path) -> anyhow::Result<()> {
     let (folder, readme) = (repository.join(FOLDER), repository.join(README));
@@ -99,6 +128,11 @@ pub fn render(repository: &Path) -> anyhow::Result<()> {
     let text = between_marks(&read(&readme)?, &summary::headlines(&data.parts()))?;
     output::render(&data.parts(), &folder, &folder)?;
     fs::write(&readme, text).with_context(|| format!("cannot write {}", readme.display()))
+}
+
+fn read_run(folder: &Path) -> anyhow::Result<RunInfo> {
+    let path = folder.join(run_info::FILE);
+    serde_json::from_str(&read(&path)?).with_context(|| format!("cannot parse {}", path.display()))
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
@@ -183,6 +217,58 @@ mod tests {
             error.contains(&format!("runs of {name} are missing")),
             "{error}"
         );
+    }
+
+    /// The committed data of `names`, as a results folder of one repeat at another commit.
+    fn later_run(names: &[&str], out: &Path, change: impl Fn(&mut RunInfo)) {
+        let mut data = Data::read(&repository().join(FOLDER)).unwrap();
+        let all = data.experiments.into_iter().zip(data.results);
+        (data.experiments, data.results) = all.filter(|(e, _)| names.contains(&e.name())).unzip();
+        for results in &mut data.results {
+            results.records.retain(|record| record.repeat == 1);
+        }
+        data.run
+            .experiments
+            .retain(|of| names.contains(&of.name.as_str()));
+        data.run.updates.clear();
+        data.run.repeats = 1;
+        change(&mut data.run);
+        output::write(&data.parts(), out).unwrap();
+    }
+
+    #[test]
+    fn an_update_replaces_only_its_experiments_and_labels_them() {
+        let temporary = tempfile::tempdir().unwrap();
+        let (root, out) = (temporary.path(), temporary.path().join("out"));
+        let (names, folder) = (["table-2", "cores"], root.join(FOLDER));
+        let at = |commit: &'static str, date: &'static str| {
+            move |run: &mut RunInfo| (run.machine.commit, run.date) = (commit.into(), date.into())
+        };
+        fs::write(root.join(README), MARKS.concat()).unwrap();
+        later_run(&names, &out, at("aaaa", "2026-01-01"));
+        publish(&out, root).unwrap();
+        for (commit, date) in [("bbbb", "2026-02-02"), ("cccc", "2026-03-03")] {
+            later_run(&names[1..], &out, at(commit, date));
+            update(&out, root, &names[1..]).unwrap();
+        }
+        let summary = read(&folder.join(output::SUMMARY)).unwrap();
+        for label in [
+            "(table-2.csv), of commit aaaa (2026-01-01)",
+            "(cores.csv), of commit cccc (2026-03-03)",
+        ] {
+            assert!(summary.contains(label), "{summary}");
+        }
+        for file in [root.join(README), folder.join(output::REPORT)] {
+            let text = read(&file).unwrap();
+            let named = ["aaaa", "bbbb", "cccc"].map(|commit| text.contains(commit));
+            assert_eq!(named, [true, false, true], "{}", file.display());
+        }
+
+        later_run(&names, &out, |run| run.machine.cores += 1);
+        let error = update(&out, root, &names).unwrap_err().to_string();
+        assert!(error.contains("and this run has"), "{error}");
+        render(root).unwrap();
+        assert_eq!(read(&folder.join(output::SUMMARY)).unwrap(), summary);
     }
 
     #[test]

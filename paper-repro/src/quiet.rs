@@ -1,5 +1,7 @@
 //! Waits until the machine's processors have little to do: what the system before left behind, such as compaction, is not measured with the next.
 
+use std::fs::File;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bench::Ticks;
@@ -38,6 +40,13 @@ impl Quiet {
         }
         self.longest = LONGEST;
     }
+}
+
+/// Writes the dirty pages of `folder`'s file system, and waits up to `longest` for a quiet machine.
+pub fn settle(folder: &Path, longest: Duration) -> std::io::Result<()> {
+    rustix::fs::syncfs(File::open(folder)?)?;
+    Quiet { longest }.wait();
+    Ok(())
 }
 
 /// The part of all processors' time that was used during a step; 0 where the system does not tell.

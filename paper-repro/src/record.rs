@@ -124,6 +124,8 @@ pub enum Metric {
     Value,
     P50,
     P99,
+    /// Microseconds of processor time per operation.
+    Cpu,
 }
 
 impl Metric {
@@ -132,6 +134,10 @@ impl Metric {
             Self::Value => Some(row.value),
             Self::P50 => row.latency.map(|l| l.p50 as f64),
             Self::P99 => row.latency.map(|l| l.p99 as f64),
+            Self::Cpu => {
+                let threads = &row.processors.as_ref()?.threads;
+                Some(threads.iter().map(|thread| thread.run_us).sum())
+            }
         }
     }
 }
@@ -386,6 +392,21 @@ pub mod tests {
             version: "1".into(),
             errors: Vec::new(),
             seconds: 1.5,
+        }
+    }
+
+    /// Threads by name, each with its microseconds per operation.
+    pub fn processors(threads: &[(&str, f64)]) -> Processors {
+        let thread = |(name, run_us): &(&str, f64)| bench::Thread {
+            name: name.to_string(),
+            run_us: *run_us,
+            wait_us: 0.0,
+            turns: 0.0,
+        };
+        Processors {
+            busy: 0.5,
+            stolen: 0.0,
+            threads: threads.iter().map(thread).collect(),
         }
     }
 

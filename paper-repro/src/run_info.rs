@@ -2,6 +2,7 @@
 //!
 //! It is published as `run.json`. With the CSV files, it is enough to render the report again.
 
+use anyhow::ensure;
 use bench::Thread;
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +21,26 @@ pub struct RunInfo {
     /// Runs of each point.
     pub repeats: u32,
     pub machine: Machine,
+    /// The day of the last run, in UTC.
+    #[serde(default)]
+    pub date: String,
+    /// Experiments that were measured again later. All others are of the commit in `machine`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub updates: Vec<Update>,
     /// One line for each attempt that failed and was repeated.
     pub failed_attempts: Vec<String>,
     /// One for each experiment that has records.
     pub experiments: Vec<Usage>,
     pub profiles: Vec<Profile>,
+}
+
+/// A later run of some experiments, on the same kind of machine.
+#[derive(Serialize, Deserialize)]
+pub struct Update {
+    pub commit: String,
+    pub date: String,
+    pub repeats: u32,
+    pub experiments: Vec<String>,
 }
 
 /// The time that an experiment took.
@@ -57,7 +73,7 @@ impl RunInfo {
     /// `results` has one entry for each of `experiments`.
     pub fn new(
         (scale, repeats): (Scale, u32),
-        machine: &Machine,
+        (machine, date): (&Machine, &str),
         experiments: &[Experiment],
         results: &[Results],
         profiles: Vec<Profile>,
@@ -67,6 +83,8 @@ impl RunInfo {
             scale,
             repeats,
             machine: machine.clone(),
+            date: date.into(),
+            updates: Vec::new(),
             failed_attempts: all().flat_map(|(e, r)| verify::before(e, r)).collect(),
             experiments: all().map(|(e, r)| Usage::new(e, r)).collect(),
             profiles,
@@ -76,6 +94,80 @@ impl RunInfo {
     pub fn usage(&self, experiment: &str) -> Option<&Usage> {
         self.experiments.iter().find(|of| of.name == experiment)
     }
+
+    fn update_of(&self, experiment: &str) -> Option<&Update> {
+        let has = |update: &&Update| update.experiments.iter().any(|name| name == experiment);
+        self.updates.iter().find(has)
+    }
+
+    pub fn repeats_of(&self, experiment: &str) -> u32 {
+        self.update_of(experiment)
+            .map_or(self.repeats, |update| update.repeats)
+    }
+
+    /// As "commit 0123 (2026-01-31)".
+    pub fn origin_of(&self, experiment: &str) -> String {
+        match self.update_of(experiment) {
+            Some(update) => format!("commit {} ({})", update.commit, update.date),
+            None => format!("commit {} ({})", self.machine.commit, self.date),
+        }
+    }
+
+    /// One sentence for each update, each with a space before it.
+    pub fn later_runs(&self) -> String {
+        let sentence = |update: &Update| {
+            let (commit, date, names) =
+                (&update.commit, &update.date, update.experiments.join(", "));
+            format!(" A later run, of commit {commit} ({date}), measured {names}.")
+        };
+        self.updates.iter().map(sentence).collect()
+    }
+
+    /// Replaces the entries of the experiments `names` with those of `later`.
+    pub fn update(&mut self, later: Self, names: &[&str]) -> anyhow::Result<()> {
+        let setup = |run: &Self| {
+            let (scale, machine) = (run.scale.name(), &run.machine);
+            let Machine {
+                cores,
+                processor,
+                file_system,
+                ..
+            } = machine;
+            format!("the scale {scale} on {cores} cores ({processor}) and {file_system}")
+        };
+        let (committed, new) = (setup(self), setup(&later));
+        ensure!(
+            committed == new,
+            "cannot publish: the report has {committed}, and this run has {new}"
+        );
+        let chosen = |name: &str| names.contains(&name);
+        // A failed attempt's line starts with its experiment.
+        let is_chosen = |line: &String| line.split(':').next().is_some_and(chosen);
+        replace(&mut self.failed_attempts, later.failed_attempts, is_chosen);
+        replace(&mut self.experiments, later.experiments, |of| {
+            chosen(&of.name)
+        });
+        replace(&mut self.profiles, later.profiles, |of| {
+            chosen(&of.experiment)
+        });
+        for update in &mut self.updates {
+            update.experiments.retain(|name| !chosen(name));
+        }
+        self.updates.retain(|update| !update.experiments.is_empty());
+        self.updates.push(Update {
+            commit: later.machine.commit,
+            date: later.date,
+            repeats: later.repeats,
+            experiments: names.iter().map(ToString::to_string).collect(),
+        });
+        Ok(())
+    }
+}
+
+/// Replaces the chosen items of `all` with the chosen items of `later`.
+fn replace<T>(all: &mut Vec<T>, later: Vec<T>, chosen: impl Fn(&T) -> bool) {
+    all.retain(|item| !chosen(item));
+    all.extend(later.into_iter().filter(chosen));
 }
 
 impl Usage {

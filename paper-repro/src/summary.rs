@@ -15,11 +15,12 @@ const PAIRS: &str = "Each ratio is the median of alternating pairs of runs, with
 /// Every result, with its range.
 pub fn whole(parts: &Parts<'_>) -> String {
     let mut text = format!(
-        "# Results\n\n{} [min–max].\n\n\
+        "# Results\n\n{} [min–max].{}\n\n\
          \"fsync\" means that every commit is on disk before its reply; \"memory\" means that replies \
          do not wait for the disk.\n{PAPERS}\n\
          [report.html](report.html) has the plots, the method and each experiment's setup.\n",
-        origin(parts)
+        origin(parts),
+        parts.run.later_runs()
     );
     if !parts.missing.is_empty() {
         let _ = writeln!(text, "\nNot measured yet: {}.", parts.missing.join(", "));
@@ -31,7 +32,9 @@ pub fn whole(parts: &Parts<'_>) -> String {
     if let Some(table) = speed(&shown) {
         let _ = write!(text, "\n## Speed\n\n{PAIRS}\n\n{table}");
     }
-    shown.iter().for_each(|shown| section(&mut text, shown));
+    for shown in &shown {
+        section(&mut text, shown, &parts.run.origin_of(shown.figure.name));
+    }
     let failures = [
         ("Failed runs", parts.faults),
         (FAILED_BEFORE, parts.run.failed_attempts.as_slice()),
@@ -89,7 +92,7 @@ pub fn table(table: &Table) -> String {
 }
 
 /// One figure. The link to its plot resolves in the published folder.
-fn section(text: &mut String, shown: &Shown<'_>) {
+fn section(text: &mut String, shown: &Shown<'_>, origin: &str) {
     let (name, view) = (shown.figure.name, &shown.view);
     let _ = write!(
         text,
@@ -123,7 +126,10 @@ fn section(text: &mut String, shown: &Shown<'_>) {
         *text += "\n";
     }
     let (ours, differ) = (&shown.experiment.ours, shown.figure.differ);
-    let _ = writeln!(text, "{ours} {differ} Data: [{name}.csv]({name}.csv).");
+    let _ = writeln!(
+        text,
+        "{ours} {differ} Data: [{name}.csv]({name}.csv), of {origin}."
+    );
 }
 
 /// For the README: one line with the paper's verdicts, then a few results in plain words.
@@ -146,12 +152,15 @@ pub fn headlines(parts: &Parts<'_>) -> String {
             let _ = writeln!(text, "* {headline}");
         }
     }
+    let mut commits = vec![machine.commit.as_str()];
+    commits.extend(parts.run.updates.iter().map(|of| of.commit.as_str()));
+    commits.dedup();
     let _ = writeln!(
         text,
         "\n{}These are medians of {} of commit {} on {} cores ({}).",
         warning(parts),
         parts.runs(),
-        machine.commit,
+        commits.join(" or "),
         machine.cores,
         machine.processor
     );
@@ -169,8 +178,9 @@ fn origin(parts: &Parts<'_>) -> String {
     let machine = &parts.run.machine;
     let warning = warning(parts);
     format!(
-        "{warning}Commit {}, {} cores ({}), {} GiB, {}; medians of {}",
+        "{warning}Commit {} ({}), {} cores ({}), {} GiB, {}; medians of {}",
         machine.commit,
+        parts.run.date,
         machine.cores,
         machine.processor,
         machine.memory_gib,

@@ -1,6 +1,9 @@
 //! What is measured: clusters of this kernel, PostgreSQL, and the peers of `bench`, started when they are first needed.
 
 mod alone;
+pub mod driver;
+mod linked;
+mod mount;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -13,6 +16,8 @@ use bench::peers::NotInstalled;
 use dbos_client::launcher::{Launcher, node_url};
 use dbos_client::{Transport, local_postgres};
 
+pub use self::linked::{Linked, Server, link_bits_per_s};
+pub use self::mount::Mount;
 use crate::affinity::Pinned;
 use crate::programs::Programs;
 
@@ -21,9 +26,12 @@ const UP_MAX: usize = 9;
 /// Ports tried for a cluster.
 const PORTS_TRIED: u16 = 40;
 const PORT_STEP: u16 = 10;
-/// The mount point of [`System::Mount`], in the systems' folder.
-const MOUNT: &str = "mount";
-const FUSE_DEVICE: &str = "/dev/fuse";
+/// The settings of [`System::Cached`]. Figure 10 has a GiB of data in at least four partitions.
+const CACHED: [(&str, u32); 3] = [
+    ("tip_bytes_max", 512 << 20),
+    ("block_cache_bytes", 2 << 30),
+    ("history_window_s", 0),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Durability {
@@ -61,8 +69,12 @@ pub enum System {
         nodes: u16,
         flags: &'static [&'static str],
     },
-    /// System calls with fsync, on the mounted file system of one durable node.
-    Mount,
+    /// One node like the paper's: its caches are large, and it keeps no old versions.
+    Cached(Durability),
+    /// Servers behind shaped links.
+    Linked(Linked),
+    /// System calls with fsync, on the mounted file system.
+    Mount(Mount),
     Postgres,
     /// By its name in [`bench::PEERS`].
     Peer(&'static str),
@@ -223,12 +235,16 @@ impl Cluster {
 
     /// Changes a number in the first node's configuration, and restarts that node.
     pub fn set(&self, name: &str, value: u32) -> anyhow::Result<()> {
-        let old = format!("\n{name} = {}\n", self.setting(name)?);
-        let text = std::fs::read_to_string(self.config())?;
-        std::fs::write(
-            self.config(),
-            text.replace(&old, &format!("\n{name} = {value}\n")),
-        )?;
+        self.set_all(&[(name, value)])
+    }
+
+    fn set_all(&self, settings: &[(&str, u32)]) -> anyhow::Result<()> {
+        let mut text = std::fs::read_to_string(self.config())?;
+        for (name, value) in settings {
+            let old = format!("\n{name} = {}\n", self.setting(name)?);
+            text = text.replace(&old, &format!("\n{name} = {value}\n"));
+        }
+        std::fs::write(self.config(), text)?;
         self.node("restart", 1)
     }
 
@@ -248,28 +264,6 @@ impl Cluster {
     /// A `dbos worker` process that runs jobs.
     pub fn job_worker(&self, pool: &str, cpus: u32) -> anyhow::Result<Process> {
         self.spawn(&["worker", "--pool", pool, "--cpus", &cpus.to_string()])
-    }
-
-    /// Mounts the default user's tree. [`NotInstalled`] if this user cannot mount.
-    fn mount(&self, point: &Path) -> anyhow::Result<()> {
-        self.run(&["fs", "install"], &[])?;
-        std::fs::create_dir_all(point)?;
-        let mounted = self.run(
-            &["fs", "mount"],
-            &["--background", &point.to_string_lossy()],
-        );
-        let Err(error) = mounted else { return Ok(()) };
-        let device = std::fs::File::options()
-            .read(true)
-            .write(true)
-            .open(FUSE_DEVICE);
-        Err(match device {
-            Err(why) => NotInstalled(format!("mounting needs {FUSE_DEVICE}: {why}")).into(),
-            Ok(_) if error.to_string().contains("fusermount") => {
-                NotInstalled(error.to_string()).into()
-            }
-            Ok(_) => error,
-        })
     }
 
     fn destroy(&self) {
@@ -297,14 +291,10 @@ fn bench_command(launcher: &Launcher, arguments: &str, duration: Duration) -> Co
     command
 }
 
-/// Fails harmlessly if nothing is mounted.
-fn unmount(launcher: &Launcher, folder: &Path) {
-    let _ = launcher.run(&["fs", "unmount", &folder.join(MOUNT).to_string_lossy()]);
-}
-
 struct Up {
     target: Target,
     cluster: Option<Cluster>,
+    testbed: Option<linked::Testbed>,
     used: u64,
     prepared: bool,
     paused: bool,
@@ -315,6 +305,7 @@ impl Up {
         Self {
             target,
             cluster,
+            testbed: None,
             used: 0,
             prepared: false,
             paused: false,
@@ -347,7 +338,9 @@ impl Systems {
     ) -> anyhow::Result<Self> {
         if folder.exists() {
             let launcher = Launcher::new(&programs.dbos, &folder);
-            unmount(&launcher, &folder);
+            for mount in Mount::ALL {
+                mount.unmount(&launcher, &folder);
+            }
             launcher.destroy_all()?;
         }
         std::fs::create_dir_all(&folder)?;
@@ -386,10 +379,20 @@ impl Systems {
         prepare: impl FnOnce(&mut Self, &Cluster) -> anyhow::Result<()>,
     ) -> anyhow::Result<Cluster> {
         let cluster = self.cluster(system)?;
-        if !std::mem::replace(&mut self.ensure(system)?.prepared, true) {
-            prepare(self, &cluster).inspect_err(|_| self.stop(system))?;
-        }
+        self.prepare_once(system, |systems| prepare(systems, &cluster))?;
         Ok(cluster)
+    }
+
+    /// Runs `prepare` once after each start of the system. If it fails, the system is stopped.
+    pub fn prepare_once(
+        &mut self,
+        system: &System,
+        prepare: impl FnOnce(&mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        if !std::mem::replace(&mut self.ensure(system)?.prepared, true) {
+            prepare(self).inspect_err(|_| self.stop(system))?;
+        }
+        Ok(())
     }
 
     /// The system as a benchmark's target. [`NotInstalled`] if this machine does not have it.
@@ -459,7 +462,16 @@ impl Systems {
                 };
                 return self.start_cluster(&shape, &format!("{name}-"), flags);
             }
-            System::Mount => return self.start_mount(),
+            System::Cached(durability) => {
+                let one = System::one(*durability);
+                let (cluster, target) = Cluster::start(self, &one, "cached-", &[])?;
+                cluster
+                    .set_all(&CACHED)
+                    .inspect_err(|_| cluster.destroy())?;
+                return Ok(Up::new(target, Some(cluster)));
+            }
+            System::Linked(linked) => return self.start_linked(*linked),
+            System::Mount(mount) => return self.start_mount(*mount),
             System::Postgres => {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
                 Target::local_postgres()?
@@ -485,17 +497,6 @@ impl Systems {
         Ok(Up::new(target, Some(cluster)))
     }
 
-    fn start_mount(&self) -> anyhow::Result<Up> {
-        let (cluster, _) = Cluster::start(self, &System::one(Durability::Fsync), "mount-", &[])?;
-        let point = self.folder.join(MOUNT);
-        cluster.mount(&point).inspect_err(|_| cluster.destroy())?;
-        let target = Target::peer(&format!("ext4-fsync:{}", point.display()))?;
-        let mut target = target.context("there is no peer ext4-fsync")?;
-        // The disk is probed beside the mount, not through it.
-        target.folder = Some(self.folder.clone());
-        Ok(Up::new(target, Some(cluster)))
-    }
-
     fn stop_oldest(&mut self) {
         let oldest = self.up.iter().min_by_key(|(_, up)| up.used);
         if let Some(system) = oldest.map(|(system, _)| system.clone()) {
@@ -509,8 +510,8 @@ impl Systems {
         {
             // A paused node cannot shut down. If this fails, `destroy` kills it.
             let _ = up.set_paused(false);
-            if *system == System::Mount {
-                unmount(&cluster.launcher, &self.folder);
+            if let System::Mount(mount) = system {
+                mount.unmount(&cluster.launcher, &self.folder);
             }
             cluster.destroy();
         }

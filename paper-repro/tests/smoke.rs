@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
+use std::time::{Duration, Instant};
 
 /// What a report says first if runs are missing.
 const INCOMPLETE: &str = "Not measured yet";
-/// Peers that a machine may lack, as their series are named. A mount needs rights.
-const MAY_LACK: [&str; 9] = [
+/// Peers that a machine may lack, as their series are named. Mounts and links need rights.
+const MAY_LACK: [&str; 10] = [
     "Redis",
     "NATS",
     "etcd",
     "Slurm",
     "bindfs",
     "mount",
+    "shaped link",
     "MooseFS",
     "SeaweedFS",
     "local file system",
@@ -255,6 +257,77 @@ fn long_a_call_has_instructions_and_wake_ups_and_its_profile_is_kept() {
     assert!(line["instructions"].as_u64().unwrap() > 5000, "{line}");
     assert!(line["wakeups"].as_f64().unwrap() > 0.0, "{line}");
     assert!(folder.path().join("fifo-1.callgrind").is_file());
+}
+
+/// Figure 12 at the smallest scale. It starts nothing outside its namespaces.
+fn shaped_links(out: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_paper-repro"));
+    command.args(["--scale", "smoke", "--only", "figure-12", "--out"]);
+    command.arg(out);
+    command
+}
+
+#[test]
+fn shaped_links_name_what_the_machine_lacks() {
+    let folder = tempfile::tempdir().unwrap();
+    let (programs, out) = (folder.path(), folder.path().join("results"));
+    let mut python = Command::new("python3");
+    let python = python
+        .args(["-c", "import sys; print(sys.executable)"])
+        .output();
+    std::os::unix::fs::symlink(text(&python.unwrap()).trim(), programs.join("python3")).unwrap();
+    let ran = shaped_links(&out).env("PATH", programs).output().unwrap();
+    assert!(ran.status.success(), "{}", text(&ran));
+    let lack = if rustix::process::geteuid().is_root() {
+        "install iproute2 and util-linux"
+    } else {
+        "run it as root"
+    };
+    let summary = std::fs::read_to_string(out.join("summary.md")).unwrap();
+    assert!(
+        text(&ran).contains(lack) && summary.contains(lack),
+        "{summary}"
+    );
+    assert!(summary.contains("**not measured**"), "{summary}");
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_killed_run_leaves_no_server_and_no_data_of_its_shaped_links() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("results");
+    let processes = || -> Vec<String> {
+        let all = procfs::process::all_processes().unwrap().flatten();
+        let lines = all.filter_map(|process| Some(process.cmdline().ok()?.join(" ")));
+        lines
+            .filter(|line| line.contains(out.to_str().unwrap()))
+            .collect()
+    };
+    let mut run = shaped_links(&out).spawn().unwrap();
+    let is_second_node = |line: &String| line.contains("node-2/config.toml");
+    while !processes().iter().any(is_second_node) {
+        if run.try_wait().unwrap().is_some() {
+            let summary = std::fs::read_to_string(out.join("summary.md")).unwrap();
+            assert!(
+                summary.contains("DBOS, read, shaped link: not installed"),
+                "{summary}"
+            );
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    run.kill().unwrap();
+    run.wait().unwrap();
+    let killed = Instant::now();
+    while !processes().is_empty() {
+        assert!(
+            killed.elapsed() < Duration::from_secs(60),
+            "{:?}",
+            processes()
+        );
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(std::fs::read_dir(out.join("clusters")).unwrap().count(), 0);
 }
 
 #[test]

@@ -81,6 +81,13 @@ impl Layout {
         self.retained && files > 0 && files == self.users * self.files
     }
 
+    /// The block at which a stream starts. It is random, so that short runs cover the whole file.
+    pub(crate) fn first_block(&self) -> u64 {
+        // The files of `aggregate` have no blocks.
+        let requests = (self.blocks / self.request).max(1);
+        rand::random_range(0..requests) * self.request
+    }
+
     /// Bytes of one sequential read or write.
     pub fn request_bytes(&self) -> usize {
         self.block * self.request as usize

@@ -179,10 +179,15 @@ impl Root {
     }
 
     async fn fill_streams(&self, threads: u32) -> std::io::Result<()> {
-        for thread in 0..threads {
-            let file = File::create(self.stream(thread))?;
-            let chunk = vec![1; self.layout.block];
-            for block in 0..self.layout.blocks {
+        let chunk = vec![1; self.layout.request_bytes()];
+        let length = self.layout.blocks * self.layout.block as u64;
+        for path in (0..threads).map(|thread| self.stream(thread)) {
+            // A retained layout may have some of the files already.
+            if path.metadata().is_ok_and(|file| file.len() == length) {
+                continue;
+            }
+            let file = File::create(path)?;
+            for block in (0..self.layout.blocks).step_by(self.layout.request as usize) {
                 file.write_all_at(&chunk, block * self.layout.block as u64)?;
                 yield_now().await;
             }
@@ -238,7 +243,7 @@ impl Root {
 
     fn operation(self: Arc<Self>, shape: Shape, thread: u32) -> ThreadOperation {
         let mut data = vec![thread as u8; self.layout.request_bytes()];
-        let step = AtomicU64::new(0);
+        let step = AtomicU64::new(self.layout.first_block());
         Box::new(move |n| {
             let done = match shape {
                 Shape::Create => self.create(n),

@@ -69,58 +69,69 @@ fn fifo(in_flight: u32) -> Work {
     Work::Bench { kind, in_flight }
 }
 
-pub fn all() -> Vec<Row> {
-    let queue = alone(Kind::Queue(queues::Spec {
-        shape: queues::Shape::Batch,
+fn queue(name: &'static str, shape: queues::Shape) -> Row {
+    let work = alone(Kind::Queue(queues::Spec {
+        shape,
         size: 256,
         stored: 0,
         consumers: 0,
     }));
+    Row {
+        durability: Fsync,
+        units: queues::BATCH as u32,
+        ..Row::new(name, "message", work, 20)
+    }
+}
+
+pub fn all() -> Vec<Row> {
     let pgbench = |name, protocol| Row {
         durability: Fsync,
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
         Row {
-            instructions_max: 330_000,
+            instructions_max: 215_000,
             ..Row::new("ping-pong", "round", rounds(Shape::PingPong), 400)
         },
         Row {
             baseline: Some("ping-pong"),
             units: 2 * (BATCH - 1),
-            instructions_max: 21_000,
+            instructions_max: 2_400,
             ..Row::new("batch", "further message", rounds(Shape::Batch), 200)
         },
         Row {
             units: 2 * RECEIVERS,
-            instructions_max: 85_000,
+            instructions_max: 56_000,
             ..Row::new("fan-out", "message", rounds(Shape::FanOut), 30)
         },
         Row {
             units: 2 * RECEIVERS,
-            instructions_max: 85_000,
+            instructions_max: 50_000,
             ..Row::new("fan-out-shared", "message", rounds(Shape::FanOutShared), 30)
         },
         Row {
-            instructions_max: 105_000,
+            instructions_max: 88_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },
         Row {
-            instructions_max: 60_000,
+            instructions_max: 59_000,
             ..Row::new("fifo-64", "call", fifo(64), 3000)
         },
         Row {
-            durability: Fsync,
-            units: queues::BATCH as u32,
-            instructions_max: 135_000,
-            ..Row::new("queue", "message", queue, 20)
+            instructions_max: 74_000,
+            ..queue("queue", queues::Shape::Batch)
         },
         Row {
-            instructions_max: 1_400_000,
+            operations: 100,
+            instructions_max: 31_000,
+            ..queue("queue-packed", queues::Shape::Packed)
+        },
+        Row {
+            instructions_max: 650_000,
             ..pgbench("pgbench-prepared", "prepared")
         },
         Row {
-            instructions_max: 2_200_000,
+            instructions_max: 690_000,
             ..pgbench("pgbench-simple", "simple")
         },
     ]
@@ -159,7 +170,7 @@ mod tests {
         assert_eq!(names(&[]).unwrap().len(), all.len());
         assert_eq!(
             names(&["queue", "fifo"]).unwrap(),
-            ["fifo-1", "fifo-64", "queue"]
+            ["fifo-1", "fifo-64", "queue", "queue-packed"]
         );
         let error = names(&["fifo", "lifo"]).unwrap_err().to_string();
         assert!(error.starts_with("no row \"lifo\""), "{error}");

@@ -71,8 +71,9 @@ pub const BATCH: Figure = Figure {
              uses a stream of gRPC for C++, with one blocking write per message.",
     differ: "The checks use a tonic stream that writes each message separately, as the paper's \
              does; every run counts its writes. tonic's usual stream merges a round into one write \
-             each way, and has no check. In DBOS's favour, a batch is one transaction, where the \
-             paper has 20, and receivers do not poll. All sides share the cores.",
+             each way, and has no check. In DBOS's favour, a batch is one transaction and one \
+             packed row, where the paper has 20 of each, and receivers do not poll. All sides \
+             share the cores.",
     profiled: None,
     plan: |scale| plan(scale, Shape::Batch, 0.0),
     view: batch,
@@ -269,7 +270,7 @@ fn batch(data: &Data<'_>) -> View {
         Some(format!(
             "Up to {} the paper's kind of gRPC stream with 64 B, and {} with 8 KB. Against a \
              stream that merges its writes, {} and {}. In DBOS's favour, a batch is one \
-             transaction, not 20.",
+             transaction and one row, not 20.",
             times(small(STREAM))?,
             times(large(STREAM))?,
             times(small(MERGED))?,

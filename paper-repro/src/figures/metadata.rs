@@ -20,24 +20,30 @@ use crate::scale::Scale;
 use crate::systems::Durability::Memory;
 use crate::systems::System;
 
-const DBOS: &str = "DBOS";
+pub const DBOS: &str = "DBOS";
+const ONE_USER: &str = "DBOS, one user";
 const CALLS: &str = "ext4, system calls";
-const PROCESSES: &str = "ext4, touch and rm";
+const ONE_DIRECTORY: &str = "ext4, system calls, one directory";
+pub const PROCESSES: &str = "ext4, touch and rm";
 const WALK: &str = "walk over ext4";
 const THREADS: u32 = 40;
-/// 304,000 against 31,000 creations per second, and 302,000 against 31,000 deletions.
-const PAPER_RATIOS: [f64; 2] = [304.0 / 31.0, 302.0 / 31.0];
+/// The paper's creations and deletions per second, and its rate of either on ext4.
+const PAPER_RATES: [f64; 2] = [304_000.0, 302_000.0];
+const PAPER_EXT4_RATE: f64 = 31_000.0;
+const PAPER_CORES: f64 = 40.0;
 
 pub const CREATE_DELETE: Figure = Figure {
     name: "table-1",
     aliases: &["fs-create", "fs-delete"],
     part: Part::Paper("Table 1"),
     title: "Create, delete",
-    claim: "About 10 × ext4's rate.",
+    claim: "About 10 × the rate of touch and rm on ext4, or 7,600 files/s per core.",
     papers: "40 threads create and delete files. The paper's artifact drives ext4 with touch and \
              rm, so each operation starts a process.",
-    differ: "ext4 runs both ways, by processes and by system calls, and the checks cover both. \
-             Forty threads queue for this machine's cores, which raises every latency.",
+    differ: "ext4's system calls and the single user are not in the paper, and have no check. The \
+             rate per core counts all cores, which also run the clients. Forty threads queue for \
+             them, which raises every latency. In DBOS's favour, its procedures set no mode or \
+             directory time, as the mount does.",
     unit: "files/s",
     profiled: None,
     optional: false,
@@ -113,33 +119,37 @@ fn plan_names(scale: Scale) -> Plan {
         (1.0, "delete", Shape::Delete),
     ];
     for (x, label, shape) in shapes {
-        for (series, system) in [
-            (DBOS, System::one(Memory)),
-            (CALLS, System::Ext4 { fsync: false }),
+        let papers = Layout::of_papers(shape);
+        let one_user = Layout { users: 1, ..papers };
+        for (series, system, layout) in [
+            (DBOS, System::one(Memory), papers),
+            (ONE_USER, System::one(Memory), one_user),
+            (CALLS, System::Ext4 { fsync: false }, papers),
+            (ONE_DIRECTORY, System::Ext4 { fsync: false }, one_user),
         ] {
-            let kind = runs::files(shape, Layout::of_papers(shape));
-            let load = runs::load(system, kind, THREADS, duration);
-            points.push(runs::point(series, x, load, 900).labelled(label));
+            let load = runs::load(system, runs::files(shape, layout), THREADS, duration);
+            points.push(runs::point(series, x, load, 700).labelled(label));
         }
         let point = Point::new(PROCESSES, x, processes(x, shape, duration));
         points.push(runs::planned(point, duration, 0).labelled(label));
     }
     let ours = format!(
-        "{THREADS} clients create or delete empty files of {THREADS} users. The node has \
-         memory durability, and ext4 does not sync. The mean latency is {THREADS} divided by \
-         the rate."
+        "{THREADS} clients create or delete empty files of {THREADS} users, or of one user in one \
+         directory. The node has memory durability, and ext4 does not sync. The mean latency is \
+         {THREADS} divided by the rate."
     );
     Plan::new(ours, points, 2)
 }
 
 fn names_table(data: &Data<'_>) -> Table {
     let paper = [
-        ["67 µs, 304,000/s", "", "657 µs, 31,000/s"],
-        ["66 µs, 302,000/s", "", "654 µs, 31,000/s"],
+        ["67 µs, 304,000/s", "657 µs, 31,000/s", "", "", ""],
+        ["66 µs, 302,000/s", "654 µs, 31,000/s", "", "", ""],
     ];
     let mut rows = Vec::new();
     for ((x, operation), paper) in [(0.0, "create"), (1.0, "delete")].into_iter().zip(paper) {
-        for (series, paper) in [DBOS, CALLS, PROCESSES].into_iter().zip(paper) {
+        let all = [DBOS, PROCESSES, CALLS, ONE_USER, ONE_DIRECTORY];
+        for (series, paper) in all.into_iter().zip(paper) {
             let rate = data.value((series, x));
             let mean = rate.map(|rate| Spread::exactly(f64::from(THREADS) * 1e6 / rate.median));
             rows.push(vec![
@@ -165,21 +175,30 @@ fn names_table(data: &Data<'_>) -> Table {
 
 fn view_names(data: &Data<'_>) -> View {
     let ratio = |x, peer| data.ratio((DBOS, x), (peer, x));
-    let check = |x: f64, quantity, peer| {
+    let per_core = |x| Some(data.value((DBOS, x))?.times((data.cores as f64).recip()));
+    let against_processes = |x: f64, quantity| {
         let statement = [
             "Create: 304,000/s against 31,000/s",
             "Delete: 302,000/s against 31,000/s",
         ];
-        let bound = AtLeast(PAPER_RATIOS[x as usize]);
-        Check::ratio(statement[x as usize], quantity, bound, ratio(x, peer))
+        let bound = AtLeast(PAPER_RATES[x as usize] / PAPER_EXT4_RATE);
+        Check::ratio(statement[x as usize], quantity, bound, ratio(x, PROCESSES))
+    };
+    let against_paper = |x: f64, statement| {
+        let bound = AtLeast(PAPER_RATES[x as usize] / PAPER_CORES);
+        Check::ratio(statement, "rate per core", bound, per_core(x)).unit("files/s")
     };
     let summary = || {
         Some(format!(
-            "Create runs at {} touch and {} ext4's system calls; delete at {} rm and {}.",
+            "Create runs at {} touch, with {} files/s per core; delete at {} rm, with {}. Against \
+             ext4's system calls, they run at {} and {}. One user creates at {} the rate of 40.",
             times(ratio(0.0, PROCESSES))?,
-            times(ratio(0.0, CALLS))?,
+            rounded(per_core(0.0)?.median),
             times(ratio(1.0, PROCESSES))?,
+            rounded(per_core(1.0)?.median),
+            times(ratio(0.0, CALLS))?,
             times(ratio(1.0, CALLS))?,
+            times(data.ratio((ONE_USER, 0.0), (DBOS, 0.0)))?,
         ))
     };
     View {
@@ -189,10 +208,10 @@ fn view_names(data: &Data<'_>) -> View {
             ..bars(&["create", "delete"], "files/s", data.values())
         }],
         checks: vec![
-            check(0.0, "rate ÷ that of touch", PROCESSES),
-            check(0.0, "rate ÷ that of system calls", CALLS),
-            check(1.0, "rate ÷ that of rm", PROCESSES),
-            check(1.0, "rate ÷ that of system calls", CALLS),
+            against_processes(0.0, "rate ÷ that of touch"),
+            against_paper(0.0, "Create: 304,000/s on 40 cores"),
+            against_processes(1.0, "rate ÷ that of rm"),
+            against_paper(1.0, "Delete: 302,000/s on 40 cores"),
         ],
         table: Some(names_table(data)),
         ..View::default()

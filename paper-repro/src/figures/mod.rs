@@ -18,6 +18,7 @@ mod cores;
 mod costs;
 mod dashboard;
 mod data;
+mod disk_share;
 mod durability;
 mod engine;
 mod failover;
@@ -38,6 +39,7 @@ pub mod runs;
 mod scheduler;
 mod scheduling;
 mod services;
+mod snapshot_reads;
 #[cfg(test)]
 mod tests;
 mod tpcb;
@@ -135,7 +137,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 51] = [
+pub const ALL: [&Figure; 52] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -155,7 +157,7 @@ pub const ALL: [&Figure; 51] = [
     &analytics::FIGURE,
     &pgbench::FIGURE,
     &cores::FIGURE,
-    &parallel_files::OF_DISK,
+    &disk_share::FIGURE,
     &model::FIGURE,
     &analytics::GROWTH,
     &engine::FIGURE,
@@ -175,6 +177,7 @@ pub const ALL: [&Figure; 51] = [
     &loads::COMMANDS,
     &mount_peers::PEERS,
     &mount_peers::DIRECTORY,
+    &snapshot_reads::FIGURE,
     &archive::FIGURE,
     &dashboard::PAGE_TIMES,
     &code_size::FIGURE,

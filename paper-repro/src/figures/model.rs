@@ -13,7 +13,7 @@ use dbos_client::Transport;
 
 use super::data::{Data, lines};
 use super::view::cell;
-use super::{BEYOND, Figure, Part, Plan, Table, View, papers, parallel_files, rounded, runs};
+use super::{BEYOND, Figure, Part, Plan, Table, View, disk_share, papers, rounded, runs};
 use crate::action::{LONGEST, Load, Outcome};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series};
@@ -175,7 +175,7 @@ fn plan(scale: Scale) -> Plan {
         (System::three(Fsync), fifo, 64),
         (System::three(Fsync), transfer, 64),
         (System::one(Memory), round, 16),
-        (System::one(Fsync), parallel_files::large_writes(), 4),
+        (System::one(Fsync), disk_share::large_writes(), 4),
     ];
     let (duration, mut points) = (runs::duration(scale, 700), Vec::new());
     for (series, (system, kind, in_flight)) in OPERATIONS.into_iter().zip(loads) {

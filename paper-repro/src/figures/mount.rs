@@ -7,9 +7,11 @@ use super::view::times;
 use super::{BEYOND, Figure, Plan, View, runs};
 use crate::plot::Panel;
 use crate::scale::Scale;
-use crate::systems::System;
+use crate::systems::{Mount, System};
 
-const DBOS: &str = "DBOS mount";
+pub const DBOS: &str = "DBOS mount";
+pub const WRITE_BACK: &str = "DBOS mount, write-back";
+pub const UP: &str = "DBOS mount, default cluster";
 const BINDFS: &str = "bindfs (FUSE over ext4)";
 const EXT4: &str = "ext4";
 const THREADS: u32 = 4;
@@ -39,7 +41,9 @@ fn plan(scale: Scale) -> Plan {
         let mut layout = Layout::of(shape, None);
         (layout.users, layout.blocks) = (layout.users.min(4), layout.blocks.min(4));
         let sides = [
-            (DBOS, System::Mount, 500),
+            (DBOS, System::Mount(Mount::OneNode), 300),
+            (WRITE_BACK, System::Mount(Mount::WriteBack), 300),
+            (UP, System::Mount(Mount::Up), 700),
             (BINDFS, System::Bindfs { fsync: true }, 0),
             (EXT4, System::Ext4 { fsync: true }, 0),
         ];
@@ -52,10 +56,12 @@ fn plan(scale: Scale) -> Plan {
         }
     }
     let ours = format!(
-        "{THREADS} threads use system calls on `dbos fs mount` of one node with fsync. Each \
-         operation opens and closes its file, and each change is synced."
+        "{THREADS} threads use system calls on `dbos fs mount` of one node with fsync, without \
+         and with `--write-back`. The default cluster is that of `dbos up`: three nodes on this \
+         machine, three replicas, and capture of provenance. Each operation opens and closes its \
+         file, and each change is synced."
     );
-    Plan::new(ours, points, 3)
+    Plan::new(ours, points, 10)
 }
 
 fn view(data: &Data<'_>) -> View {
@@ -70,9 +76,18 @@ fn view(data: &Data<'_>) -> View {
             ratio(3.0, BINDFS)?,
         ))
     };
+    let others = [
+        (WRITE_BACK, "With write-back"),
+        (UP, "On the default cluster"),
+    ];
+    let others = others.into_iter().filter_map(|(series, setup)| {
+        let ratio = times(data.ratio((series, 0.0), (EXT4, 0.0)))?;
+        Some(format!(" {setup}, it creates files at {ratio} ext4."))
+    });
+    let others: String = others.collect();
     let series = data.values();
     View {
-        summary: summary(),
+        summary: summary().map(|summary| summary + &others),
         headline: ratio(0.0, EXT4).map(|ratio| {
             format!("The mounted file system creates and syncs files at {ratio} ext4's rate.")
         }),

@@ -1,41 +1,63 @@
 //! The mount against distributed file systems. `bench/mount/run.py` runs each turn.
 
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
-use bench::peers::NotInstalled;
 use serde_json::Value;
 
 use super::data::Data;
-use super::{FURTHER, Figure, Plan, View, chart, number, runs};
+use super::mount::{DBOS, UP, WRITE_BACK};
+use super::view::{Topic, cell, ranged, times};
+use super::{Comparison, FURTHER, Figure, Plan, Table, View, chart, number, runs};
 use crate::plan::Point;
 use crate::record::Metric;
 use crate::scale::Scale;
-use crate::systems::Systems;
+use crate::systems::{Systems, driver};
 
-const DRIVER: &str = "bench/mount/run.py";
-/// Each series with the driver's name for its system.
-const SYSTEMS: [(&str, &str); 5] = [
-    ("DBOS mount", "dbos"),
-    ("MooseFS", "moosefs"),
-    ("MooseFS, no sync", "moosefs-unsynced"),
-    ("SeaweedFS", "seaweedfs"),
-    ("local file system", "local"),
+const DRIVER: &str = "run.py";
+pub const MOOSEFS: &str = "MooseFS";
+const UNSYNCED: &str = "MooseFS, no sync";
+pub const SEAWEEDFS: &str = "SeaweedFS";
+const LOCAL: &str = "local file system";
+/// Each series with the driver's name for its system, and the planned seconds of a turn.
+const SYSTEMS: [(&str, &str, u64); 7] = [
+    (DBOS, "dbos", 8),
+    (WRITE_BACK, "dbos-write-back", 7),
+    (UP, "dbos-up", 16),
+    (MOOSEFS, "moosefs", 12),
+    (UNSYNCED, "moosefs-unsynced", 10),
+    (SEAWEEDFS, "seaweedfs", 22),
+    (LOCAL, "local", 2),
 ];
-/// Each label with the driver's name for its measure. Seven count files, and three count MiB.
-const MEASURES: [(&str, &str); 10] = [
-    ("create", "create 4 KiB, files/s"),
-    ("stat", "stat, files/s"),
-    ("rename", "rename, files/s"),
-    ("delete", "delete, files/s"),
-    ("create,\nfsync", "create and fsync, files/s"),
-    ("unpack", "unpack, files/s"),
-    ("cached\nread", "cached read of 4 KiB, files/s"),
-    ("large write", "write and fsync, MiB/s"),
-    ("large cold read", "cold read, MiB/s"),
-    ("large cached read", "cached read, MiB/s"),
+
+/// The peer of a measure's row in the speed table.
+#[derive(Clone, Copy)]
+enum Against {
+    /// The faster of MooseFS and SeaweedFS.
+    Faster,
+    Local,
+}
+
+/// Each label with the driver's name for its measure. The measures in MiB come last.
+const MEASURES: [(&str, &str, Option<Against>); 12] = [
+    ("create", "create 4 KiB, files/s", None),
+    ("stat", "stat, files/s", Some(Against::Faster)),
+    ("rename", "rename, files/s", Some(Against::Faster)),
+    ("delete", "delete, files/s", Some(Against::Faster)),
+    ("create,\nfsync", "create and fsync, files/s", None),
+    ("unpack", "unpack, files/s", Some(Against::Faster)),
+    ("cached\nstat", "cached stat, files/s", Some(Against::Local)),
+    ("git\nstatus", "git status, files/s", Some(Against::Local)),
+    ("cached\nread", "cached read of 4 KiB, files/s", None),
+    (
+        "large write",
+        "write and fsync, MiB/s",
+        Some(Against::Faster),
+    ),
+    ("large cold read", "cold read, MiB/s", Some(Against::Faster)),
+    ("large cached read", "cached read, MiB/s", None),
 ];
+const MEASURES_PER_PANEL: usize = 3;
 const DIRECTORY_CASES: [&str; 4] = [
     "lookup,\nsmaller",
     "lookup,\nlarger",
@@ -46,7 +68,9 @@ const DIRECTORY_CASES: [&str; 4] = [
 pub const PEERS: Figure = Figure {
     name: "mount-peers",
     title: "The mount against MooseFS and SeaweedFS",
-    differ: "Each system has one server and one copy of the data. SeaweedFS does not sync names.",
+    differ: "Each system has one server and one copy of the data, except the default cluster of \
+             `dbos up`, which has three and captures provenance. SeaweedFS does not sync names, \
+             and write-back syncs them at fsync. The peers' caches may be a second stale.",
     unit: "files/s or MiB/s",
     optional: true,
     plan: plan_peers,
@@ -64,28 +88,21 @@ pub const DIRECTORY: Figure = Figure {
     ..FURTHER
 };
 
+/// Files of each small operation, files of the tree, MiB of the large file and of the cached one.
+fn sizes(scale: Scale) -> [u32; 4] {
+    match scale {
+        Scale::Smoke => [20, 50, 2, 2],
+        Scale::Default => [300, 1000, 128, 16],
+        Scale::Full => [2000, 5000, 1024, 64],
+    }
+}
+
 /// Runs one turn of `system` on new servers, and returns the driver's JSON.
-fn turn(systems: &Systems, scale: Scale, system: &str, arguments: &str) -> anyhow::Result<Value> {
-    let programs = systems.programs();
-    let mut command = Command::new("python3");
-    command.arg("-B").arg(programs.repository.join(DRIVER));
-    command.arg("--dbos").arg(&programs.dbos);
-    command.arg("--scratch").arg(systems.folder());
+fn turn(systems: &Systems, system: &str, arguments: &str) -> anyhow::Result<Value> {
+    let mut command = systems.driver(DRIVER);
     command.args(["--json", "--pairs", "1", "--systems", system]);
-    let sizes = scale.one_of("--files 20 --tree-files 50 --mib 2 --cached-mib 2", "");
-    command
-        .args(sizes.split_whitespace())
-        .args(arguments.split(' '));
-    let output = runs::output(&mut command).map_err(|error| {
-        let text = error.to_string();
-        let lacks = ["run it as root", "mount-tools.sh peers"].map(|hint| text.ends_with(hint));
-        if lacks.contains(&true) {
-            NotInstalled(text).into()
-        } else {
-            error
-        }
-    })?;
-    Ok(serde_json::from_str(&output)?)
+    command.args(arguments.split(' '));
+    Ok(serde_json::from_str(&driver::output(&mut command)?)?)
 }
 
 fn rate(samples: &Value, measure: &str, side: &str) -> anyhow::Result<f64> {
@@ -94,51 +111,113 @@ fn rate(samples: &Value, measure: &str, side: &str) -> anyhow::Result<f64> {
 }
 
 fn plan_peers(scale: Scale) -> Plan {
-    let points = SYSTEMS.map(|(series, system)| {
+    let [files, tree_files, mib, cached_mib] = sizes(scale);
+    let points = SYSTEMS.map(|(series, system, seconds)| {
         let action = move |systems: &mut Systems| {
-            let samples = turn(
-                systems,
-                scale,
-                system,
-                "--rows small unpack cached sequential",
-            )?;
+            let arguments = format!(
+                "--files {files} --tree-files {tree_files} --mib {mib} --cached-mib {cached_mib} \
+                 --rows small unpack git cached sequential"
+            );
+            let samples = turn(systems, system, &arguments)?;
             let rates = MEASURES
                 .iter()
-                .map(|(_, measure)| rate(&samples["systems"], measure, system));
+                .map(|(_, measure, _)| rate(&samples["systems"], measure, system));
             let rates = rates.collect::<anyhow::Result<Vec<f64>>>()?;
             Ok(runs::outcome(1, (0..).map(f64::from).zip(rates), ""))
         };
-        Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(50))
+        let seconds = if scale == Scale::Full { 50 } else { seconds };
+        Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(seconds))
     });
-    let ours = "The workloads of `make bench-mount`: one thread works on 2,000 files of 4 KiB, \
-                unpacks a source tree, and writes and reads a file of 1 GiB. Each turn has new \
-                servers in private namespaces, which needs root.";
+    let ours = format!(
+        "The workloads of `make bench-mount`: one thread works on {} files of 4 KiB, unpacks a \
+         tree of {} files with `tar x`, runs `git status` in it, and writes and reads a file of {} \
+         MiB. Each turn has new servers in private namespaces, which needs root.",
+        number(files.into()),
+        number(tree_files.into()),
+        number(mib.into())
+    );
     Plan::new(ours, points.into(), 0)
 }
 
+/// The peer with the higher median at `x`, of those that were measured.
+fn faster_peer(data: &Data<'_>, x: f64) -> &'static str {
+    let median = |peer| data.value((peer, x)).map(|rate| rate.median);
+    if median(SEAWEEDFS) > median(MOOSEFS) {
+        SEAWEEDFS
+    } else {
+        MOOSEFS
+    }
+}
+
+/// Each kind of mount divided by the peers.
+fn ratios(data: &Data<'_>) -> Table {
+    let mut rows = Vec::new();
+    for (x, (_, measure, _)) in (0..).map(f64::from).zip(MEASURES) {
+        for peer in [faster_peer(data, x), UNSYNCED, LOCAL] {
+            let Some(rate) = data.value((peer, x)) else {
+                continue;
+            };
+            let mut row = vec![measure.into(), peer.into(), cell(Some(rate))];
+            row.extend([DBOS, WRITE_BACK, UP].map(|ours| {
+                let ratio = data.ratio((ours, x), (peer, x));
+                ratio.map_or("–".into(), |ratio| ranged(ratio, "×"))
+            }));
+            rows.push(row);
+        }
+    }
+    let head = vec!["Measure", "Divided by", "Its rate", DBOS, WRITE_BACK, UP];
+    Table { head, rows }
+}
+
 fn view_peers(data: &Data<'_>) -> View {
-    let names = MEASURES.map(|(label, _)| label);
-    let pairs: Vec<_> = SYSTEMS[1..]
+    let names = MEASURES.map(|(label, ..)| label);
+    let mut panels = chart::panel(data, &names, Metric::Value, "files/s").split(MEASURES_PER_PANEL);
+    if let Some(large) = panels.last_mut() {
+        large.y_label = "MiB/s";
+    }
+    let (mut comparisons, mut sentences) = (Vec::new(), [Vec::new(), Vec::new()]);
+    for (x, (label, measure, against)) in (0..).map(f64::from).zip(MEASURES) {
+        let (peer, sentence) = match against {
+            Some(Against::Faster) => (faster_peer(data, x), &mut sentences[0]),
+            Some(Against::Local) => (LOCAL, &mut sentences[1]),
+            None => continue,
+        };
+        let (label, paired) = (label.replace('\n', " "), data.paired((DBOS, x), (peer, x)));
+        let ratio = times(paired.map(|paired| paired.ratio));
+        sentence.extend(ratio.map(|ratio| format!("{label} {ratio}")));
+        comparisons.push(Comparison {
+            topic: Topic::Files,
+            load: format!("The mount: {label}"),
+            against: peer.into(),
+            unit: measure.rsplit(' ').next().unwrap_or_default(),
+            paired,
+        });
+    }
+    let peers = [
+        "the faster of MooseFS and SeaweedFS",
+        "the local file system",
+    ];
+    let sentences = peers
         .iter()
-        .map(|(peer, _)| [SYSTEMS[0].0, *peer])
-        .collect();
-    let mut panels = chart::panel(data, &names, Metric::Value, "files/s").split(7);
-    panels[1].y_label = "MiB/s";
+        .zip(sentences)
+        .filter(|(_, ratios)| !ratios.is_empty());
+    let sentences =
+        sentences.map(|(peer, ratios)| format!("Against {peer}: {}.", ratios.join(", ")));
     View {
+        summary: sentences.reduce(|first, second| format!("{first} {second}")),
         panels,
-        ..chart::rows(data, &names, &pairs)
+        table: Some(ratios(data)),
+        comparisons,
+        ..View::default()
     }
 }
 
 fn plan_directory(scale: Scale) -> Plan {
     let entries: u32 = scale.one_of(200, 1_000_000);
     let action = move |systems: &mut Systems| {
-        let samples = turn(
-            systems,
-            scale,
-            "dbos",
-            &format!("--rows directory --entries {entries}"),
-        )?;
+        let files = scale.one_of(20, 2000);
+        let arguments = format!("--files {files} --entries {entries} --rows directory");
+        let samples = turn(systems, "dbos", &arguments)?;
         let mut rates = Vec::new();
         for measure in ["dbos: lookup, files/s", "dbos: create, files/s"] {
             for size in [entries / 10, entries] {
@@ -148,7 +227,7 @@ fn plan_directory(scale: Scale) -> Plan {
         }
         Ok(runs::outcome(1, (0..).map(f64::from).zip(rates), ""))
     };
-    let point = Point::new(SYSTEMS[0].0, 0.0, Box::new(action));
+    let point = Point::new(DBOS, 0.0, Box::new(action));
     let ours = format!(
         "A new mount looks up random entries, and creates entries between them. The larger \
          directory has {} entries, and the smaller a tenth. Each has its own node.",

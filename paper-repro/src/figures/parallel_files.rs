@@ -1,34 +1,42 @@
-//! Figures 11 and 12, and the share of the disk's bandwidth: files spread over all partitions.
+//! Figures 11 and 12: files spread over all partitions, read and written over shaped links.
+//!
+//! The paper's result is that a host fills its network. Loopback is a memory copy that no store can
+//! fill, and nodes on the same cores gain nothing from each other. So each server gets a link with
+//! the paper's bandwidth for its share of the cores. MooseFS stands in for Lustre.
 
-use bench::Kind;
+use std::time::Duration;
+
 use bench::files::{Layout, Shape};
 use dbos_client::Transport;
 
 use super::data::{Data, bars, lines};
-use super::view::Bound::AtLeast;
-use super::view::{NEARLY, Topic, times};
-use super::{BEYOND, Check, Comparison, Figure, Part, Plan, View, rounded, runs};
+use super::view::Bound::{AtLeast, AtMost};
+use super::view::{NEARLY, cell, times};
+use super::{Check, Figure, Part, Plan, Table, View, number, rounded, runs};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series};
 use crate::probe;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
-use crate::systems::Durability::{Fsync, Memory};
-use crate::systems::System;
+use crate::systems::Durability::Memory;
+use crate::systems::{Linked, Server, System, link_bits_per_s};
 
-const READ: &str = "DBOS, read";
-const WRITE: &str = "DBOS, write";
+/// The series of one system's reads and writes.
+type Sides = [&'static str; 2];
+
+pub const DBOS: Sides = ["DBOS, read, shaped link", "DBOS, write, shaped link"];
+const MOOSEFS: Sides = ["MooseFS, read, shaped link", "MooseFS, write, shaped link"];
+const UNSHAPED: Sides = ["DBOS, read, loopback", "DBOS, write, loopback"];
 const LOOPBACK: &str = "this machine's loopback";
-const DISK: &str = "this machine's disk";
-const SHAPES: [(&str, Shape); 2] = [(READ, Shape::SeqRead), (WRITE, Shape::SeqWrite)];
 const CLIENTS: [u32; 5] = [1, 2, 4, 8, 16];
-const NODES: [u32; 4] = [1, 2, 4, 8];
-/// Clients where their number is not swept.
+/// The paper's readers fill the network from this many on.
 const FEW: u32 = 4;
+const NODES: [u32; 4] = [1, 2, 4, 8];
+const NODES_MAX: u32 = 8;
+const CLIENTS_PER_NODE: u32 = 2;
 /// One operation moves a MiB.
 const MB_PER_OPERATION: f64 = 1.048_576;
 const PAPER_BLOCK: usize = 8 << 10;
-const PAPER_NETWORK_MB_S: f64 = 25e3 / 8.0;
 
 pub const BY_CLIENTS: Figure = Figure {
     name: "figure-11",
@@ -38,12 +46,12 @@ pub const BY_CLIENTS: Figure = Figure {
     claim: "Reads fill the network with 4 clients, and writes fill it too.",
     papers: "1 to 16 clients read or write files of 128 MB in blocks of 8 KB, over 25 Gbit/s. \
              Lustre also fills the network with writes, and reaches 70 % with 16 readers.",
-    differ: "Lustre needs several machines and is not measured. One TCP connection over loopback \
-             stands for the network; unlike a network, it competes with the node for the cores. \
-             Only FULL=1 uses files of 128 MB.",
+    differ: "MooseFS stands in for Lustre, and has no check. Unlike the paper's, the clients and \
+             the network use the server's cores, and DBOS encrypts its traffic. The share of an \
+             unshaped loopback, which is a memory copy, has no check either.",
     unit: "MiB/s",
     profiled: None,
-    optional: false,
+    optional: true,
     plan: plan_clients,
     view: view_clients,
 };
@@ -55,119 +63,177 @@ pub const BY_NODES: Figure = Figure {
     title: "More nodes",
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
     papers: "The load of Figure 11 on 1, 2, 4 and 8 machines of 40 cores.",
-    differ: "All nodes are processes on one machine, so more nodes add no cores, disks or network. \
-             The figure shows the cost of distribution. It can show the paper's growth only on a \
-             machine with cores for all eight nodes. The drop to two nodes is not a check.",
+    differ: "More nodes add links, but no cores. Growth on separate machines also needs a constant \
+             processor time per MiB, so that is checked too. A client of DBOS uses one node, which \
+             exchanges the other nodes' blocks over the same link. Full links therefore give eight \
+             nodes 3.2 × the rate of two. The drop to two nodes and MooseFS have no check.",
     plan: plan_nodes,
     view: view_nodes,
     ..BY_CLIENTS
 };
 
-pub const OF_DISK: Figure = Figure {
-    name: "disk-share",
-    aliases: &["fs-parallel"],
-    part: Part::Speed,
-    title: "Parallel writes against the disk",
-    differ: "The node writes each block twice: to its log and to its table.",
-    unit: "MiB/s",
-    profiled: Some((WRITE, FEW as f64)),
-    plan: plan_disk,
-    view: view_disk,
-    ..BEYOND
-};
-
 fn file_mib(scale: Scale) -> u64 {
-    match scale {
-        Scale::Smoke => 1,
-        Scale::Default => 8,
-        Scale::Full => 128,
+    scale.one_of(1, 128)
+}
+
+/// One system and its files, one for each client of its largest run.
+struct Bed {
+    scale: Scale,
+    sides: Sides,
+    system: System,
+    files: u32,
+    duration: Duration,
+}
+
+impl Bed {
+    /// A read and a write at `x`: requests of a MiB on files with the paper's blocks.
+    fn points(&self, clients: u32, x: u32) -> [Point; 2] {
+        let load = |shape, clients| {
+            let request = (1 << 20) / PAPER_BLOCK as u64;
+            let layout = Layout {
+                users: self.files.into(),
+                blocks: file_mib(self.scale) * request,
+                request,
+                retained: true,
+                ..Layout::of(shape, Some(PAPER_BLOCK))
+            };
+            let kind = runs::files(shape, layout);
+            runs::load(self.system.clone(), kind, clients, self.duration)
+        };
+        let [read, write] = self.sides;
+        [(read, Shape::SeqRead), (write, Shape::SeqWrite)].map(|(series, shape)| {
+            let point = runs::point(series, x.into(), load(shape, clients), 300);
+            let point = runs::on_loaded(self.scale, load(Shape::SeqRead, self.files), point);
+            runs::over(Transport::Tcp, point)
+        })
     }
 }
 
-/// Requests of a MiB on files with the paper's blocks.
-fn small_blocks(scale: Scale, shape: Shape) -> Kind {
-    let request = (1 << 20) / PAPER_BLOCK as u64;
-    let layout = Layout {
-        blocks: file_mib(scale) * request,
-        request,
-        retained: true,
-        ..Layout::of(shape, Some(PAPER_BLOCK))
-    };
-    runs::files(shape, layout)
-}
-
-/// Writes of one block of a MiB.
-pub fn large_writes() -> Kind {
-    let mut layout = Layout::of(Shape::SeqWrite, None);
-    layout.retained = true;
-    runs::files(Shape::SeqWrite, layout)
-}
-
-/// A read and a write at `x`, over TCP.
-fn both(scale: Scale, system: &System, clients: u32, x: u32) -> [Point; 2] {
-    SHAPES.map(|(series, shape)| {
-        let (kind, duration) = (small_blocks(scale, shape), runs::duration(scale, 600));
-        let load = runs::load(system.clone(), kind, clients, duration);
-        let extra_ms = if shape == Shape::SeqWrite { 700 } else { 100 };
-        runs::over(
-            Transport::Tcp,
-            runs::point(series, f64::from(x), load, extra_ms),
-        )
+fn linked(server: Server, hosts: u32, hosts_max: u32) -> System {
+    System::Linked(Linked {
+        server,
+        hosts,
+        hosts_max,
     })
 }
 
+fn link_mb_per_s(data: &Data<'_>, hosts_max: u32) -> f64 {
+    link_bits_per_s(data.cores, hosts_max) as f64 / 8e6
+}
+
+fn link_mbit_per_s(data: &Data<'_>, hosts_max: u32) -> String {
+    rounded(link_mb_per_s(data, hosts_max) * 8.0)
+}
+
 fn plan_clients(scale: Scale) -> Plan {
-    let clients = scale.pick(&[1, FEW], &CLIENTS, &CLIENTS).into_iter();
-    let points = clients.flat_map(|count| both(scale, &System::one(Memory), count, count));
+    let clients = scale.pick(&[FEW], &[1, FEW, 16], &CLIENTS);
+    let duration = runs::duration(scale, 1500);
+    let bed = |sides, system, files| Bed {
+        scale,
+        sides,
+        system,
+        files,
+        duration,
+    };
+    let most = clients.iter().copied().max().unwrap_or(FEW);
+    let mut points = Vec::new();
+    for (sides, server) in [
+        (DBOS, Server::Dbos(scale.partitions())),
+        (MOOSEFS, Server::MooseFs),
+    ] {
+        let bed = bed(sides, linked(server, 1, 1), most);
+        points.extend(clients.iter().flat_map(|count| bed.points(*count, *count)));
+    }
+    points.extend(bed(UNSHAPED, System::Cached(Memory), FEW).points(FEW, FEW));
     let (x, duration) = (f64::from(FEW), runs::duration(scale, 500));
     let loopback = Point::new(LOOPBACK, x, probe::loopback(x, duration));
+    points.push(runs::planned(loopback, duration, 0));
     let ours = format!(
-        "One node with memory durability. Each client reads or writes its own file of {} MiB \
-         in blocks of 8 KB, a MiB per transaction, over TCP.",
+        "One server is in a network namespace. `tc tbf` limits its link to the paper's 625 Mbit/s \
+         for each core, in each direction. Each client reads or writes its own file of {} MiB, a \
+         MiB per request. DBOS has blocks of 8 KB, memory durability and no old versions. MooseFS \
+         does not sync, and its mount bypasses the page cache.",
         file_mib(scale)
     );
-    let points = points.chain([runs::planned(loopback, duration, 0)]);
-    Plan::new(ours, points.collect(), 5)
+    Plan::new(ours, points, 45)
+}
+
+/// A series in MB/s, under another name.
+fn throughput(data: &Data<'_>, series: &str, name: &str) -> Series {
+    Series {
+        name: name.into(),
+        ..data.scaled(series, Metric::Value, |_| MB_PER_OPERATION)
+    }
+}
+
+fn loopback_panel(data: &Data<'_>) -> Panel {
+    let side = |name: &str, sides: Sides| {
+        let rate = |(x, series)| {
+            let rate = data.value((series, FEW.into()))?;
+            Some((x, rate.times(MB_PER_OPERATION)))
+        };
+        Series {
+            name: name.into(),
+            points: [0.0, 1.0].into_iter().zip(sides).filter_map(rate).collect(),
+        }
+    };
+    let series = vec![side("DBOS", UNSHAPED), side(LOOPBACK, [LOOPBACK; 2])];
+    Panel {
+        title: "Without a limit, 4 clients",
+        ..bars(&["read", "write"], "MB/s", series)
+    }
 }
 
 fn view_clients(data: &Data<'_>) -> View {
-    let network = (LOOPBACK, f64::from(FEW));
-    let read = data.ratio((READ, f64::from(FEW)), network);
-    let write = data.best(WRITE).and_then(|best| data.ratio(best, network));
-    let panel = |title, name| {
-        let mut ours = data.scaled(name, Metric::Value, |_| MB_PER_OPERATION);
-        ours.name = "DBOS".into();
-        let level = data.value(network).map(|rate| rate.times(MB_PER_OPERATION));
-        let ends = [ours.points.first(), ours.points.last()]
-            .into_iter()
-            .flatten();
-        let loopback = Series {
-            name: LOOPBACK.into(),
-            points: ends.filter_map(|(x, _)| Some((*x, level?))).collect(),
-        };
+    let (few, link) = (f64::from(FEW), link_mb_per_s(data, 1));
+    let shares = |[read, write]: Sides| {
+        let best = data.best(write).and_then(|best| data.value(best));
+        [data.value((read, few)), best].map(|rate| Some(rate?.times(MB_PER_OPERATION / link)))
+    };
+    let percent = |[read, write]: [Option<Spread>; 2]| {
+        Some([read?, write?].map(|share| rounded(share.median * 100.0)))
+    };
+    let others = [
+        percent(shares(MOOSEFS))
+            .map(|[read, write]| format!(" MooseFS fills {read} % and {write} %.")),
+        percent(UNSHAPED.map(|series| data.ratio((series, few), (LOOPBACK, few)))).map(
+            |[read, write]| format!(" Of an unshaped loopback, DBOS fills {read} % and {write} %."),
+        ),
+    ];
+    let others: String = others.into_iter().flatten().collect();
+    let panel = |title, side: usize| {
+        let series = [(DBOS, "DBOS"), (MOOSEFS, "MooseFS")];
+        let series = series.map(|(sides, name)| throughput(data, sides[side], name));
         Panel {
             title,
-            log_y: true,
-            marks: vec![Mark::Level(PAPER_NETWORK_MB_S, "paper: 25 Gbit/s")],
-            ..lines(("clients", &CLIENTS), "MB/s", vec![ours, loopback])
+            marks: vec![Mark::Level(link, "link: the paper's bandwidth per core")],
+            ..lines(("clients", &CLIENTS), "MB/s", series.into())
         }
     };
-    let percent = |share: Option<Spread>| Some(rounded(share?.median * 100.0));
+    let [read, write] = shares(DBOS);
     View {
-        summary: percent(read).zip(percent(write)).map(|(read, write)| {
-            format!("Reads fill {read} % of the loopback with 4 clients, and writes {write} %.")
+        summary: percent([read, write]).map(|[read, write]| {
+            format!(
+                "Reads fill {read} % of a link of {} Mbit/s with 4 clients, and writes {write} %.\
+                 {others}",
+                link_mbit_per_s(data, 1)
+            )
         }),
-        panels: vec![panel("(a) Read", READ), panel("(b) Write", WRITE)],
+        panels: vec![
+            loopback_panel(data),
+            panel("(a) Read", 0),
+            panel("(b) Write", 1),
+        ],
         checks: vec![
             Check::ratio(
                 "Reads fill the network with 4 clients",
-                "read throughput of 4 clients ÷ the loopback's",
+                "read throughput of 4 clients ÷ the link's rate",
                 AtLeast(NEARLY),
                 read,
             ),
             Check::ratio(
                 "Writes fill the network",
-                "best write throughput ÷ the loopback's",
+                "best write throughput ÷ the link's rate",
                 AtLeast(NEARLY),
                 write,
             ),
@@ -177,85 +243,105 @@ fn view_clients(data: &Data<'_>) -> View {
 }
 
 fn plan_nodes(scale: Scale) -> Plan {
-    let nodes = scale.pick(&[2, 8], &NODES, &NODES).into_iter();
-    let partitions = scale.partitions().max(8);
-    let points = nodes.flat_map(|count| {
-        let system = System::Cluster {
-            nodes: count as u16,
-            partitions: Some(partitions),
-            replicas: 1,
-            durability: Memory,
-        };
-        both(scale, &system, FEW, count)
-    });
+    let ends = [2, NODES_MAX];
+    let systems = [
+        (
+            DBOS,
+            Server::Dbos(NODES_MAX),
+            scale.pick(&ends, &NODES, &NODES),
+        ),
+        (
+            MOOSEFS,
+            Server::MooseFs,
+            scale.pick(&ends[..1], &ends, &NODES),
+        ),
+    ];
+    let mut points = Vec::new();
+    for (sides, server, sizes) in systems {
+        for nodes in sizes {
+            let bed = Bed {
+                scale,
+                sides,
+                system: linked(server, nodes, NODES_MAX),
+                files: nodes * CLIENTS_PER_NODE,
+                duration: runs::duration(scale, 2500),
+            };
+            points.extend(bed.points(bed.files, nodes));
+        }
+    }
     let ours = format!(
-        "The load of Figure 11 with {FEW} clients. Each cluster has {partitions} partitions, \
-         one copy of each, and memory durability."
+        "The load of Figure 11, with {CLIENTS_PER_NODE} clients for each node. Each node has a \
+         network namespace, and a link with the paper's bandwidth for an eighth of the cores. \
+         Each cluster of DBOS has {NODES_MAX} partitions and one copy of each, and the clients' \
+         homes are spread over the nodes. Processor time is that of the servers, and of MooseFS's \
+         mount."
     );
-    Plan::new(ours, points.collect(), 20)
+    Plan::new(ours, points, 110)
+}
+
+fn nodes_table(data: &Data<'_>) -> Table {
+    let mut rows = Vec::new();
+    for series in [DBOS, MOOSEFS].concat() {
+        for (nodes, rate) in data.results.spreads(series, Metric::Value) {
+            let cpu_us = data.get((series, nodes), Metric::Cpu);
+            rows.push(vec![
+                series.into(),
+                number(nodes),
+                cell(Some(rate.times(MB_PER_OPERATION))),
+                cell(cpu_us.map(|us| us.times(1e-3))),
+            ]);
+        }
+    }
+    let head = vec!["Series", "Nodes", "MB/s", "Processor time per MiB, ms"];
+    Table { head, rows }
 }
 
 fn view_nodes(data: &Data<'_>) -> View {
-    let [read, write] = [READ, WRITE].map(|series| data.ratio((series, 8.0), (series, 2.0)));
-    let check = |quantity, growth| {
-        let statement = "Almost linear from two nodes on";
-        Check::ratio(statement, quantity, AtLeast(4.0 * NEARLY), growth)
+    let growth = |metric, sides: Sides| {
+        sides.map(|series| data.ratio_of(metric, (series, NODES_MAX.into()), (series, 2.0)))
     };
-    let series = data.all(Metric::Value, |_| MB_PER_OPERATION / 1e3);
+    let both = |[read, write]: [Option<Spread>; 2]| Some([times(read)?, times(write)?]);
+    let (rates, costs) = (growth(Metric::Value, DBOS), growth(Metric::Cpu, DBOS));
+    let check = |quantity, bound, measured| {
+        Check::ratio("Almost linear from two nodes on", quantity, bound, measured)
+    };
+    let (linear, constant) = (AtLeast(4.0 * NEARLY), AtMost(NEARLY.recip()));
+    let summary = || {
+        let ([read, write], [read_cost, write_cost]) = (both(rates)?, both(costs)?);
+        let peer = both(growth(Metric::Value, MOOSEFS));
+        let peer = peer.map(|[read, write]| format!(" MooseFS grows {read} and {write}."));
+        Some(format!(
+            "On links of {} Mbit/s, eight nodes read at {read} and write at {write} the rate of \
+             two, with {read_cost} and {write_cost} the processor time per MiB.{}",
+            link_mbit_per_s(data, NODES_MAX),
+            peer.unwrap_or_default()
+        ))
+    };
+    let panel = |title, unit, metric, factor: f64| Panel {
+        title,
+        ..lines(("nodes", &NODES), unit, data.all(metric, |_| factor))
+    };
     View {
-        summary: times(read).zip(times(write)).map(|(read, write)| {
-            format!(
-                "Eight nodes read at {read} and write at {write} the rate of two, on the same {} \
-                 cores.",
-                data.cores
-            )
-        }),
-        panels: vec![Panel {
-            title: "Throughput",
-            ..lines(("nodes on one machine", &NODES), "GB/s", series)
-        }],
-        checks: vec![
-            check("read throughput of 8 nodes ÷ that of 2", read),
-            check("write throughput of 8 nodes ÷ that of 2", write),
+        summary: summary(),
+        panels: vec![
+            panel("Processor time", "ms per MiB", Metric::Cpu, 1e-3),
+            panel("Throughput", "MB/s", Metric::Value, MB_PER_OPERATION),
         ],
-        ..View::default()
-    }
-}
-
-fn plan_disk(scale: Scale) -> Plan {
-    let (x, duration) = (f64::from(FEW), runs::duration(scale, 1500));
-    let load = runs::load(System::one(Fsync), large_writes(), FEW, duration);
-    let disk = Point::new(DISK, x, probe::disk(x, duration));
-    let ours = format!(
-        "{FEW} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
-         one node with fsync. As many threads write files of that size to the same disk, with \
-         an fdatasync after each pass."
-    );
-    let points = vec![
-        runs::point(WRITE, x, load, 700),
-        runs::planned(disk, duration, 0),
-    ];
-    Plan::new(ours, points, 3)
-}
-
-fn view_disk(data: &Data<'_>) -> View {
-    let paired = data.paired((WRITE, f64::from(FEW)), (DISK, f64::from(FEW)));
-    let mut series = data.values();
-    let points = series.iter_mut().flat_map(|series| &mut series.points);
-    points.for_each(|(x, _)| *x = 0.0);
-    View {
-        summary: paired.map(|paired| {
-            let percent = rounded(paired.ratio.median * 100.0);
-            format!("Durable writes reach {percent} % of the disk's bandwidth.")
-        }),
-        panels: vec![bars(&["4 writers"], "MiB/s", series)],
-        comparisons: vec![Comparison {
-            topic: Topic::Files,
-            load: "Parallel file writes, 1 MiB blocks, fsync".into(),
-            against: "the disk's bandwidth".into(),
-            unit: "MiB/s",
-            paired,
-        }],
+        checks: vec![
+            check("read throughput of 8 nodes ÷ that of 2", linear, rates[0]),
+            check("write throughput of 8 nodes ÷ that of 2", linear, rates[1]),
+            check(
+                "processor time per MiB read, 8 nodes ÷ 2",
+                constant,
+                costs[0],
+            ),
+            check(
+                "processor time per MiB written, 8 nodes ÷ 2",
+                constant,
+                costs[1],
+            ),
+        ],
+        table: Some(nodes_table(data)),
         ..View::default()
     }
 }

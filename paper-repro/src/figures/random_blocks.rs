@@ -1,19 +1,25 @@
 //! Figure 10: random reads and writes of small blocks, against ext4.
+//!
+//! No check may pass because ext4 slows down. Writes are therefore divided by ext4's fastest run.
+//! The pair that syncs has no check, because ext4 needs a sync for each file. Nor has the paper's
+//! remark that reads are less far behind across 20 files: ext4's 20 opens alone would make it true.
 
 use bench::files::{Layout, MIX, Shape};
 
 use super::data::{Data, bars};
 use super::view::Bound::AtLeast;
-use super::view::{NEARLY, times};
-use super::{Check, Figure, Part, Plan, View, runs};
+use super::view::{NEARLY, cell, ranged, times};
+use super::{Check, Figure, Part, Plan, Table, View, runs};
 use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
-use crate::systems::Durability::Memory;
+use crate::systems::Durability::{Fsync, Memory};
 use crate::systems::System;
 
-const DBOS: &str = "DBOS";
-const EXT4: &str = "ext4";
+pub const DBOS: &str = "DBOS";
+pub const EXT4: &str = "ext4";
+pub const DBOS_SYNCED: &str = "DBOS, fsync";
+const EXT4_SYNCED: &str = "ext4, fsync";
 /// A shape's index is its x.
 const SHAPES: [(&str, Shape); 4] = [
     ("read, one file", Shape::Read1x20),
@@ -31,8 +37,9 @@ pub const FIGURE: Figure = Figure {
     papers: "40 users, each with 100 files of 128 blocks of 2 KB. An operation covers 20 random \
              blocks of one file, or one block in each of 20 files. Neither side syncs.",
     differ: "The paper's database has 40 cores per host and keeps its rows only in memory. This \
-             node also writes its log and its tables to the disk, on the cores that it shares with \
-             the clients.",
+             node also writes to the disk, on the cores that it shares with the clients. Reads and \
+             synced writes have no check: across 20 files, ext4's 20 opens or syncs would \
+             decide it.",
     unit: "operations of 20 blocks/s",
     profiled: None,
     optional: false,
@@ -46,24 +53,43 @@ fn plan(scale: Scale) -> Plan {
     if scale == Scale::Smoke {
         (layout.users, layout.files, layout.blocks) = (4, 20, 20);
     }
-    let (clients, duration) = (layout.users as u32, runs::duration(scale, 600));
+    let (clients, duration) = (layout.users as u32, runs::duration(scale, 2000));
     let mut points = Vec::new();
     for (x, (label, shape)) in (0..).map(f64::from).zip(SHAPES) {
-        for (series, system) in [
-            (DBOS, System::one(Memory)),
+        let mut sides = vec![
+            (DBOS, System::Cached(Memory)),
             (EXT4, System::Ext4 { fsync: false }),
-        ] {
-            let load = runs::load(system, runs::files(shape, layout), clients, duration);
-            points.push(runs::point(series, x, load, 400).labelled(label));
+        ];
+        if matches!(shape, Shape::Write1x20 | Shape::Write20x1) {
+            sides.push((DBOS_SYNCED, System::Cached(Fsync)));
+            sides.push((EXT4_SYNCED, System::Ext4 { fsync: true }));
+        }
+        for (series, system) in sides {
+            let load = |shape| {
+                runs::load(
+                    system.clone(),
+                    runs::files(shape, layout),
+                    clients,
+                    duration,
+                )
+            };
+            let point = runs::settled(scale, runs::point(series, x, load(shape), 900));
+            let point = runs::on_loaded(scale, load(Shape::Read1x20), point);
+            points.push(runs::alone(point).labelled(label));
         }
     }
     let ours = format!(
-        "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node with \
-         memory durability runs an operation as one transaction, without the client's cache. \
-         ext4 gets an open per file and a pread or pwrite per block, in its page cache.",
-        layout.files, layout.blocks
+        "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node runs an \
+         operation as one transaction, without the client's cache. Its caches are larger than the \
+         data, and it keeps no old versions. ext4 gets an open per file and a pread or pwrite per \
+         block, in its page cache. With fsync, the node syncs each transaction and ext4 each file. \
+         A run lasts {} s. It starts after dirty pages are written and the node has settled, and \
+         the other nodes are paused.",
+        layout.files,
+        layout.blocks,
+        duration.as_secs_f64()
     );
-    Plan::new(ours, points, 35)
+    Plan::new(ours, points, 40)
 }
 
 /// The read at `first` and the write after it.
@@ -75,16 +101,37 @@ fn panel(data: &Data<'_>, title: &'static str, first: f64) -> Panel {
     }
     Panel {
         title,
+        log_y: true,
         ..bars(&["read", "write"], "IOPS, blocks/s", series)
     }
 }
 
+fn table(data: &Data<'_>) -> Table {
+    let mut rows = Vec::new();
+    for (ours, theirs, sync) in [(DBOS, EXT4, "neither"), (DBOS_SYNCED, EXT4_SYNCED, "both")] {
+        for (x, (label, _)) in (0..).map(f64::from).zip(SHAPES) {
+            let Some(paired) = data.paired((ours, x), (theirs, x)) else {
+                continue;
+            };
+            let iops = |rate: Spread| cell(Some(rate.times(MIX as f64)));
+            rows.push(vec![
+                label.into(),
+                sync.into(),
+                iops(paired.ours),
+                iops(paired.theirs),
+                ranged(paired.ratio, "×"),
+            ]);
+        }
+    }
+    let head = vec!["Operation", "Syncs", "DBOS, IOPS", "ext4, IOPS", "Ratio"];
+    Table { head, rows }
+}
+
 fn view(data: &Data<'_>) -> View {
-    let [read_one, write_one, read_many, write_many] =
-        [0.0, 1.0, 2.0, 3.0].map(|x| data.ratio((DBOS, x), (EXT4, x)));
-    let narrowing = read_many.zip(read_one);
-    let narrowing = narrowing.map(|(many, one)| Spread::exactly(many.median / one.median));
-    let writes = |quantity, ratio| {
+    let writes = |quantity, x| {
+        let fastest = data.value((EXT4, x)).map(|theirs| theirs.max);
+        let rates = data.value((DBOS, x)).zip(fastest);
+        let ratio = rates.map(|(ours, fastest)| ours.times(fastest.recip()));
         Check::ratio(
             "Writes match or exceed ext4",
             quantity,
@@ -92,13 +139,18 @@ fn view(data: &Data<'_>) -> View {
             ratio,
         )
     };
+    let ratio = |x| times(data.ratio((DBOS, x), (EXT4, x)));
+    let synced = |x| times(data.ratio((DBOS_SYNCED, x), (EXT4_SYNCED, x)));
     let summary = || {
         Some(format!(
-            "Writes run at {} ext4 in one file and {} across 20; reads at {} and {}.",
-            times(write_one)?,
-            times(write_many)?,
-            times(read_one)?,
-            times(read_many)?,
+            "Writes run at {} ext4 in one file and {} across 20; reads at {} and {}. If both sides \
+             sync, writes run at {} and {}.",
+            ratio(1.0)?,
+            ratio(3.0)?,
+            ratio(0.0)?,
+            ratio(2.0)?,
+            synced(1.0)?,
+            synced(3.0)?,
         ))
     };
     View {
@@ -108,15 +160,10 @@ fn view(data: &Data<'_>) -> View {
             panel(data, "(b) One block of each of 20 files", 2.0),
         ],
         checks: vec![
-            writes("write IOPS ÷ ext4's, one file", write_one),
-            writes("write IOPS ÷ ext4's, 20 files", write_many),
-            Check::ratio(
-                "Reads are less far behind across 20 files",
-                "read ratio to ext4 in (b) ÷ that in (a)",
-                AtLeast(1.0),
-                narrowing,
-            ),
+            writes("write IOPS ÷ ext4's fastest run, one file", 1.0),
+            writes("write IOPS ÷ ext4's fastest run, 20 files", 3.0),
         ],
+        table: Some(table(data)),
         ..View::default()
     }
 }

@@ -1,6 +1,7 @@
 //! Builds the points of the figures, each with its planned time.
 
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
@@ -13,9 +14,10 @@ use serde::Deserialize;
 
 use crate::action::{Load, Outcome};
 use crate::plan::Point;
+use crate::quiet;
 use crate::record::Row;
 use crate::scale::Scale;
-use crate::systems::System;
+use crate::systems::{System, Systems};
 
 /// Names of series.
 pub const ONE: &str = "DBOS, fsync";
@@ -25,6 +27,9 @@ pub const POSTGRES: &str = "PostgreSQL, fsync";
 pub const CONNECTIONS: u32 = 4;
 /// What every run takes beside its load: the wait for a quiet machine and two probes of the disk.
 const OVERHEAD: Duration = Duration::from_millis(300);
+/// The longest waits for background work: after a system's data is loaded, and before a run.
+const SETTLE_LOADED: Duration = Duration::from_secs(15);
+const SETTLE_RUN: Duration = Duration::from_secs(3);
 
 /// The measured time of a run that takes `default_ms` at the default scale.
 pub fn duration(scale: Scale, default_ms: u64) -> Duration {
@@ -102,6 +107,49 @@ pub fn scheduling(series: &str, x: f64, load: Load, extra_ms: u64) -> Point {
 pub fn alone(point: Point) -> Point {
     let alone = point.load.as_ref().map(|load| load.system.clone());
     Point { alone, ..point }
+}
+
+/// A smoke test measures nothing, so it does not wait.
+fn settle(scale: Scale, systems: &Systems, longest: Duration) -> anyhow::Result<()> {
+    if scale != Scale::Smoke {
+        quiet::settle(systems.folder(), longest)?;
+    }
+    Ok(())
+}
+
+/// Starts each run without dirty pages, and after the system's background work.
+pub fn settled(scale: Scale, point: Point) -> Point {
+    let action = point.action;
+    Point {
+        action: Box::new(move |systems| {
+            settle(scale, systems, SETTLE_RUN)?;
+            action(systems)
+        }),
+        ..point
+    }
+}
+
+/// Before a system's first run, a moment of `loader` makes the retained files. The system then
+/// settles, and its links get their limit.
+pub fn on_loaded(scale: Scale, mut loader: Load, point: Point) -> Point {
+    loader.duration = Duration::from_millis(10);
+    let action = point.action;
+    Point {
+        action: Box::new(move |systems| {
+            systems.prepare_once(&loader.system, |systems| {
+                let (_, errors) = loader.run(systems, &OnceLock::new())?;
+                ensure!(
+                    errors.is_empty(),
+                    "loading the files: {}",
+                    errors.join("; ")
+                );
+                settle(scale, systems, SETTLE_LOADED)?;
+                systems.shape_links(&loader.system)
+            })?;
+            action(systems)
+        }),
+        ..point
+    }
 }
 
 /// Makes the point's clients use one transport, in place of the best that the server has.

@@ -14,6 +14,7 @@ use crate::systems::Durability::Fsync;
 use crate::systems::System;
 
 const DBOS: &str = "DBOS, fsync";
+const PACKED: &str = "DBOS, packed, fsync";
 const POSTGRES: &str = "PostgreSQL, fsync";
 const JETSTREAM: &str = "NATS JetStream, no sync per write";
 /// Shares of the transfers that span two partitions. A share's index is its x.
@@ -26,6 +27,7 @@ const SHARES: [(&str, f64); 5] = [
 ];
 const QUEUE_COUNTS: [(&str, u32); 2] = [("1 queue", 1), ("16 queues", 16)];
 const BACKLOG_SERIES: [&str; 2] = ["DBOS, with a backlog", "DBOS, without"];
+const PACKED_SERIES: [&str; 2] = ["DBOS, packed, with a backlog", "DBOS, packed, without"];
 const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
     ("one step", workflow::Shape::Step),
     ("workflow", workflow::Shape::Direct),
@@ -60,7 +62,12 @@ pub const BACKLOG: Figure = Figure {
     title: "Queues with a backlog",
     unit: QUEUES.unit,
     plan: plan_backlog,
-    view: |data| chart::cases(data, &[BACKLOG_SERIES]),
+    view: |data| {
+        chart::cases(
+            data,
+            &[BACKLOG_SERIES, PACKED_SERIES, [PACKED_SERIES[1], JETSTREAM]],
+        )
+    },
     ..FURTHER
 };
 
@@ -135,9 +142,9 @@ fn view_transfers(data: &Data<'_>) -> View {
 }
 
 /// Batches through queues that begin with `stored` messages in all.
-fn batches(stored: u32) -> Kind {
+fn batches(shape: queues::Shape, stored: u32) -> Kind {
     Kind::Queue(queues::Spec {
-        shape: queues::Shape::Batch,
+        shape,
         size: 256,
         stored,
         consumers: 0,
@@ -146,9 +153,9 @@ fn batches(stored: u32) -> Kind {
 
 fn plan_backlog(scale: Scale) -> Plan {
     let ((label, count), stored) = (QUEUE_COUNTS[1], scale.one_of(2000, 1_000_000));
-    let point = |(series, stored): (&str, u32)| {
+    let point = |(series, system, shape, stored): (&str, System, queues::Shape, u32)| {
         let duration = runs::duration(scale, 5000);
-        let load = runs::load(System::one(Fsync), batches(stored), count, duration);
+        let load = runs::load(system, batches(shape, stored), count, duration);
         let point = runs::point(series, 0.0, load.clone(), 1000 + u64::from(stored) / 50);
         Point {
             action: Box::new(move |systems| {
@@ -164,12 +171,19 @@ fn plan_backlog(scale: Scale) -> Plan {
          get {} messages in all, so a receive returns old messages.",
         super::number(stored.into())
     );
-    let points = BACKLOG_SERIES.into_iter().zip([stored, 0]).map(point);
-    Plan::new(ours, points.collect(), 0)
+    let (plain, packed) = (queues::Shape::Batch, queues::Shape::Packed);
+    let sides = [
+        (BACKLOG_SERIES[0], System::one(Fsync), plain, stored),
+        (BACKLOG_SERIES[1], System::one(Fsync), plain, 0),
+        (PACKED_SERIES[0], System::one(Fsync), packed, stored),
+        (PACKED_SERIES[1], System::one(Fsync), packed, 0),
+        (JETSTREAM, System::Peer("jetstream-nosync"), plain, 0),
+    ];
+    Plan::new(ours, sides.map(point).into(), 0)
 }
 
 fn plan_queues(scale: Scale) -> Plan {
-    let kind = batches(0);
+    let kind = batches(queues::Shape::Batch, 0);
     let mut points = Vec::new();
     for (x, (label, count)) in (0..).map(f64::from).zip(QUEUE_COUNTS) {
         let [ours, postgres] = both(&kind, count, scale, 2000);
@@ -177,28 +191,31 @@ fn plan_queues(scale: Scale) -> Plan {
             system: System::Peer("jetstream-nosync"),
             ..ours.1.clone()
         };
-        for (series, load) in [ours, postgres, (JETSTREAM, jetstream)] {
+        let [(_, packed), _] = both(&batches(queues::Shape::Packed, 0), count, scale, 2000);
+        for (series, load) in [ours, (PACKED, packed), postgres, (JETSTREAM, jetstream)] {
             points.push(runs::alone(
                 runs::point(series, x, load, 500).labelled(label),
             ));
         }
     }
     let ours = "Each client has a queue of its own. It sends, receives and acknowledges batches of \
-        100 messages of 256 bytes.";
+        100 messages of 256 bytes. A packed queue stores a batch as one row, and has no provenance.";
     Plan::new(ours, points, 4)
 }
 
 fn view_queues(data: &Data<'_>) -> View {
-    let [postgres, jetstream] =
-        [POSTGRES, JETSTREAM].map(|peer| times(data.ratio((DBOS, 1.0), (peer, 1.0))));
+    let summary = || {
+        Some(format!(
+            "Sixteen durable queues run at {} the same SQL on PostgreSQL, and at {} JetStream \
+             without syncs. Packed, they run at {} JetStream.",
+            times(data.ratio((DBOS, 1.0), (POSTGRES, 1.0)))?,
+            times(data.ratio((DBOS, 1.0), (JETSTREAM, 1.0)))?,
+            times(data.ratio((PACKED, 1.0), (JETSTREAM, 1.0)))?,
+        ))
+    };
     let series = data.all(Metric::Value, |_| queues::BATCH as f64);
     View {
-        summary: postgres.zip(jetstream).map(|(postgres, jetstream)| {
-            format!(
-                "Sixteen durable queues run at {postgres} the same SQL on PostgreSQL, and at \
-                 {jetstream} JetStream without syncs."
-            )
-        }),
+        summary: summary(),
         panels: vec![bars(
             &QUEUE_COUNTS.map(|(label, _)| label),
             "messages/s",

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::plot;
-use crate::record::tests::{record, results};
+use crate::record::tests::{processors, record, results};
 use crate::record::{Record, Results};
 
 const CORES: usize = 2;
 
-/// Five runs of every point. `measured` gives the value and the latency in µs at a series and x.
+/// Five runs of every point. `measured` gives the value at a series and x, and the µs of both
+/// the latency and the processor time.
 fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<Record> {
     let mut all = Vec::new();
     for point in (figure.plan)(Scale::Default).points {
@@ -19,6 +20,7 @@ fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<R
             let rows = match figure.name {
                 "analytics" | "analytics-growth" | "model" | "failover" => 6,
                 "history-queries" => 55,
+                "mount-peers" => 12,
                 _ => 1,
             };
             let row = |index: u32| {
@@ -36,6 +38,7 @@ fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<R
                         max,
                     }),
                 );
+                row.processors = Some(processors(&[("dbos", us as f64)]));
                 row
             };
             run.rows = (0..rows).map(row).collect();
@@ -249,6 +252,84 @@ fn messages_run_alone_for_two_seconds_and_stand_on_linear_axes() {
         let panels = view(figure, |_, _| (1.0, 1)).panels;
         assert!(panels.iter().all(|panel| !panel.log_y));
     }
+}
+
+fn passed(view: &View) -> Vec<bool> {
+    view.checks.iter().filter_map(Check::passed).collect()
+}
+
+#[test]
+fn random_blocks_do_not_pass_because_ext4_slows_down() {
+    use random_blocks::{DBOS, DBOS_SYNCED, EXT4, FIGURE};
+    let verdict = |ours: f64| {
+        let mut records = records(&FIGURE, |series, x| match series {
+            DBOS => (ours, 1),
+            DBOS_SYNCED => (1e6, 1),
+            EXT4 if x == 0.0 => (1e6, 1),
+            _ => (10.0, 1),
+        });
+        let first = records
+            .iter_mut()
+            .filter(|r| r.series == EXT4 && r.repeat == 1);
+        first.for_each(|record| record.rows[0].value = 1000.0);
+        view_of(&FIGURE, &results(records)).verdict()
+    };
+    assert_eq!(verdict(790.0), Verdict::Not);
+    assert_eq!(verdict(810.0), Verdict::Reproduced);
+}
+
+#[test]
+fn parallel_files_are_judged_by_the_link_of_the_papers_bandwidth_per_core() {
+    // Two cores get 1.25 Gbit/s, or 149 MiB/s.
+    let [read, write] = parallel_files::DBOS;
+    let view = view(&parallel_files::BY_CLIENTS, |series, x| match x {
+        4.0 if series == read => (119.0, 1),
+        16.0 if series == write => (120.0, 1),
+        _ if series == write => (1.0, 1),
+        _ => (5000.0, 1),
+    });
+    assert_eq!(passed(&view), [false, true]);
+    assert!(view.summary().contains("a link of 1,250 Mbit/s"));
+}
+
+#[test]
+fn more_nodes_need_growth_at_a_constant_processor_time() {
+    let [read, write] = parallel_files::DBOS;
+    let view = view(&parallel_files::BY_NODES, |series, x| match x {
+        8.0 if series == read => (321.0, 126),
+        8.0 if series == write => (319.0, 124),
+        _ => (100.0, 100),
+    });
+    assert_eq!(passed(&view), [true, false, false, true]);
+}
+
+#[test]
+fn creating_files_is_judged_by_touch_and_the_rate_per_core() {
+    let checks = |ours: f64, touch: f64| {
+        passed(&view(&metadata::CREATE_DELETE, |series, _| match series {
+            metadata::DBOS => (ours, 1),
+            metadata::PROCESSES => (touch, 1),
+            _ => (1e6, 1),
+        }))
+    };
+    assert_eq!(checks(15_200.0, 1500.0), [true; 4]);
+    assert_eq!(checks(15_000.0, 1500.0), [true, false, true, false]);
+    assert_eq!(checks(15_200.0, 1600.0), [false, true, false, true]);
+}
+
+#[test]
+fn the_mount_is_compared_with_the_faster_peer_of_each_measure() {
+    let view = view(&mount_peers::PEERS, |series, x| match (series, x) {
+        (mount_peers::MOOSEFS, 1.0) | (mount_peers::SEAWEEDFS, 2.0) => (200.0, 1),
+        _ => (100.0, 1),
+    });
+    for (row, peer) in view.comparisons.iter().zip(["MooseFS", "SeaweedFS"]) {
+        assert_eq!([&row.against, &row.ratio()], [peer, "0.50 × [0.50–0.50]"]);
+    }
+    assert!(
+        view.summary()
+            .contains("stat 0.50 ×, rename 0.50 ×, delete 1 ×")
+    );
 }
 
 #[test]

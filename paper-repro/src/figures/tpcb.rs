@@ -84,7 +84,7 @@ fn plan(scale: Scale) -> Plan {
     }
     let ours = format!(
         "{CLIENTS} clients run the TPC-B-like transaction at scale {} for {} s, over Unix sockets. \
-         The history and the branches' balances are checked afterwards.",
+         Both servers run it at READ COMMITTED. The history and the branches' balances are checked afterwards.",
         branches(scale),
         duration.as_secs()
     );

@@ -172,9 +172,11 @@ fn section(page: &mut String, parts: &Parts<'_>, shown: &Shown<'_>) {
     let usage = parts.run.usage(figure.name);
     let seconds = usage.map_or(0.0, |usage| usage.seconds);
     let command = rerun(parts.run.scale, figure.name);
+    let origin = escaped(&parts.run.origin_of(figure.name));
     let _ = write!(
         page,
-        "<dt>Rerun</dt><dd>{command} · took {seconds:.0} s</dd></dl>"
+        "<dt>Measured</dt><dd>{origin}</dd>\
+         <dt>Rerun</dt><dd>{command} · took {seconds:.0} s</dd></dl>"
     );
     table(page, shown.experiment, results);
     usage

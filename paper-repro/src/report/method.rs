@@ -66,7 +66,7 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
     let _ = write!(
         page,
         "<h2 id=\"method\">Method</h2><dl><dt>Machine</dt><dd>{} × {}, {} GiB, {}, {}</dd>\
-         <dt>Commit</dt><dd><code>{}</code></dd><dt>Versions</dt><dd>{}</dd>\
+         <dt>Commit</dt><dd><code>{}</code>.{}</dd><dt>Versions</dt><dd>{}</dd>\
          <dt>Scale</dt><dd>{}: {} of each point, each after a warm-up of a fifth of its length. \
          All runs took {:.0} minutes, with their setup and checks. Runs are short, so the tables \
          stay small; the figure <code>memory</code> shows long runs.</dd>",
@@ -76,6 +76,7 @@ pub fn write(page: &mut String, parts: &Parts<'_>) {
         escaped(&machine.kernel),
         escaped(&machine.file_system),
         escaped(&machine.commit),
+        escaped(&parts.run.later_runs()),
         escaped(&versions(parts).join("; ")),
         scale.name(),
         parts.runs(),

@@ -1,7 +1,7 @@
 //! The report: one HTML file that needs nothing else.
 //!
-//! It shows what its own run measured, beside the papers' values and the peers. It has no targets
-//! and no figures from other runs.
+//! It shows what was measured, beside the papers' values and the peers. It has no targets, and each
+//! figure names the commit that it is of.
 
 mod cpu;
 mod figures;
@@ -144,12 +144,14 @@ fn overview(page: &mut String, parts: &Parts<'_>) {
     let _ = write!(
         page,
         "<p class=\"quiet\">Section 4 of “DBOS: A DBMS-oriented Operating System” (PVLDB 15(1)) \
-         used up to 8 machines of 40 cores. This run is of commit <code>{}</code>, on one machine \
-         with {} cores ({}). Values are medians of {} <small>[min–max]</small>.</p>",
+         used up to 8 machines of 40 cores. This run is of commit <code>{}</code> ({}), on one \
+         machine with {} cores ({}). Values are medians of {} <small>[min–max]</small>.{}</p>",
         escaped(&machine.commit),
+        escaped(&parts.run.date),
         machine.cores,
         escaped(&machine.processor),
         parts.runs(),
+        escaped(&parts.run.later_runs()),
     );
     if !parts.missing.is_empty() {
         let missing = escaped(&parts.missing.join(", "));

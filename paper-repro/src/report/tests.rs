@@ -47,7 +47,13 @@ fn rendered(value: u64) -> (String, Vec<String>) {
     }
     let results = output::results(&all, &records);
     let parts = Parts {
-        run: &RunInfo::new((Scale::Default, 1), &machine(), &all, &results, Vec::new()),
+        run: &RunInfo::new(
+            (Scale::Default, 1),
+            (&machine(), "2026-01-31"),
+            &all,
+            &results,
+            Vec::new(),
+        ),
         experiments: &all,
         results: &results,
         faults: &[],

@@ -9,9 +9,15 @@ use super::{System, Systems, Up};
 impl Systems {
     /// Pauses or stops every system but `kept`. The next use resumes or restarts it.
     pub fn silence_all_but(&mut self, kept: Option<&System>) {
-        let others = self.up.keys().filter(|system| Some(*system) != kept);
+        // A folder runs nothing, and stopping it would remove its files.
+        let runs = |system: &&System| !matches!(system, System::Ext4 { .. });
+        let others = self
+            .up
+            .keys()
+            .filter(|system| Some(*system) != kept)
+            .filter(runs);
         for system in others.cloned().collect::<Vec<_>>() {
-            let is_single = matches!(system, System::Cluster { nodes: 1, .. });
+            let is_single = matches!(system, System::Cluster { nodes: 1, .. } | System::Cached(_));
             let up = self.up.get_mut(&system).filter(|_| is_single);
             if up.is_none_or(|up| up.set_paused(true).is_err()) {
                 self.stop(&system);

@@ -1,0 +1,75 @@
+//! The share of the disk's bandwidth that durable writes of parallel files reach.
+
+use bench::Kind;
+use bench::files::{Layout, Shape};
+
+use super::data::{Data, bars};
+use super::view::Topic;
+use super::{BEYOND, Comparison, Figure, Part, Plan, View, rounded, runs};
+use crate::plan::Point;
+use crate::probe;
+use crate::scale::Scale;
+use crate::systems::Durability::Fsync;
+use crate::systems::System;
+
+const WRITE: &str = "DBOS, write";
+const DISK: &str = "this machine's disk";
+const WRITERS: u32 = 4;
+
+pub const FIGURE: Figure = Figure {
+    name: "disk-share",
+    aliases: &["fs-parallel"],
+    part: Part::Speed,
+    title: "Parallel writes against the disk",
+    differ: "The node and its clients share the cores.",
+    unit: "MiB/s",
+    profiled: Some((WRITE, WRITERS as f64)),
+    plan,
+    view,
+    ..BEYOND
+};
+
+/// Writes of one block of a MiB.
+pub fn large_writes() -> Kind {
+    let mut layout = Layout::of(Shape::SeqWrite, None);
+    layout.retained = true;
+    runs::files(Shape::SeqWrite, layout)
+}
+
+fn plan(scale: Scale) -> Plan {
+    let (x, duration) = (f64::from(WRITERS), runs::duration(scale, 1500));
+    let load = runs::load(System::one(Fsync), large_writes(), WRITERS, duration);
+    let disk = Point::new(DISK, x, probe::disk(x, duration));
+    let ours = format!(
+        "{WRITERS} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
+         one node with fsync. As many threads write files of that size to the same disk, with \
+         an fdatasync after each pass."
+    );
+    let points = vec![
+        runs::point(WRITE, x, load, 700),
+        runs::planned(disk, duration, 0),
+    ];
+    Plan::new(ours, points, 3)
+}
+
+fn view(data: &Data<'_>) -> View {
+    let paired = data.paired((WRITE, f64::from(WRITERS)), (DISK, f64::from(WRITERS)));
+    let mut series = data.values();
+    let points = series.iter_mut().flat_map(|series| &mut series.points);
+    points.for_each(|(x, _)| *x = 0.0);
+    View {
+        summary: paired.map(|paired| {
+            let percent = rounded(paired.ratio.median * 100.0);
+            format!("Durable writes reach {percent} % of the disk's bandwidth.")
+        }),
+        panels: vec![bars(&["4 writers"], "MiB/s", series)],
+        comparisons: vec![Comparison {
+            topic: Topic::Files,
+            load: "Parallel file writes, 1 MiB blocks, fsync".into(),
+            against: "the disk's bandwidth".into(),
+            unit: "MiB/s",
+            paired,
+        }],
+        ..View::default()
+    }
+}
