@@ -102,9 +102,10 @@ fn small_synced_writes_log_little_more_than_their_size() {
             file.sync_all().unwrap();
         }
     });
-    // A resolution gets a sync of its own if a busy machine delays the next write.
+    // The prepare takes one sync. The resolution shares the next write's, or has its own on a busy
+    // machine. The bound is therefore two, with the same allowance for heartbeats as above.
     assert!(
-        bytes <= 6_000.0 && syncs < 2.0,
+        bytes <= 6_000.0 && syncs < 2.2,
         "{bytes} bytes, {syncs} syncs"
     );
     drop(file);
