@@ -254,8 +254,9 @@ impl Threads {
 
     /// Somebody waits for what was given to apply: it is not to wait for more.
     pub fn hurry(&self) {
-        self.hurried.store(true, Ordering::Release);
-        if let Some(apply) = &self.apply {
+        // An idle thread leaves the flag set, so reads of an idle partition wake it only once.
+        let is_new = !self.hurried.swap(true, Ordering::AcqRel);
+        if let Some(apply) = self.apply.as_ref().filter(|_| is_new) {
             apply.thread().unpark();
         }
     }
