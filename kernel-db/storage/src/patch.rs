@@ -13,6 +13,8 @@ const VALUE_BYTES_MIN: usize = 1 << 10;
 /// The unit of comparison.
 const CHUNK_BYTES: usize = 64;
 const RUNS_MAX: usize = 16;
+/// A value that differs in so many evenly spread chunks counts as rewritten.
+const PROBES: usize = 8;
 
 /// What turns one version of a value into the next.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -42,9 +44,14 @@ impl Patch {
         value.len() >= VALUE_BYTES_MIN
     }
 
-    /// None unless the patch saves a third of `new`.
+    /// None if the patch would save less than a third of `new`, or if samples suggest that.
     pub fn between(old: &[u8], new: &Bytes) -> Option<Self> {
-        if !Self::may_shorten(new) {
+        let differs_at = |probe: usize| {
+            let start = new.len() / (2 * PROBES) * (2 * probe + 1);
+            let chunk = start..start + CHUNK_BYTES;
+            old.get(chunk.clone()) != new.get(chunk)
+        };
+        if !Self::may_shorten(new) || (0..PROBES).all(differs_at) {
             return None;
         }
         let (mut ranges, mut changed) = (Vec::<(usize, usize)>::new(), 0);
