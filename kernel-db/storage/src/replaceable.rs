@@ -371,9 +371,9 @@ impl StateSnapshot for ReplaceableState {
         held.noted(held.state.get_as(key, reading))
     }
 
-    fn get_unchanged(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+    fn get_near(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
         let held = self.held();
-        held.noted(held.state.get_unchanged(key, ts))
+        held.noted(held.state.get_near(key, ts))
     }
 
     fn scan_as(

@@ -267,9 +267,9 @@ pub trait StateSnapshot: Send + Sync {
     fn get_as(&self, key: &[u8], reading: Reading) -> Result<Option<Versioned>> {
         (reading.ts).map_or_else(|| self.get(key), |ts| self.get_at(key, ts))
     }
-    /// As `get_at`, if the row has not changed since `ts`. It searches no history, so None does not
-    /// say that there was no row.
-    fn get_unchanged(&self, _key: &[u8], _ts: u64) -> Result<Option<Versioned>> {
+    /// As `get_at`, with bounded work: it finds a row that is unchanged, or that was replaced soon
+    /// after `ts`. None does not say that there was no row.
+    fn get_near(&self, _key: &[u8], _ts: u64) -> Result<Option<Versioned>> {
         Ok(None)
     }
     /// `scan` or `scan_at`, as `reading` says.

@@ -252,3 +252,37 @@ async fn a_hold_keeps_a_moment_until_a_purge() {
     assert_eq!(state(&client, &count).await, "72000");
     assert_gone(&cluster, &[1]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn every_node_follows_a_name_that_is_removed_and_used_again() {
+    let (cluster, client) = started(3).await;
+    let readers = [
+        cluster.connect(1).await,
+        cluster.connect(2).await,
+        cluster.connect(3).await,
+    ];
+    let read = |k: i32| format!("SELECT v FROM retyped AS OF SYSTEM TIME 'name' WHERE k = {k}");
+    for round in 0..4 {
+        query(&client, &format!("UPDATE retyped SET v = {round}")).await;
+        let at = create(&client, "name", None).await.unwrap();
+        query(&client, "UPDATE retyped SET v = -1").await;
+        if round % 2 == 1 {
+            // The hold keeps the stamp pinned after the name is gone.
+            (client
+                .execute("SNAPSHOT HOLD $1, $2", &[&at.to_string(), &60_i64])
+                .await)
+                .unwrap();
+        }
+        for (reader, k) in readers
+            .iter()
+            .flat_map(|own| [(own, 1), (own, 2), (own, 1)])
+        {
+            assert_eq!(query(reader, &read(k)).await, round.to_string());
+        }
+        (client.execute("SNAPSHOT REMOVE $1", &[&"name"]).await).unwrap();
+        for (reader, k) in readers.iter().zip([1, 2, 1]) {
+            assert_eq!(state(reader, &read(k)).await, "22007");
+            assert_eq!(state(reader, &read(3 - k)).await, "22007");
+        }
+    }
+}

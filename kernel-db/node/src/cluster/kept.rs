@@ -1,7 +1,8 @@
 //! The list of the moments that stay readable beyond the history window.
 //!
 //! The list is one row of the system group. A transaction that changes its stamps also writes the
-//! [`Pins`] of every group, so the list and the stores always agree.
+//! [`Pins`] of every group, so the list and the stores always agree. So does one that changes what a
+//! name means. The version of the pins therefore tells a partition whether a cached name is current.
 //!
 //! A **whole** moment also keeps its catalogue and the storage of the tables that were dropped or
 //! replaced since. Every named snapshot is whole. A **hold** has no name, and ends unless its owner
@@ -19,14 +20,15 @@ use lru::LruCache;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::Snapshots;
+use super::{Leader, Snapshots};
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
-use kernel_replication::txn_manager::{Bounds, Explicit, gone};
+use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
+use kernel_sql::settings::Moment;
 use kernel_storage::{PINS_KEY, Pins, StateSnapshot};
 
 const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0snapshots");
@@ -102,6 +104,13 @@ impl KeptList {
         }
     }
 
+    /// What a read needs to know of each named snapshot.
+    fn meanings(&self) -> Vec<(&str, Option<u64>, u64)> {
+        let all = self.moments.iter();
+        all.filter_map(|kept| Some((kept.name.as_deref()?, kept.stamp, kept.erasures)))
+            .collect()
+    }
+
     fn of_row(row: Option<&Bytes>) -> Result<Self> {
         row.map_or_else(|| Ok(Self::default()), |row| decode(row))
     }
@@ -169,6 +178,31 @@ impl Snapshots {
         self.remember(store.get(&KEY)?.map(|row| row.value))
     }
 
+    /// As [`Snapshots::resolve`] without the system group, for a read of one partition that this event
+    /// loop leads. None unless that partition confirms the list that the loop read last.
+    pub async fn named_in(
+        &self,
+        groups: &[u32],
+        moment: &Moment,
+        deadline: Instant,
+    ) -> Result<Option<(u64, Option<Kept>)>> {
+        let ([group], Moment::Snapshot(name)) = (groups, moment) else {
+            return Ok(None);
+        };
+        let list = Rc::clone(&self.caches.list.borrow().1);
+        let is_here = matches!(self.cluster.leader_of(*group), Leader::Here);
+        let Some(kept) = list.named(name).filter(|_| is_here) else {
+            return Ok(None);
+        };
+        let now = self.newest_of(groups, deadline).await?;
+        let Source::Here(state) = self.cluster.promise(*group, now, deadline).await? else {
+            return Ok(None);
+        };
+        let pins = state.get(PINS_KEY)?.map(|row| Pins::from_bytes(&row.value));
+        let is_current = (pins.transpose()?).is_some_and(|pins| pins.version == list.version);
+        Ok((kept.stamp.filter(|_| is_current)).map(|ts| (ts, Some(kept.clone()))))
+    }
+
     /// True if the list that this loop read last has the stamp, or the list in this node's replica.
     pub(super) fn may_be_kept(&self, ts: u64) -> bool {
         let was_read = self.caches.list.borrow().1.at(ts).is_some();
@@ -200,7 +234,7 @@ impl Snapshots {
         if list == *before {
             return Ok(result);
         }
-        if list.pins() != before.pins() {
+        if list.pins() != before.pins() || list.meanings() != before.meanings() {
             list.version += 1;
             let groups = SYSTEM..=self.cluster.placement.partitions();
             let locks = groups.clone().skip(1);

@@ -37,7 +37,10 @@ impl Gateway {
         (cancel, deadline): (Arc<AtomicBool>, Instant),
     ) -> Result<OpenMoment> {
         let (snapshots, today) = (&self.snapshots, groups.clone());
-        let (ts, kept) = snapshots.resolve(moment, env.wall_us, deadline).await?;
+        let (ts, kept) = match snapshots.named_in(&groups, moment, deadline).await? {
+            Some(found) => found,
+            None => snapshots.resolve(moment, env.wall_us, deadline).await?,
+        };
         let then = match kept.filter(|kept| kept.is_whole) {
             Some(kept) => Some(snapshots.catalog_of(&kept, deadline).await?),
             None => None,

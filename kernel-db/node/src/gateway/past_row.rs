@@ -1,8 +1,7 @@
 //! Reads one row of the past on the event loop, without the hop to a thread and back.
 //!
-//! This serves a lookup by primary key in a partition of this node, if neither the row nor its table
-//! has changed since. It then costs two point lookups in the state store: the schema version and the
-//! row. Anything else may have to search the history, and is left to the thread of `reads.rs`.
+//! This serves a lookup by primary key in a partition of this node, if the table's definition has not
+//! changed since and a bounded search finds the row. Anything else is left to the thread of `reads.rs`.
 
 use std::sync::Arc;
 
@@ -25,8 +24,8 @@ use kernel_sql::cluster::SystemTables;
 use kernel_sql::prepare::Prepared;
 use kernel_storage::StateSnapshot;
 
-/// The rows of one replica that have not changed since `ts`.
-struct Unchanged<'a> {
+/// The rows of one replica at `ts` that a bounded search finds.
+struct Near<'a> {
     state: &'a dyn StateSnapshot,
     ts: u64,
 }
@@ -35,9 +34,9 @@ fn needs_thread() -> Error {
     Error::retry(TOO_LONG, "the read needs the history")
 }
 
-impl RowStore for Unchanged<'_> {
+impl RowStore for Near<'_> {
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
-        let row = self.state.get_unchanged(key, self.ts)?;
+        let row = self.state.get_near(key, self.ts)?;
         row.map(|row| Some(row.value)).ok_or_else(needs_thread)
     }
 
@@ -46,11 +45,11 @@ impl RowStore for Unchanged<'_> {
     }
 }
 
-impl LockStore for Unchanged<'_> {}
+impl LockStore for Near<'_> {}
 
-impl SequenceStore for Unchanged<'_> {}
+impl SequenceStore for Near<'_> {}
 
-impl JournalStore for Unchanged<'_> {}
+impl JournalStore for Near<'_> {}
 
 /// A run's result, and the schema version that it has met.
 pub(super) type Ran = (Result<Vec<Outcome>>, u64);
@@ -76,7 +75,7 @@ impl OpenMoment {
         if !is_as_planned {
             return None;
         }
-        let (mut store, mut env) = (Unchanged { state, ts }, env.clone());
+        let (mut store, mut env) = (Near { state, ts }, env.clone());
         let outcomes = in_order(statements, unsent, |prepared, params| {
             prepared.execute_at(&mut store, &mut env, &plan.catalog, params, Some(system))
         });

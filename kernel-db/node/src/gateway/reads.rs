@@ -3,7 +3,7 @@
 //! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
 //! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
 //! and the row executor runs on a blocking thread over what was current at T.
-//! Nothing of it occupies an event loop but finding T, and the read of one unchanged row (`past_row.rs`).
+//! Nothing of it occupies an event loop but finding T, and the read of one row (`past_row.rs`).
 //!
 //! AS OF SYSTEM TIME names T itself (`past.rs`). Stores refuse a T that they no longer retain at every read (72000), so a long
 //! read is never wrong.

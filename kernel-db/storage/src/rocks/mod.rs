@@ -246,9 +246,9 @@ impl StateSnapshot for RocksState {
         })
     }
 
-    fn get_unchanged(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+    fn get_near(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
         self.values.reading(|| {
-            let mut row = self.unchanged_row(key, ts)?;
+            let mut row = self.near_row(key, ts)?;
             (row.iter_mut()).try_for_each(|row| self.values.resolve(&mut row.value))?;
             Ok(row)
         })

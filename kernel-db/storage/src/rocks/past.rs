@@ -23,6 +23,8 @@ use kernel_base::error::Result;
 
 /// Rows too new that are looked at under one lock of the recent changes.
 const LOCK_ROWS: usize = 256;
+/// The pieces of the recent history that a bounded search visits. It may have to sort each.
+const NEAR_PIECES: usize = 2;
 
 type Rows = Vec<(Bytes, Versioned)>;
 
@@ -86,7 +88,7 @@ impl<'r> AsOf<'r> {
     }
 
     /// True if no further version can change the result, as after a point read has found its row.
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         !self.reverse && !self.takes(self.from)
     }
 
@@ -192,20 +194,36 @@ impl RocksState {
         Ok(found)
     }
 
-    /// See `StateSnapshot::get_unchanged`. The row still has its reference.
-    pub(super) fn unchanged_row(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+    /// See `StateSnapshot::get_near`. The row still has its reference.
+    pub(super) fn near_row(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
         if self.may_be_amended(ts) {
             return Ok(None);
         }
         let recent = self.read_recent().get(key).cloned();
         let current = recent.map_or_else(|| read_row(&self.db, key), Ok)?;
+        let row = match current.filter(|row| row.ts <= ts) {
+            None => self.near_version(key, ts)?,
+            unchanged => unchanged,
+        };
         self.check_history(ts)?;
-        Ok(current.filter(|row| row.ts <= ts))
+        Ok(row)
+    }
+
+    /// At most one version of a key was current at `ts`, so the order of the search is free.
+    fn near_version(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
+        let to = successor(key);
+        let mut as_of = AsOf::new(key, &to, ts, false, 1);
+        if self.may_have_stored_after(ts) {
+            let is_kept = ts < self.history_start() && self.retention.pins().contains(ts);
+            runs::read_near(&self.db, &mut as_of, is_kept)?;
+        }
+        self.add_recent(&mut as_of, NEAR_PIECES);
+        Ok(as_of.finish().pop().map(|(_, row)| row))
     }
 
     /// As `read_past`, for one key.
     pub(super) fn stored_row_at(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
-        if let Some(row) = self.unchanged_row(key, ts)? {
+        if let Some(row) = self.near_row(key, ts)? {
             return Ok(Some(row));
         }
         let mut rows = self.read_past((key, &successor(key)), false, 1, ts)?;
@@ -272,7 +290,7 @@ impl RocksState {
     }
 
     fn add_history(&self, as_of: &mut AsOf<'_>) -> Result<()> {
-        self.add_recent(as_of);
+        self.add_recent(as_of, usize::MAX);
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
         if self.may_have_stored_after(as_of.ts) && !as_of.is_complete() {
             if self.has_time_ordered.load(Ordering::SeqCst) {
@@ -321,10 +339,13 @@ impl RocksState {
         Ok(())
     }
 
-    /// Versions that ended after the time and that RocksDB may not have yet.
-    fn add_recent(&self, as_of: &mut AsOf<'_>) {
+    /// Versions that ended after the time and that RocksDB may not have yet, from the first `pieces`.
+    fn add_recent(&self, as_of: &mut AsOf<'_>, pieces: usize) {
         let mut since = Some(as_of.ts);
-        while let Some(ts) = since.filter(|_| !as_of.is_complete()) {
+        for _ in 0..pieces {
+            let Some(ts) = since.filter(|_| !as_of.is_complete()) else {
+                return;
+            };
             let (range, reverse) = ((as_of.from, as_of.to), as_of.reverse);
             since = self.read_recent().visit_ended(ts, range, reverse, |past| {
                 as_of.offer(past);

@@ -50,6 +50,13 @@ fn rows_at(store: &dyn StateSnapshot, ts: u64) -> Result<Vec<(Bytes, Bytes)>, St
         batched.extend(batch.rows().map(|(key, row)| (copy(key), copy(row))));
     }
     assert_eq!(batched, all);
+    for key in (0..=40).chain([20_000]).map(key) {
+        let expected = all.iter().find(|row| row.0 == key).map(|row| &row.1);
+        let exact = store.get_at(&key, ts).unwrap().map(|row| row.value);
+        assert_eq!(exact.as_ref(), expected);
+        let near = store.get_near(&key, ts).unwrap().map(|row| row.value);
+        assert!(near.is_none() || near == exact);
+    }
     Ok(all)
 }
 
@@ -153,6 +160,8 @@ fn a_read_of_the_past_costs_the_same_however_much_was_written_since() {
     assert_eq!(read(50_020), None);
     let bytes = context.metric(PerfMetric::IterReadBytes);
     assert!(bytes < 100_000, "{bytes} of 13 MB of history were read");
+    let near = stores.real.get_near(&key(50_000), then).unwrap();
+    assert_eq!(near.unwrap().value, "then");
 }
 
 #[test]

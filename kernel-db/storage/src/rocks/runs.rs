@@ -28,6 +28,8 @@ use kernel_base::error::Result;
 const PAGE_BYTES: usize = BLOB_BYTES_MIN as usize * 5 / 8;
 /// The length of the prefix that all pages of a run have.
 const PREFIX_BYTES: usize = 17;
+/// The runs that a bounded search visits.
+const NEAR_RUNS: usize = 4;
 
 /// A run's latest end, and the applied index of its spill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,6 +173,30 @@ pub(super) fn read(db: &DB, as_of: &mut AsOf<'_>, is_pinned: bool) -> Result<()>
         }
     }
     Ok(())
+}
+
+/// As [`read`], for one key and only in the first runs after the time. With `is_kept` it begins with
+/// [`KEPT`].
+pub(super) fn read_near(db: &DB, as_of: &mut AsOf<'_>, is_kept: bool) -> Result<()> {
+    let start = (as_of.from.to_vec(), as_of.ts.saturating_add(1));
+    let mut next = RunId(start.1, 0).prefix();
+    let mut pages = pages(db, next.clone(), AMENDED.prefix());
+    if is_kept {
+        step(&mut pages, KEPT, &start, as_of)?;
+    }
+    for _ in 0..NEAR_RUNS {
+        if as_of.is_complete() {
+            break;
+        }
+        pages.seek(&next);
+        let run = pages.key().map(RunId::of_page).transpose()?;
+        let Some(run) = run.filter(|run| *run < KEPT) else {
+            break;
+        };
+        step(&mut pages, run, &start, as_of)?;
+        next = run.behind();
+    }
+    pages.status().map_err(rocks_error)
 }
 
 /// Offers the versions of the page under the iterator to `as_of`, and returns its first and last
