@@ -19,8 +19,8 @@ const READ_ATTEMPTS: u32 = 50;
 
 /// A part of a file, as of one version.
 pub(crate) struct Piece {
-    size: i64,
-    version: i64,
+    pub size: i64,
+    pub version: i64,
     pub data: Vec<u8>,
 }
 
@@ -189,6 +189,9 @@ impl Tree {
         if let Some(head) = rows.first()
             && kind_of(head, 0)? == Kind::Parallel
         {
+            if let Some(piece) = self.read_directly(place, offset, length).await? {
+                return Ok(piece);
+            }
             rows = self
                 .read_rows("dbfs_read_parallel", place, offset, length)
                 .await?;

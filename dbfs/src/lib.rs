@@ -25,6 +25,7 @@ mod access;
 mod cached;
 mod content;
 mod many;
+mod parallel;
 mod path;
 pub mod posix;
 mod step;

@@ -3,16 +3,14 @@
 use std::time::SystemTime;
 
 use dbos_client::{Error, Result, Row, field, first_field};
-use futures::future::try_join_all;
 
 use super::{Inode, Volume};
 use crate::content::copy_overlap;
+use crate::parallel::block_key;
 use crate::{Kind, PARALLEL_BLOCKS_MAX, WRITE_MAX};
 
 /// 16 TiB.
 pub const FILE_SIZE_MAX: i64 = 1 << 44;
-/// Up to this many blocks of a parallel file are each read from their partition's leader.
-const BLOCKS_BY_KEY_MAX: i64 = 64;
 
 /// Bytes to write at an offset, or at the end of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,11 +53,6 @@ pub(super) fn check_size(size: i64) -> Result<()> {
         }
         false => Ok(()),
     }
-}
-
-/// As `dbfs_block_key`.
-fn block_key(file: &Inode, block: i64) -> i64 {
-    file.number % (1 << 30) + block
 }
 
 impl Volume {
@@ -117,7 +110,7 @@ impl Volume {
                 offset / block_size,
                 (offset + length as i64 - 1) / block_size,
             );
-            let keys = (block_key(file, first), block_key(file, last));
+            let keys = (block_key(file.number, first), block_key(file.number, last));
             let args: dbos_client::Params<'_> = &[&file.number, &first, &last, &keys.0, &keys.1];
             let rows = self
                 .tree
@@ -149,34 +142,19 @@ impl Volume {
             offset / block_size,
             (offset + data.len() as i64 - 1) / block_size,
         );
-        let rows = match file.kind == Kind::Parallel && last - first < BLOCKS_BY_KEY_MAX {
-            true => self.blocks_by_key(file, first, last).await?,
-            false => {
-                self.blocks_in_range(file, "block_no, data", (first, last), "")
-                    .await?
-            }
+        let rows = if file.kind == Kind::Parallel && last - first < PARALLEL_BLOCKS_MAX {
+            (self.tree)
+                .parallel_blocks(file.number, first..=last, &self.as_of)
+                .await?
+        } else {
+            self.blocks_in_range(file, "block_no, data", (first, last), "")
+                .await?
         };
         for row in &rows {
             let (block, content): (i64, &[u8]) = (field(row, 0)?, field(row, 1)?);
             copy_overlap(data, offset, content, block * block_size);
         }
         Ok(rows.len() as i64 > last - first)
-    }
-
-    async fn blocks_by_key(&self, file: &Inode, first: i64, last: i64) -> Result<Vec<Row>> {
-        let sql = &format!(
-            "SELECT block_no, data FROM parallel_file {} \
-             WHERE block_key = $1 AND file_id = $2 AND block_no = $3",
-            self.as_of
-        );
-        let reads = (first..=last).map(|block| async move {
-            let key = block_key(file, block);
-            self.tree
-                .client
-                .read(key, sql, &[&key, &file.number, &block])
-                .await
-        });
-        Ok(try_join_all(reads).await?.into_iter().flatten().collect())
     }
 
     async fn blocks_in_range(
@@ -192,7 +170,7 @@ impl Volume {
                 "SELECT {columns} FROM parallel_file {as_of} \
                  WHERE block_key BETWEEN $1 AND $2 AND file_id = $3 ORDER BY block_key {limit}"
             );
-            let (first, last) = (block_key(file, first), block_key(file, last));
+            let (first, last) = (block_key(file.number, first), block_key(file.number, last));
             return client.read_all(&sql, &[&first, &last, &file.number]).await;
         }
         let sql = format!(

@@ -6,5 +6,6 @@ mod cached;
 mod concurrent;
 mod files;
 mod migrations;
+mod parallel;
 mod posix;
 mod stopped_client;

@@ -64,9 +64,9 @@ pub const BY_NODES: Figure = Figure {
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
     papers: "The load of Figure 11 on 1, 2, 4 and 8 machines of 40 cores.",
     differ: "More nodes add links, but no cores. Growth on separate machines also needs a constant \
-             processor time per MiB, so that is checked too. A client of DBOS uses one node, which \
-             exchanges the other nodes' blocks over the same link. Full links therefore give eight \
-             nodes 3.2 × the rate of two. The drop to two nodes and MooseFS have no check.",
+             processor time per MiB, so that is checked too. A reader of DBOS asks each block's \
+             node. A writer uses one node, which forwards the other nodes' blocks over the same \
+             link. Full links therefore give eight nodes 3.2 × the write rate of two. The drop to two nodes and MooseFS have no check.",
     plan: plan_nodes,
     view: view_nodes,
     ..BY_CLIENTS
