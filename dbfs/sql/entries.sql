@@ -202,15 +202,15 @@ DECLARE
     f    record;
     heir record;
 BEGIN
-    SELECT kind, file_id, links, is_alias INTO f FROM directory
-        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name FOR UPDATE;
-    IF f.kind <> 0 AND coalesce(f.links, 1) <= 1 THEN
-        UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
-                             revision = coalesce(revision, 0) + 1
-            WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
+                         revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
+          AND kind <> 0 AND coalesce(links, 1) <= 1;
+    IF FOUND THEN
         RETURN;
     END IF;
-    DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+    DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
+        RETURNING kind, file_id, is_alias INTO f;
     IF f.kind = 0 THEN
         DELETE FROM fs.xattr WHERE home = in_home AND user_name = in_user AND inode = f.file_id;
         PERFORM fs.count_subdirectory(in_home, in_user, in_parent, -1);
@@ -255,7 +255,9 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file or directory: % in %', in_name, folder USING ERRCODE = '58P01';
     END IF;
-    PERFORM fs.check_removable(in_home, in_user, fs.child_path(folder, in_name), entry_kind, in_as_directory);
+    IF entry_kind = 0 OR in_as_directory THEN
+        PERFORM fs.check_removable(in_home, in_user, fs.child_path(folder, in_name), entry_kind, in_as_directory);
+    END IF;
     PERFORM fs.remove_name(in_home, in_user, folder, in_name, current);
 END
 $$;
@@ -325,8 +327,9 @@ BEGIN
         RAISE EXCEPTION 'unknown kind of rename "%"', in_how USING ERRCODE = '22023';
     END IF;
     -- The tree's lock comes before all others. It also creates the row of the root.
-    SELECT CASE WHEN count(*) = 0 THEN '/' ELSE min(fs.child_path(parent, name)) END INTO folder FROM directory
+    SELECT fs.child_path(parent, name) INTO folder FROM directory
         WHERE home = in_home AND file_id = in_directory AND user_name = in_user;
+    folder := coalesce(folder, '/');
     PERFORM 1 FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name AND kind = 0;
     IF NOT FOUND OR NOT EXISTS (SELECT 1 FROM fs.root WHERE home = in_home AND user_name = in_user) THEN
