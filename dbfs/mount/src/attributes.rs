@@ -18,7 +18,7 @@ impl State {
         // truncation, so this would wait for ever then.
         let sets_time = matches!(set.mtime, Some(TimeOrNow::SpecificTime(_)));
         if sets_time && set.size.is_none() && self.may_be_mapped(number) {
-            self.page_cache.write_back(self.ino(number)).await;
+            self.page_cache.drop_pages(self.ino(number)).await;
         }
         let truncated = set.size.and_then(|_| self.open_file(number));
         let turn = truncated.map(|file| file.shrinking.truncation());

@@ -48,7 +48,7 @@ impl State {
         offset: u64,
         room: usize,
     ) -> Result<Page> {
-        let end = *lock(&self.listings).get(&handle).ok_or(Errno::EBADF)?;
+        let end = lock(&self.listings).begin_read(number, handle)?;
         let above = if offset < DOTS {
             self.parent_of(number).await?
         } else {
@@ -73,6 +73,9 @@ impl State {
                     ..current
                 };
             }
+        }
+        if entries.is_empty() {
+            self.drop_outdated_listing(number).await;
         }
         let directory = self.last_seen(number).ok_or(Errno::ESTALE)?;
         Ok(Page {
@@ -116,9 +119,7 @@ impl State {
             end = next;
         }
         // Linux asks once more, which then needs no read. Any later request reads again.
-        if let Some(listing) = lock(&self.listings).get_mut(&handle) {
-            *listing = (page.is_last && end != offset).then_some(end);
-        }
+        lock(&self.listings).set_end(handle, (page.is_last && end != offset).then_some(end));
     }
 
     async fn parent_of(&self, number: i64) -> Result<i64> {

@@ -61,6 +61,11 @@ impl OpenFile {
             .map_or(true, |_settled| lock(&self.buffer).bytes > 0)
     }
 
+    /// True if closing a descriptor has nothing to store and no lock to release.
+    pub fn is_idle(&self) -> bool {
+        !self.is_dirty() && lock(&self.locks).fence().is_none()
+    }
+
     pub fn note_failure(&self, error: Errno) {
         let mut failures = lock(&self.failures);
         *failures = (failures.0 + 1, error);
@@ -94,7 +99,7 @@ impl OpenFile {
 
 impl Descriptor {
     /// Fails if a write has been lost that this descriptor must be told about.
-    fn check(&self) -> Result<()> {
+    pub fn check(&self) -> Result<()> {
         let (count, error) = *lock(&self.file.failures);
         match count > self.failures_seen.load(Ordering::SeqCst) {
             true => Err(error),
@@ -118,6 +123,22 @@ impl State {
     /// Protects an inode from deletion. This must precede the check that it has a name.
     pub fn hold(&self, number: i64) -> Option<Handle> {
         self.session.as_ref().map(|session| session.hold(number))
+    }
+
+    /// As [`State::open`], for a row that was read after [`State::hold`]. `was_open`: a descriptor of
+    /// the inode existed before that read.
+    pub fn open_stored(
+        &self,
+        inode: &Inode,
+        held: Option<Handle>,
+        was_open: bool,
+        flags: i32,
+    ) -> Result<(u64, FopenFlags)> {
+        // ESTALE makes Linux look the name up again.
+        if !was_open && (self.session.as_ref()).is_some_and(|session| !session.protects(inode)) {
+            return Err(Errno::ESTALE);
+        }
+        Ok(self.open(inode, held, flags))
     }
 
     /// Adds a descriptor of an inode that `held` protects. Returns its handle and its FUSE flags.
@@ -167,13 +188,17 @@ impl State {
         let file = &descriptor.file;
         self.flush(file).await;
         let unlocked = self.unlock_descriptor(file, handle).await;
+        self.remove_descriptor(handle, file);
+        unlocked
+    }
+
+    pub fn remove_descriptor(&self, handle: u64, file: &OpenFile) {
         lock(&self.descriptors).remove(&handle);
         let mut files = lock(&self.files);
         match files.get_mut(&file.number) {
             Some((_, descriptors)) if *descriptors > 1 => *descriptors -= 1,
             _ => drop(files.remove(&file.number)),
         }
-        unlocked
     }
 
     /// True if Linux may hold dirty pages of the inode.

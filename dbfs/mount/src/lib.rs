@@ -19,6 +19,7 @@ mod errno;
 mod file;
 mod killable;
 mod leased;
+mod listings;
 mod locks;
 mod mountpoint;
 mod operations;
@@ -195,6 +196,7 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
             tokio::time::sleep(FLUSH).await;
             flushed.start_flushing();
             flushed.promises.sweep();
+            lock(&flushed.listings).sweep();
         }
     });
     tasks.spawn(async move {

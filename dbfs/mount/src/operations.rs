@@ -280,14 +280,9 @@ impl AsyncFilesystem for Operations {
         _: bool,
     ) -> Result<OpenResponse> {
         let held = self.0.hold(self.0.number(ino));
-        let was_open = self.0.open_file(self.0.number(ino));
+        let was_open = self.0.open_file(self.0.number(ino)).is_some();
         let inode = killable(context, self.0.stored(self.0.number(ino))).await?;
-        // ESTALE makes Linux look the name up again.
-        let session = self.0.session.as_ref();
-        if was_open.is_none() && session.is_some_and(|session| !session.protects(&inode)) {
-            return Err(Errno::ESTALE);
-        }
-        Ok(opened(self.0.open(&inode, held, flags.0)))
+        (self.0.open_stored(&inode, held, was_open, flags.0)).map(opened)
     }
 
     async fn release(
@@ -428,17 +423,6 @@ impl AsyncFilesystem for Operations {
         self.0
             .set_lock(context, handle.0, wanted, !non_blocking)
             .await
-    }
-
-    async fn opendir(&self, _: &RequestContext, _: INodeNo, _: OpenFlags) -> Result<OpenResponse> {
-        let handle = self.0.next_handle();
-        lock(&self.0.listings).insert(handle, None);
-        Ok(opened((handle, FopenFlags::empty())))
-    }
-
-    async fn releasedir(&self, _: INodeNo, handle: FileHandle, _: OpenFlags) -> Result<()> {
-        lock(&self.0.listings).remove(&handle.0);
-        Ok(())
     }
 
     async fn fsyncdir(

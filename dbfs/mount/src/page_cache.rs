@@ -43,8 +43,9 @@ impl PageCache {
         !(access == libc::O_RDONLY && is_at_rest && gains)
     }
 
-    /// Makes Linux send the dirty pages of an inode's shared mappings, and waits for that.
-    pub async fn write_back(&self, ino: INodeNo) {
+    /// Makes Linux drop an inode's pages and attributes, and waits for that. Linux first sends the dirty
+    /// pages of shared mappings.
+    pub async fn drop_pages(&self, ino: INodeNo) {
         if let Some(notifier) = self.notifier.get().cloned() {
             // It fails if Linux has forgotten the inode, which then has no pages.
             let _ = tokio::task::spawn_blocking(move || notifier.inval_inode(ino, 0, 0)).await;

@@ -121,6 +121,14 @@ impl Promises {
         }
     }
 
+    /// Withdraws the attributes if their promise lasts beyond `limit`.
+    pub fn limit_attributes(&self, ino: INodeNo, limit: Instant) {
+        let is_longer = (lock(&self.book).attributes.get(&ino)).is_some_and(|until| *until > limit);
+        if is_longer {
+            self.withdraw_attributes(ino);
+        }
+    }
+
     /// Returns when Linux uses nothing that was promised under the lease. No more must be promised.
     pub async fn withdraw(self: &Arc<Self>, lease: LeaseId) {
         let mut withdrawn = None;

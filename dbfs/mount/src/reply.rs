@@ -90,8 +90,11 @@ impl State {
         if is_dirty || (inode.links > 1 && !inode.is_directory()) {
             return Duration::ZERO;
         }
-        match lock(&self.known).covered(inode.number) {
-            Some((row, cover, lease)) if row == inode => {
+        let mut known = lock(&self.known);
+        let limit = (inode.is_directory()).then(|| self.listing_limit(&mut known, inode.number));
+        match known.covered(inode.number) {
+            Some((row, cover, mut lease)) if row == inode => {
+                lease.until = lease.until.min(limit.flatten().unwrap_or(lease.until));
                 (self.promises).attributes(self.ino(inode.number), self.ino(cover), lease)
             }
             _ => Duration::ZERO,
@@ -173,6 +176,7 @@ impl State {
             }
             inode => inode?,
         };
+        self.drop_outdated_listing(number).await;
         Ok(AttrResponse::new(
             self.time_to_live(&inode),
             self.file_attributes(&inode),

@@ -1,7 +1,8 @@
 //! Answers the most frequent requests on the thread that reads them, if the lease cache can.
 //!
-//! Linux sends a lookup and a getattr for each part of a path that it has not cached. Handing one to the Tokio runtime
-//! costs more than answering it. All other requests go to [`Operations`].
+//! Linux sends a lookup and a getattr for each part of a path that it has not cached, and three requests
+//! to open and close a file. Handing one to the Tokio runtime costs more than answering it. All other
+//! requests go to [`Operations`].
 
 use std::ffi::OsStr;
 use std::io;
@@ -13,8 +14,10 @@ use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
 use fuser::asynchronous::AsyncAdapter;
 use fuser::*;
+use futures::FutureExt;
 
 use crate::attributes::xattr_name;
+use crate::file::Descriptor;
 use crate::killable::killable_for;
 use crate::lock;
 use crate::operations::Operations;
@@ -37,6 +40,19 @@ impl Shortcut {
             rest,
             runtime,
         }
+    }
+
+    /// Runs `request` on this thread until it must wait, and from there on as a task.
+    fn run_here_first(&self, request: impl Future<Output = ()> + Send + 'static) {
+        let (_entered, mut request) = (self.runtime.enter(), Box::pin(request));
+        if (&mut request).now_or_never().is_none() {
+            self.runtime.spawn(request);
+        }
+    }
+
+    /// The descriptor, if closing it waits for nothing.
+    fn idle(&self, handle: FileHandle) -> Option<Arc<Descriptor>> {
+        (self.state.descriptor(handle.0).ok()).filter(|descriptor| descriptor.file.is_idle())
     }
 
     /// As `State::stored`.
@@ -166,7 +182,7 @@ impl Filesystem for Shortcut {
         mut reply: ReplyDirectoryPlus,
     ) {
         let (state, caller) = (self.state.clone(), request.pid());
-        self.runtime.spawn(async move {
+        self.run_here_first(async move {
             let page = state.page_at(
                 (state.number(ino), handle.0),
                 offset,
@@ -193,9 +209,9 @@ impl Filesystem for Shortcut {
         handle: Option<FileHandle>,
         reply: ReplyAttr,
     ) {
-        match self.current(self.state.number(ino), || {
-            self.stored(self.state.number(ino))
-        }) {
+        let number = self.state.number(ino);
+        let found = self.current(number, || self.stored(number));
+        match found.filter(|own| !own.is_directory() || !self.state.has_outdated_listing(number)) {
             Some(inode) => {
                 // The default list of a directory is looked up in the row that was read last.
                 if inode.is_directory() {
@@ -251,6 +267,76 @@ impl Filesystem for Shortcut {
         }
     }
 
+    fn open(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        flags: OpenFlags,
+        kill: bool,
+        reply: ReplyOpen,
+    ) {
+        let number = self.state.number(ino);
+        let held = self.state.hold(number);
+        let was_open = self.state.open_file(number).is_some();
+        let Some(inode) = self.stored(number) else {
+            return self.rest.open(request, ino, flags, kill, reply);
+        };
+        self.state.note(&inode);
+        match self.state.open_stored(&inode, held, was_open, flags.0) {
+            Ok((handle, flags)) => reply.opened(FileHandle(handle), flags),
+            Err(error) => reply.error(error),
+        }
+    }
+
+    fn flush(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        reply: ReplyEmpty,
+    ) {
+        match self.idle(handle).map(|descriptor| descriptor.check()) {
+            Some(Ok(())) => reply.ok(),
+            Some(Err(error)) => reply.error(error),
+            None => self.rest.flush(request, ino, handle, owner, reply),
+        }
+    }
+
+    fn release(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        flags: OpenFlags,
+        owner: Option<LockOwner>,
+        flush: bool,
+        reply: ReplyEmpty,
+    ) {
+        let Some(descriptor) = self.idle(handle) else {
+            return (self.rest).release(request, ino, handle, flags, owner, flush, reply);
+        };
+        self.state.remove_descriptor(handle.0, &descriptor.file);
+        reply.ok();
+    }
+
+    fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let (handle, flags) = self.state.open_directory(self.state.number(ino));
+        reply.opened(FileHandle(handle), flags);
+    }
+
+    fn releasedir(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        reply: ReplyEmpty,
+    ) {
+        lock(&self.state.listings).close(self.state.number(ino), handle.0);
+        reply.ok();
+    }
+
     pass_on! {
         setattr(ino: INodeNo, mode: Option<u32>, uid: Option<u32>, gid: Option<u32>, size: Option<u64>,
             atime: Option<TimeOrNow>, mtime: Option<TimeOrNow>, ctime: Option<SystemTime>,
@@ -270,12 +356,8 @@ impl Filesystem for Shortcut {
         rename(parent: INodeNo, name: &OsStr, new_parent: INodeNo, new_name: &OsStr,
             flags: RenameFlags, owner: Option<Owner>, reply: ReplyEmpty);
         link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);
-        open(ino: INodeNo, flags: OpenFlags, kill: bool, reply: ReplyOpen);
-        release(ino: INodeNo, handle: FileHandle, flags: OpenFlags, owner: Option<LockOwner>,
-            flush: bool, reply: ReplyEmpty);
         write(ino: INodeNo, handle: FileHandle, offset: u64, data: &[u8], write_flags: WriteFlags,
             flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite);
-        flush(ino: INodeNo, handle: FileHandle, owner: LockOwner, reply: ReplyEmpty);
         fsync(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
             pid: u32, reply: ReplyLock);
@@ -283,8 +365,6 @@ impl Filesystem for Shortcut {
             pid: u32, waits: bool, reply: ReplyEmpty);
         flock(ino: INodeNo, handle: FileHandle, owner: LockOwner, kind: i32, pid: u32, waits: bool,
             reply: ReplyEmpty);
-        opendir(ino: INodeNo, flags: OpenFlags, reply: ReplyOpen);
-        releasedir(ino: INodeNo, handle: FileHandle, flags: OpenFlags, reply: ReplyEmpty);
         fsyncdir(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         statfs(ino: INodeNo, reply: ReplyStatfs);
         setxattr(ino: INodeNo, name: &OsStr, value: &[u8], flags: i32, position: u32, reply: ReplyEmpty);

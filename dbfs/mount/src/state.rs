@@ -16,6 +16,7 @@ use crate::directory::POSITION_BYTES_MAX;
 use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
 use crate::leased::Known;
+use crate::listings::Listings;
 use crate::page_cache::PageCache;
 use crate::promises::Promises;
 use crate::read::Contents;
@@ -40,8 +41,8 @@ pub(crate) struct State {
     /// By inode number, each with the number of its descriptors.
     pub files: Mutex<HashMap<i64, (Arc<OpenFile>, usize)>>,
     pub descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
-    /// The open directories, each with the position at which its last reply has reached the end.
-    pub listings: Mutex<HashMap<u64, Option<u64>>>,
+    /// It is locked after `known`.
+    pub listings: Mutex<Listings>,
     /// The names that directory positions stand for.
     pub positions: Mutex<Cache<u64, String>>,
     pub contents: Contents,

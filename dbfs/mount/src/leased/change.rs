@@ -366,6 +366,9 @@ impl State {
         if is_in_batch {
             self.store_batch().await;
         }
+        for ticket in &last {
+            self.drop_outdated_listing(ticket.directory).await;
+        }
         if let ([_, to], [_, (_, name)], Some(moved)) = (paths, touched.entries, last.first()) {
             self.lease_destination(moved, (to, name), passing).await;
         }

@@ -287,12 +287,11 @@ impl State {
         if is_in_batch {
             self.store_batch().await;
         }
-        join_all(
-            tickets
-                .iter()
-                .map(|ticket| self.promises.withdraw(ticket.lease)),
-        )
-        .await;
+        let withdraw = async |ticket: &Ticket| {
+            self.drop_outdated_listing(ticket.directory).await;
+            self.promises.withdraw(ticket.lease).await;
+        };
+        join_all(tickets.iter().map(withdraw)).await;
         if let Some(leases) = &self.leases {
             leases.give_back(&ids).await;
         }
