@@ -269,6 +269,16 @@ mod tests {
         assert!(error.contains("and this run has"), "{error}");
         render(root).unwrap();
         assert_eq!(read(&folder.join(output::SUMMARY)).unwrap(), summary);
+
+        later_run(&names[1..], &out, |run| {
+            at("dddd", "2026-04-04")(run);
+            run.machine.processor = "Other".into();
+        });
+        update(&out, root, &names[1..]).unwrap();
+        let summary = read(&folder.join(output::SUMMARY)).unwrap();
+        let label = "(cores.csv), of commit dddd (2026-04-04, on Other)";
+        assert!(summary.contains(label), "{summary}");
+        assert!(read(&root.join(README)).unwrap().contains(" or Other)."));
     }
 
     #[test]

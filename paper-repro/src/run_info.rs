@@ -34,13 +34,25 @@ pub struct RunInfo {
     pub profiles: Vec<Profile>,
 }
 
-/// A later run of some experiments, on the same kind of machine.
+/// A later run of some experiments, with the same scale, number of cores and file system.
 #[derive(Serialize, Deserialize)]
 pub struct Update {
     pub commit: String,
     pub date: String,
+    /// None if it is the report's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processor: Option<String>,
     pub repeats: u32,
     pub experiments: Vec<String>,
+}
+
+impl Update {
+    /// As "commit 0123 (2026-01-31)". It also names a processor that is not the report's.
+    fn origin(&self) -> String {
+        let processor = self.processor.as_ref().map(|name| format!(", on {name}"));
+        let (commit, date) = (&self.commit, &self.date);
+        format!("commit {commit} ({date}{})", processor.unwrap_or_default())
+    }
 }
 
 /// The time that an experiment took.
@@ -108,7 +120,7 @@ impl RunInfo {
     /// As "commit 0123 (2026-01-31)".
     pub fn origin_of(&self, experiment: &str) -> String {
         match self.update_of(experiment) {
-            Some(update) => format!("commit {} ({})", update.commit, update.date),
+            Some(update) => update.origin(),
             None => format!("commit {} ({})", self.machine.commit, self.date),
         }
     }
@@ -116,9 +128,8 @@ impl RunInfo {
     /// One sentence for each update, each with a space before it.
     pub fn later_runs(&self) -> String {
         let sentence = |update: &Update| {
-            let (commit, date, names) =
-                (&update.commit, &update.date, update.experiments.join(", "));
-            format!(" A later run, of commit {commit} ({date}), measured {names}.")
+            let (origin, names) = (update.origin(), update.experiments.join(", "));
+            format!(" A later run, of {origin}, measured {names}.")
         };
         self.updates.iter().map(sentence).collect()
     }
@@ -127,13 +138,8 @@ impl RunInfo {
     pub fn update(&mut self, later: Self, names: &[&str]) -> anyhow::Result<()> {
         let setup = |run: &Self| {
             let (scale, machine) = (run.scale.name(), &run.machine);
-            let Machine {
-                cores,
-                processor,
-                file_system,
-                ..
-            } = machine;
-            format!("the scale {scale} on {cores} cores ({processor}) and {file_system}")
+            let (cores, file_system) = (machine.cores, &machine.file_system);
+            format!("the scale {scale} on {cores} cores and {file_system}")
         };
         let (committed, new) = (setup(self), setup(&later));
         ensure!(
@@ -157,6 +163,7 @@ impl RunInfo {
         self.updates.push(Update {
             commit: later.machine.commit,
             date: later.date,
+            processor: Some(later.machine.processor).filter(|own| *own != self.machine.processor),
             repeats: later.repeats,
             experiments: names.iter().map(ToString::to_string).collect(),
         });

@@ -155,6 +155,9 @@ pub fn headlines(parts: &Parts<'_>) -> String {
     let mut commits = vec![machine.commit.as_str()];
     commits.extend(parts.run.updates.iter().map(|of| of.commit.as_str()));
     commits.dedup();
+    let mut processors = vec![machine.processor.as_str()];
+    processors.extend((parts.run.updates.iter()).filter_map(|of| of.processor.as_deref()));
+    processors.dedup();
     let _ = writeln!(
         text,
         "\n{}These are medians of {} of commit {} on {} cores ({}).",
@@ -162,7 +165,7 @@ pub fn headlines(parts: &Parts<'_>) -> String {
         parts.runs(),
         commits.join(" or "),
         machine.cores,
-        machine.processor
+        processors.join(" or ")
     );
     text
 }
