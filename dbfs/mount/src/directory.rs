@@ -1,4 +1,4 @@
-//! Open directories, which are read in pages by name. Each entry comes with its attributes (READDIRPLUS).
+//! Reads a directory in pages, in order of the names. Each entry comes with its attributes (READDIRPLUS).
 //!
 //! The position after an entry is a hash of its name, so it stays valid when other entries come or
 //! go, and in another handle. The mount remembers the names of recent positions, because the entry
