@@ -163,7 +163,7 @@ pub struct TxnEnv {
     pub budget: Budget,
     /// None where nobody can wait: in explicit transactions, and in snapshot reads.
     pub wait: Option<Wait>,
-    /// None where nothing can be leased: everywhere but at a partition's leader.
+    /// None in explicit transactions and snapshot reads. Only a partition's leader answers.
     pub lease: Option<Lease>,
     pub clock: crate::clock::Clock,
     /// None for work that no connection has requested.

@@ -210,6 +210,8 @@ pub trait RowStore {
 /// Row locks, and the isolation from other transactions. The defaults suit a store that has no
 /// concurrent writers.
 pub trait LockStore: RowStore {
+    /// The transaction's later lock requests, and its commit, pass these read leases of `holder`.
+    fn keep_leases(&mut self, _holder: i64, _numbers: Vec<i64>) {}
     /// True if the key is among the reads that the transaction's commit will validate.
     fn has_read(&self, _key: &[u8], _slot: Option<Slot>) -> bool {
         false

@@ -167,6 +167,12 @@ impl Leases {
         (self.leases.get(&number)?.holder == holder).then(|| id(number))
     }
 
+    /// As [`Leases::of_holder`], for those of the leases that still exist.
+    pub fn owners(&self, holder: i64, numbers: &[i64]) -> Vec<TxnId> {
+        let owner = |number: &i64| self.of_holder(holder, *number);
+        numbers.iter().filter_map(owner).collect()
+    }
+
     /// True if the lease may last `length_us` from now on.
     pub fn may_renew(&self, txn: TxnId, length_us: u64) -> bool {
         !self.is_wanted(txn) && !self.is_claim(txn) && !self.must_record(length_us)

@@ -110,6 +110,8 @@ pub struct Lock {
     /// A large row may come as its head (`kernel_base::head`). Older leaders ignore this.
     #[prost(bool, tag = "11")]
     pub accepts_heads: bool,
+    #[prost(message, optional, boxed, tag = "12")]
+    pub kept: Option<Box<KeptLeases>>,
 }
 
 /// The newest rows of a range, which is locked as far as it was read. Answer: `Rows`.
@@ -142,6 +144,8 @@ pub struct Read {
     /// As in `Lock`.
     #[prost(bool, tag = "10")]
     pub accepts_heads: bool,
+    #[prost(message, optional, boxed, tag = "11")]
+    pub kept: Option<Box<KeptLeases>>,
 }
 
 /// A new row, or without value a deletion.
@@ -197,6 +201,8 @@ pub struct Part {
     /// Only for a transaction that is prepared nowhere or has no `reads`, so that no cycle closes.
     #[prost(bool, tag = "10")]
     pub waits_for_readers: bool,
+    #[prost(message, optional, boxed, tag = "11")]
+    pub kept: Option<Box<KeptLeases>>,
 }
 
 /// Makes a part durable and certain to be able to commit. Waits for read leases and as `Part::waits_for_readers`

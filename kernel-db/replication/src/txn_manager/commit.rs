@@ -261,6 +261,7 @@ fn parts(holds: &Holds, work: &Work, wrote: bool) -> Result<BTreeMap<u32, Part>>
     let mut parts: BTreeMap<u32, Part> = BTreeMap::new();
     let new = || Part {
         txn: holds.id,
+        kept: holds.kept_leases.clone(),
         ..Part::default()
     };
     if wrote {

@@ -16,7 +16,7 @@ use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
 use super::{Config, Overtime, SnapshotScans, TxnManager, gone, shipping};
-use crate::txn::messages::Write;
+use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
@@ -93,6 +93,8 @@ pub(super) struct Work {
     /// Writes outside the buffer, by group. No read sees them, and no savepoint undoes them.
     pub extra: Vec<(u32, Write)>,
     pub owned: Owned,
+    /// The leases that the last run has named.
+    pub kept_leases: Option<Box<KeptLeases>>,
     /// A placeholder for the work that a thread has. It stays if the thread is given up.
     pub lost: bool,
 }
@@ -132,6 +134,7 @@ impl<B: Body> Job<B> {
             self.read_only,
         );
         let result = caught(|| self.body.run(&mut store, budget));
+        work.kept_leases = store.kept_leases;
         if result.is_err() || work.known.misses() {
             work.buffer.rollback_to(mark);
         }
@@ -157,6 +160,7 @@ impl Work {
             known: Known::new(config.limits),
             extra: Vec::new(),
             owned: Owned::default(),
+            kept_leases: None,
             lost: false,
         }
     }
@@ -245,6 +249,7 @@ impl TxnManager {
         };
         for _ in 0..rounds {
             let result = self.run_inline(work, job);
+            holds.kept_leases.clone_from(&work.kept_leases);
             let needs = work.known.take_needs();
             if needs.is_empty() {
                 match result {

@@ -271,6 +271,7 @@ impl TxnManager {
     ) -> Result<(Vec<LockedRow>, bool)> {
         let requester = self.requester(holds);
         request.requester = requester;
+        request.kept.clone_from(&holds.kept_leases);
         let (keys, tables) = (request.keys.len(), request.tables.clone());
         let work = Work::Lock(request);
         let locked = match self.request(holds, group, work, requester, bounds).await? {
@@ -294,6 +295,7 @@ impl TxnManager {
     ) -> Result<Rows> {
         let (requester, locks) = (self.requester(holds), read.mode.is_some());
         (read.txn, read.requester) = (holds.id, requester);
+        read.kept.clone_from(&holds.kept_leases);
         read.tables =
             holds.unlocked_tables(user_table_of(&read.from).filter(|_| locks).into_iter());
         let (limit, tables) = (read.limit as usize, read.tables.clone());

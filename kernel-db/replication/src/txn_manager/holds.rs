@@ -10,7 +10,7 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 
 use super::TxnManager;
 use crate::txn::lock_epochs::{LockEpoch, LockEpochs, lost};
-use crate::txn::messages::{KeepAlive, Release, Requester, TxnId, Work};
+use crate::txn::messages::{KeepAlive, KeptLeases, Release, Requester, TxnId, Work};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 
@@ -43,6 +43,7 @@ pub(super) struct Holds {
     registry: Rc<Registry>,
     /// What its lock requests say about it.
     pub requester: Requester,
+    pub kept_leases: Option<Box<KeptLeases>>,
     /// The first error of a fetch: the statement has failed, whatever its body made of the error.
     pub failure: Option<Error>,
     /// Some of its locks are gone, so it cannot commit.
@@ -92,6 +93,7 @@ impl Registry {
             },
             registry: Rc::clone(self),
             requester,
+            kept_leases: None,
             failure: None,
             lost: Cell::new(false),
             is_early: Cell::new(false),

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 use super::buffer::{Buffer, Written};
-use crate::txn::messages::{LockMode, WaitPolicy};
+use crate::txn::messages::{KeptLeases, LockMode, WaitPolicy};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::scratch::ScratchFile;
@@ -101,6 +101,8 @@ pub(super) struct TxnStore<'a> {
     /// Partitions that the statements may touch: where a key of unknown slot is looked for.
     pub scope: &'a [u32],
     pub read_only: bool,
+    /// Set by `LockStore::keep_leases`.
+    pub kept_leases: Option<Box<KeptLeases>>,
     intent: Intent,
 }
 
@@ -118,6 +120,7 @@ impl<'a> TxnStore<'a> {
             partitions,
             scope,
             read_only,
+            kept_leases: None,
             intent: Intent::Look,
         }
     }
@@ -385,6 +388,10 @@ impl RowStore for TxnStore<'_> {
 }
 
 impl LockStore for TxnStore<'_> {
+    fn keep_leases(&mut self, holder: i64, numbers: Vec<i64>) {
+        self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
+    }
+
     fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
         let outer = std::mem::replace(&mut self.intent, Intent::Reference);
         let fetched = self.prefetch(rows, &[]);

@@ -135,6 +135,22 @@ async fn a_write_passes_only_the_leases_of_its_client_that_it_names() {
 }
 
 #[tokio::test]
+async fn a_write_to_several_partitions_passes_the_leases_that_it_names() {
+    let holder = Holder::start(Duration::from_secs(10)).await;
+    let (first, second) = (holder.lease(1).await, holder.lease(2).await);
+    let (own, numbers) = holder.leases.named(&[first.id]);
+    let sql = "INSERT INTO t SELECT k, $1, 7 FROM generate_series(1, 4) k WHERE lease_keep($2, $3)";
+    let insert = async |group: i64| {
+        let args: dbos_client::Params<'_> = &[&group, &own, &numbers];
+        holder.client.call(1_i64, sql, args).await.unwrap();
+    };
+    insert(1).await;
+    assert_eq!(holder.leases.renew(&[first.id]).await.unwrap().len(), 1);
+    let recalled = async { holder.recall().await.0 };
+    assert_eq!(tokio::join!(insert(2), recalled).1, second.id);
+}
+
+#[tokio::test]
 async fn readers_wait_for_a_claim_and_see_what_its_holder_then_writes() {
     let holder = Holder::start(Duration::from_secs(10)).await;
     let lease = holder.lease(1).await;

@@ -1,7 +1,7 @@
 //! Linux caches names and attributes under the leases of their directories, and never serves a stale one.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -120,6 +120,32 @@ fn every_client_replaces_what_linux_has_cached() {
     fs::rename(own.join("own-m/a/b"), own.join("own-m/b")).unwrap();
     fs::remove_file(other.join("own-m/b/f")).unwrap();
     assert_errno(fs::metadata(own.join("own-m/b/f")), Errno::NOENT);
+}
+
+#[test]
+fn the_attributes_of_a_parallel_file_follow_the_changes_of_its_own_mount() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let (own, other) = (system.mount(), system.mount());
+    create(&own, &["f"]);
+    let (directory, path) = (own.join("a/b/c"), own.join("a/b/c/f"));
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    for offset in [5 << 20, 6 << 20] {
+        cache(&own, &path);
+        file.write_all_at(b"x", offset).unwrap();
+        file.sync_all().unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().len(), offset + 1);
+    }
+    cache(&own, &path);
+    file.set_len(9).unwrap();
+    assert_eq!(fs::metadata(&path).unwrap().len(), 9);
+    drop(file);
+    cache(&own, &directory);
+    fs::remove_file(&path).unwrap();
+    assert_errno(fs::metadata(&path), Errno::NOENT);
+    let modified = |path: &Path| fs::metadata(path).unwrap().modified().unwrap();
+    assert_eq!(modified(&directory), modified(&other.join("a/b/c")));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
-use kernel_base::transaction::{Transaction, WAITS};
+use kernel_base::transaction::{Lease, Transaction, WAITS};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
@@ -43,7 +43,12 @@ impl Body for SqlBody {
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<StatementResult>> {
         let mut env = self.env.clone();
         env.budget = budget;
+        // The gateway grants no lease. It only learns which leases to pass.
+        env.lease = Some(Lease::default());
         let result = self.run_program(store, &mut env);
+        if let Some(lists) = env.lease.and_then(|lease| lease.lists) {
+            store.keep_leases(lists.kept.0, lists.kept.1);
+        }
         // A request to wait ends the run, whatever an exception handler has made of it.
         match env.wait.is_some_and(|wait| wait.until_us.is_some()) {
             true => Err(Error::retry(WAITS, "the transaction waits for a change")),

@@ -344,7 +344,7 @@ impl<S: StateStore> Executor<S> {
                 ));
             }
         }
-        let mut holder = None;
+        let (mut holder, kept) = (None, self.passed(part.kept.as_deref()));
         for write in &part.writes {
             let span = Span::key(write.key.clone());
             // What it has locked to write goes beside those that such a lock goes beside.
@@ -352,7 +352,8 @@ impl<S: StateStore> Executor<S> {
             let mode = mode.filter(|mode| mode.is_exclusive());
             let waits = part.waits_for_readers && mode.is_some();
             let mode = mode.unwrap_or_else(|| self.range_write_mode(txn, &span));
-            let met = self.locks.conflicts(Some(txn), &span, mode);
+            let mut met = self.locks.conflicts(Some(txn), &span, mode);
+            met.retain(|conflict| !kept.contains(&conflict.txn));
             let passes = |c: &Conflict| self.leases.is_lease(c.txn) || (waits && c.prepared);
             refuse(!met.iter().all(passes))?;
             holder = holder.or(met.first().map(|conflict| conflict.txn));

@@ -8,7 +8,7 @@ use crate::partition::leases::recall_span;
 use crate::partition::locks::Locks;
 use crate::partition::records::{beside_records, lease_key};
 use crate::partition::replica::{Now, ReplicaConfig};
-use crate::txn::messages::{Span, TxnId};
+use crate::txn::messages::{KeptLeases, Span, TxnId};
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::transaction::{Lease, LeaseAsk, LeaseLists};
@@ -155,8 +155,13 @@ impl<S: StateStore> Executor<S> {
 
     fn kept(&self, lease: Option<&Lease>) -> Option<Vec<TxnId>> {
         let (holder, numbers) = &lease?.lists.as_ref()?.kept;
-        let owner = |number: &i64| self.leases.of_holder(*holder, *number);
-        Some(numbers.iter().filter_map(owner).collect::<Vec<_>>()).filter(|kept| !kept.is_empty())
+        Some(self.leases.owners(*holder, numbers)).filter(|kept| !kept.is_empty())
+    }
+
+    /// The owners of the leases that a gateway's request passes.
+    pub(super) fn passed(&self, kept: Option<&KeptLeases>) -> Vec<TxnId> {
+        let owners = |kept: &KeptLeases| self.leases.owners(kept.holder, &kept.numbers);
+        kept.map(owners).unwrap_or_default()
     }
 
     /// Extends leases and returns their numbers, or ends them if the length is 0.

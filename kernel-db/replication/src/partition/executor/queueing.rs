@@ -23,7 +23,6 @@ const PATIENCE_US: u64 = 100_000;
 const BLOCKERS_MAX: usize = 64;
 
 /// A `Lock` or `Read` that is being executed.
-#[derive(Clone, Copy)]
 pub(super) struct Asker {
     pub txn: TxnId,
     pub requester: Requester,
@@ -32,6 +31,8 @@ pub(super) struct Asker {
     pub turn: Option<Turn>,
     /// See `Lock::overtakes`.
     pub overtakes: bool,
+    /// The leases that it passes.
+    pub kept: Vec<TxnId>,
 }
 
 /// Until when a request waits for implicit transactions despite its wait policy.
@@ -72,7 +73,8 @@ impl<S: StateStore> Executor<S> {
         policy: WaitPolicy,
     ) -> Result<Option<Wait>> {
         let of_span = |span| self.locks.conflicts(Some(asker.txn), span, mode);
-        let conflicts: Vec<Conflict> = spans.iter().flat_map(of_span).collect();
+        let mut conflicts: Vec<Conflict> = spans.iter().flat_map(of_span).collect();
+        conflicts.retain(|conflict| !asker.kept.contains(&conflict.txn));
         if conflicts.is_empty() && self.queues.is_empty() {
             return Ok(None);
         }

@@ -215,6 +215,7 @@ impl<S: StateStore> Executor<S> {
             patience: Patience::of(turn, now),
             turn,
             overtakes: false,
+            kept: Vec::new(),
         }
     }
 
@@ -257,6 +258,7 @@ impl<S: StateStore> Executor<S> {
             return Ok(Step::Wait(wait));
         }
         asker.overtakes = lock.overtakes;
+        asker.kept = self.passed(lock.kept.as_deref());
         let mut spans = Vec::with_capacity(lock.keys.len());
         let mut skipped = vec![false; lock.keys.len()];
         for (key, skipped) in lock.keys.iter().zip(&mut skipped) {
@@ -331,7 +333,8 @@ impl<S: StateStore> Executor<S> {
             self.check_unprepared(txn)?;
             self.check_room(config, txn, 1)?;
         }
-        let asker = self.asker(now, id, txn, read.requester);
+        let mut asker = self.asker(now, id, txn, read.requester);
+        asker.kept = self.passed(read.kept.as_deref());
         if let Some(wait) = self.lock_tables(now, &asker, &read.tables)? {
             return Ok(Step::Wait(wait));
         }

@@ -51,6 +51,16 @@ pub struct Requester {
     pub since_us: u64,
 }
 
+/// Read leases that a transaction passes, because their holder is its own client. Older leaders ignore
+/// this and recall them.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct KeptLeases {
+    #[prost(int64, tag = "1")]
+    pub holder: i64,
+    #[prost(int64, repeated, tag = "2")]
+    pub numbers: Vec<i64>,
+}
+
 /// Ends a request that waits for a lock with 57014. The transaction keeps its locks.
 /// Answer: `Done`.
 #[derive(Clone, PartialEq, prost::Message)]
