@@ -18,6 +18,7 @@
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
 pub mod clock;
+pub mod column_cache;
 pub mod context;
 pub mod error;
 pub mod fingerprint;

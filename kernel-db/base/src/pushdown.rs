@@ -2,17 +2,78 @@
 //!
 //! SQL encodes a part of a query as a *fragment*. The node runs it over each partition's share of a
 //! key range, one bounded *slice* after another. A slice leaves no state behind, so an abandoned
-//! scan needs no cleanup.
+//! scan needs no cleanup. SQL may also read the replicas on its own node directly.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-use crate::error::Result;
+use crate::column_cache::TableCache;
+use crate::error::{Error, Result};
 use crate::transaction::Slot;
 
 /// A store that can run fragments where its rows are.
 pub trait Pushdown {
     /// Starts a scan. Returns the results of each partition that may have rows in the range.
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>>;
+    /// The group of each partition that may have rows of the slot, with its replica if this node can read
+    /// the snapshot itself. A query must also pass its range to `start`, which records the read.
+    fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)>;
+    fn quota(&mut self) -> Arc<Quota>;
+}
+
+/// The rows of one partition at the timestamp of a read.
+pub trait Replica: Send + Sync {
+    /// Replaces `batch` by about `limit` rows of the range. Returns the key to resume at, or None at the
+    /// end of the range.
+    fn read(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>>;
+    /// With `accepts_head`, a large row may come as its [head](crate::head).
+    fn get(&self, key: &[u8], accepts_head: bool) -> Result<Option<Bytes>>;
+    /// None if the store has no column cache. `table` is a storage id.
+    fn cache(&self, table: u32) -> Result<Option<Box<dyn TableCache>>>;
+    /// The rows of the table that are in the column cache.
+    fn cached_rows(&self, table: u32) -> u64;
+    /// An estimate that reads few rows. It includes the table's indexes.
+    fn stored_bytes(&self, table: u32) -> u64;
+}
+
+/// The rows that a read has visited, and their bound.
+pub struct Quota {
+    rows: AtomicU64,
+    rows_max: u64,
+}
+
+impl Quota {
+    pub fn new(rows_max: u64) -> Self {
+        let rows = AtomicU64::new(0);
+        Self { rows, rows_max }
+    }
+
+    pub fn charge(&self, rows: u64) -> Result<()> {
+        let before = self.rows.fetch_add(rows, Ordering::Relaxed);
+        if before.saturating_add(rows) <= self.rows_max {
+            return Ok(());
+        }
+        let message = format!("the statement reads more than {} rows", self.rows_max);
+        Err(Error::limit_exceeded(message)
+            .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
+    }
+
+    pub fn used(&self) -> u64 {
+        self.rows.load(Ordering::Relaxed)
+    }
+
+    /// Takes back what an abandoned plan has read since [`Quota::used`] returned `rows`.
+    pub fn return_to(&self, rows: u64) {
+        self.rows.store(rows, Ordering::Relaxed);
+    }
 }
 
 /// A fragment and the keys that it reads.
@@ -25,6 +86,8 @@ pub struct Request {
     /// The slot of all rows of the range, if it is known.
     pub slot: Option<Slot>,
     pub pace: Pace,
+    /// The groups whose replicas the caller reads itself.
+    pub except: Vec<u32>,
 }
 
 /// How many rows the slices of a scan read.
@@ -32,8 +95,6 @@ pub struct Request {
 pub enum Pace {
     /// The reader may stop early, so the slices start small and grow.
     Growing,
-    /// As `Growing`, for a reader that only estimates a size. The rows count towards no limit.
-    Probe,
     /// The reader needs all rows. Only the first slice is small, for the sake of small tables.
     Whole,
     /// The reader needs all rows, and knows that they are many.

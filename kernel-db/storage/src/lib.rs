@@ -3,6 +3,7 @@
 //! Both are traits with two implementations: RocksDB / raft-engine for real nodes, and in-memory
 //! fakes with a crash model for the simulator (what was not synced or flushed is lost by `crash`).
 
+mod column_cache;
 pub mod engine;
 #[cfg(test)]
 mod fake_tests;

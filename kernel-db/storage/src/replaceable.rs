@@ -24,6 +24,7 @@ use super::state::{
     Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
+use kernel_base::column_cache::TableCache;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_base::pushdown::RowBatch;
 use kernel_base::transaction::Scan;
@@ -408,6 +409,18 @@ impl StateSnapshot for ReplaceableState {
     ) -> Result<Option<Vec<u8>>> {
         let held = self.held();
         held.noted(held.state.scan_unchanged(from, to, limit, ts, batch))
+    }
+
+    fn column_cache(&self, table: u32, ts: u64) -> Result<Option<Box<dyn TableCache>>> {
+        self.held().state.column_cache(table, ts)
+    }
+
+    fn cached_rows(&self, table: u32) -> u64 {
+        self.held().state.cached_rows(table)
+    }
+
+    fn stored_bytes(&self, table: u32) -> u64 {
+        self.held().state.stored_bytes(table)
     }
 
     fn ended_after(

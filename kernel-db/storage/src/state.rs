@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 
 use crate::Patch;
+use kernel_base::column_cache::TableCache;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
 use kernel_base::transaction::Scan;
@@ -320,6 +321,18 @@ pub trait StateSnapshot: Send + Sync {
         }
         let last = rows.last().filter(|_| rows.len() == limit);
         Ok(last.map(|(key, _)| crate::gaps::successor(key)))
+    }
+    /// The column cache of a table, for a reader at `ts`. 72000 as for `get_at`.
+    fn column_cache(&self, _table: u32, _ts: u64) -> Result<Option<Box<dyn TableCache>>> {
+        Ok(None)
+    }
+    /// The rows of the table that are in the column cache.
+    fn cached_rows(&self, _table: u32) -> u64 {
+        0
+    }
+    /// An estimate of the bytes of the table and its indexes. It may block.
+    fn stored_bytes(&self, _table: u32) -> u64 {
+        0
     }
     /// At most `limit` versions that stopped being current after `ts`, behind the place `after`
     /// ([`Order::place_after`]). The walk includes every version that was current at `ts`. The others

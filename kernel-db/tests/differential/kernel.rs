@@ -16,11 +16,16 @@ const STEPS_MAX: u64 = 5_000_000;
 
 pub struct Kernel {
     database: Database,
+    has_batches: bool,
 }
 
 impl Side for Kernel {
     fn reset(&mut self) {
-        *self = Self::new();
+        *self = if self.has_batches {
+            Self::with_batches()
+        } else {
+            Self::new()
+        };
     }
 
     fn run(&mut self, sql: &str) -> Outcome {
@@ -33,6 +38,14 @@ impl Kernel {
     pub fn new() -> Self {
         Self {
             database: Database::empty(STEPS_MAX, 0),
+            has_batches: false,
+        }
+    }
+
+    pub fn with_batches() -> Self {
+        Self {
+            database: Self::new().database.with_batches(),
+            has_batches: true,
         }
     }
 

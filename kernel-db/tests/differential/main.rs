@@ -115,6 +115,11 @@ fn hand_written_statements_end_as_on_postgresql() {
     hand_written(Pair::new(Kernel::new()), &[]);
 }
 
+#[test]
+fn hand_written_statements_end_as_on_postgresql_with_batch_plans() {
+    hand_written(Pair::new(Kernel::with_batches()), &[]);
+}
+
 /// The same through a node's sockets, gateway, log and state store.
 #[test]
 fn hand_written_statements_end_as_on_postgresql_through_a_node() {
@@ -142,7 +147,15 @@ fn hand_written(mut pair: Pair, left_out: &[&str]) {
 
 #[test]
 fn random_statements_end_as_on_postgresql() {
-    let mut pair = Pair::new(Kernel::new());
+    random(Pair::new(Kernel::new()));
+}
+
+#[test]
+fn random_statements_end_as_on_postgresql_with_batch_plans() {
+    random(Pair::new(Kernel::with_batches()));
+}
+
+fn random(mut pair: Pair) {
     // Ten databases of a thousand statements each, so that one difference does not blur all that follows.
     for seed in 0..10 {
         pair.reset();

@@ -3,6 +3,7 @@
 mod activity;
 mod advisory;
 mod as_of;
+mod batches;
 mod blocks;
 mod cancel;
 mod clocks;

@@ -240,6 +240,9 @@ settings! {
     tip_bytes_max: u64 = 64 << 20;
     /// Bytes of RocksDB's block cache, shared by all partitions of the node.
     block_cache_bytes: u64 = 256 << 20;
+    /// Bytes of the column cache, shared by all partitions of the node. Only large scans fill it. 0 turns
+    /// it off.
+    column_cache_bytes: u64 = 1 << 30;
     /// Bytes of RocksDB's write buffers, shared by all partitions of the node.
     write_buffer_bytes: u64 = 256 << 20;
     /// Seconds for which old row versions are kept for AS OF SYSTEM TIME and `dbos cluster

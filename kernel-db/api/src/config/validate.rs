@@ -156,12 +156,9 @@ impl NodeConfig {
         within("flush_log_bytes", self.flush_log_bytes, 1 << 20, 1 << 40)?;
         within("flush_interval_s", self.flush_interval_s, 1, 86_400)?;
         within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
-        within(
-            "block_cache_bytes",
-            self.block_cache_bytes,
-            1 << 20,
-            1 << 40,
-        )?;
+        within("column_cache_bytes", self.column_cache_bytes, 0, 1 << 40)?;
+        let bytes = self.block_cache_bytes;
+        within("block_cache_bytes", bytes, 1 << 20, 1 << 40)?;
         within(
             "write_buffer_bytes",
             self.write_buffer_bytes,

@@ -7,7 +7,8 @@ use std::sync::atomic::AtomicBool;
 use super::Cluster;
 use super::store::ClusterStore;
 use kernel_base::error::Result;
-use kernel_base::pushdown::{Pushdown, Request, Slices};
+use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
+use kernel_base::transaction::Slot;
 use kernel_replication::txn_manager::{SnapshotScans, Source};
 
 struct Scans {
@@ -48,6 +49,14 @@ impl Pushdown for Scans {
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
         self.has_scanned = true;
         self.store.start(request)
+    }
+
+    fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
+        self.store.replicas(slot)
+    }
+
+    fn quota(&mut self) -> Arc<Quota> {
+        self.store.quota()
     }
 }
 

@@ -189,6 +189,7 @@ fn shared(config: &NodeConfig) -> RocksShared {
         (config.block_cache_bytes + config.write_buffer_bytes) as usize,
         config.write_buffer_bytes as usize,
     )
+    .with_column_cache(config.column_cache_bytes as usize)
 }
 
 impl Storage {

@@ -50,6 +50,9 @@ impl Gateway {
             writes |= changes;
             system |= plan.reads_system();
             if plan.prepared.kind == Kind::Explain {
+                if plans.len() == 1 && plan.prepared.explains_with_statistics() {
+                    return Ok(Target::Read(self.placement.partition_groups().collect()));
+                }
                 continue;
             }
             match plan.prepared.route(params)? {

@@ -322,6 +322,11 @@ impl Metrics {
                 Some(self.shared.cache_bytes() as u64),
             ),
             (
+                "column_cache_bytes",
+                "Bytes in the column cache",
+                Some(self.shared.column_cache_bytes() as u64),
+            ),
+            (
                 "state_recent_bytes",
                 "Bytes of applied changes not yet written to RocksDB",
                 Some(self.shared.recent_bytes() as u64),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::store::{Intent, Row, Rows};
 use kernel_base::error::Result;
-use kernel_base::pushdown::{Request, Slices};
+use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan};
 
@@ -124,8 +124,8 @@ impl Rows for OwnedRows<'_> {
         !self.owned.has_table(table) && self.rows.reads_snapshot_of(table)
     }
 
-    fn has_pushdown(&self) -> bool {
-        self.rows.has_pushdown()
+    fn scans(&mut self) -> Option<&mut dyn Pushdown> {
+        self.rows.scans()
     }
 
     fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {

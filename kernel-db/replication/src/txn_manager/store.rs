@@ -5,13 +5,14 @@
 //! too. Savepoints are marks in the buffer.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::buffer::{Buffer, Written};
 use crate::txn::messages::{KeptLeases, LockMode, WaitPolicy};
 use kernel_base::error::{Error, Result};
-use kernel_base::pushdown::{Pushdown, Request, Slices};
+use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{
@@ -69,9 +70,9 @@ pub(super) trait Rows {
     fn reads_snapshot_of(&self, _table: u32) -> bool {
         false
     }
-    /// True if `push_down` can be called.
-    fn has_pushdown(&self) -> bool {
-        false
+    /// Some if `push_down` can be called. Its own `start` would not record the read.
+    fn scans(&mut self) -> Option<&mut dyn Pushdown> {
+        None
     }
     /// Starts a scan of the snapshot inside `groups`.
     fn push_down(&mut self, _groups: &[u32], _request: Request) -> Result<Vec<Box<dyn Slices>>> {
@@ -267,6 +268,16 @@ impl Pushdown for TxnStore<'_> {
         let groups = self.groups(request.slot);
         self.rows.push_down(&groups, request)
     }
+
+    fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
+        let scans = self.rows.scans();
+        scans.map_or_else(Vec::new, |scans| scans.replicas(slot))
+    }
+
+    fn quota(&mut self) -> Arc<Quota> {
+        let scans = self.rows.scans();
+        scans.map_or_else(|| Arc::new(Quota::new(0)), Pushdown::quota)
+    }
 }
 
 impl RowStore for TxnStore<'_> {
@@ -275,7 +286,7 @@ impl RowStore for TxnStore<'_> {
     }
 
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
-        (self.intent == Intent::Look && self.rows.has_pushdown()).then_some(self)
+        (self.intent == Intent::Look && self.rows.scans().is_some()).then_some(self)
     }
 
     fn may_push_down(&self, table: u32) -> bool {

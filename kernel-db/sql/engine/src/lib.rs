@@ -40,10 +40,9 @@
 //!   relations come from `kernel-sql-system`. The engine reaches both through [`extensions`].
 //! * SET, BEGIN, COPY and cursors end at step 1: the connection runs them itself.
 //!
-//! The engine reads no clock and no random source, because a transaction may run twice. The planner
-//! has no statistics.
+//! The engine reads no clock and no random source, because a transaction may run twice. A plan
+//! does not depend on statistics. A query that reads many rows gets a second plan while it runs (`exec/batch/`).
 
-pub mod aggregate;
 pub mod audit;
 pub mod bind;
 pub mod catalog;
@@ -64,7 +63,8 @@ pub mod subject;
 pub mod transaction;
 mod variants;
 
+pub use kernel_sql_functions::aggregate;
 use kernel_sql_types::{Category, DataType, Value};
 use kernel_sql_types::{
-    array, cast, codec, compare, interval, json, like, numeric, record, settings, text, time, types,
+    array, cast, codec, compare, interval, json, like, record, settings, text, time, types,
 };

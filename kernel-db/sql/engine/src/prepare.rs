@@ -285,6 +285,11 @@ impl Prepared {
         compiled::Statement::compile(&self.plan).is_some()
     }
 
+    /// True for an EXPLAIN of a query of all partitions that may get a batch plan. That plan needs statistics.
+    pub fn explains_with_statistics(&self) -> bool {
+        matches!(&self.plan, Plan::Explain(explain) if explain.needs_statistics() && !self.is_timed())
+    }
+
     /// True if its result is rows.
     pub fn returns_rows(&self) -> bool {
         self.kind == Kind::Select || !self.columns.is_empty()

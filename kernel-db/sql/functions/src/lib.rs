@@ -7,6 +7,7 @@
 //!
 //! This crate knows no catalogue or plan. The crates above [`register`] the functions that need them.
 
+pub mod aggregate;
 mod arithmetic;
 mod array;
 mod bytes;

@@ -33,6 +33,8 @@ pub struct Database {
     pub protocol: u32,
     /// The context of statements that may change the schema.
     pub context: Option<Arc<Context>>,
+    /// The context of all other statements.
+    settings: Option<Arc<Context>>,
     seed: u64,
 }
 
@@ -50,8 +52,18 @@ impl Database {
             history_s: 0,
             protocol: u32::MAX,
             context: None,
+            settings: None,
             seed: 0,
         }
+    }
+
+    /// Every query that can have a batch plan gets one.
+    #[must_use]
+    pub fn with_batches(mut self) -> Self {
+        let mut context = Context::of_user(kernel_base::transaction::DEFAULT_USER);
+        context.put(crate::settings::BATCHES, Some("on".to_string()));
+        (self.settings, self.rows.interprets) = (Some(Arc::new(context)), true);
+        self
     }
 
     pub fn env(&mut self) -> TxnEnv {
@@ -66,7 +78,7 @@ impl Database {
             wait: None,
             lease: None,
             clock: Default::default(),
-            context: None,
+            context: self.settings.clone(),
         }
     }
 

@@ -20,12 +20,12 @@ Limit (actual rows=2 loops=1)
     HashAggregate (actual rows=3 loops=1)
       Index Scan on t a using t_pkey (actual rows=8 loops=1)
         Index Cond: k > 2
-        Pushed Down: 2 of 2 columns, partial aggregate
+        Pushed Down: 2 of 2 columns
         Nested Loop: Point Get on t b using t_pkey (actual rows=1 loops=8)
           Index Cond: k = (expression)
           Filter
           Hashed when that is cheaper
-          Pushed Down: join, if one side is small and the other large
+          Pushed Down: 1 of 2 columns
 Partitions: all";
     assert_eq!(
         db.explain(&format!("(ANALYZE, SUMMARY off) {sql}")),

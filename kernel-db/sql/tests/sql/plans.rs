@@ -434,3 +434,40 @@ fn functions_of_functions_neither_double_without_end_nor_nest_too_deep() {
     assert_eq!(db.run("SELECT g64(1)").unwrap_err().sqlstate(), "54001");
     assert_eq!(db.show("SELECT g63(1), g1(1)"), ["65|3"]);
 }
+
+/// The rows that a query scans in a table of 2,000.
+fn scanned(setup: &str, sql: &str, count: &str) -> usize {
+    let mut database = Database::with(
+        "CREATE TABLE t (id int PRIMARY KEY, a int, b int);
+         INSERT INTO t SELECT g, g, g + 1000 FROM generate_series(1, 2000) g",
+    );
+    database.run(setup).unwrap();
+    database.rows.scanned = 0;
+    assert_eq!(database.show(sql), [count]);
+    database.rows.scanned
+}
+
+#[test]
+fn an_equality_in_every_branch_of_an_or_joins_by_key() {
+    let join = "FROM t x, t y WHERE (x.id = y.id AND x.a < 9) OR (y.id = x.id AND y.a > 1990)";
+    assert!(scanned("SELECT 1", &format!("SELECT count(*) {join}"), "18") < 8000);
+    let mut database = Database::with("CREATE TABLE t (id int PRIMARY KEY, a int)");
+    assert!(
+        database
+            .explain(&format!("SELECT 1 {join}"))
+            .contains("Point Get on t y")
+    );
+}
+
+#[test]
+fn a_correlated_subquery_changes_from_its_index_to_hashing() {
+    let sql = "SELECT count(*) FROM t WHERE EXISTS (SELECT FROM t k WHERE k.a = t.b)";
+    let mut database = Database::with("CREATE TABLE t (id int PRIMARY KEY, a int, b int)");
+    database.run("CREATE INDEX ON t (a)").unwrap();
+    assert!(
+        database
+            .explain(sql)
+            .contains("Hashed when that is cheaper")
+    );
+    assert!(scanned("CREATE INDEX ON t (a)", sql, "1000") < 8000);
+}

@@ -51,6 +51,15 @@ impl DB for Script {
 
 #[test]
 fn scripts_end_as_they_say() {
+    run_scripts(Database::new);
+}
+
+#[test]
+fn scripts_end_as_they_say_with_batch_plans() {
+    run_scripts(|| Database::new().with_batches());
+}
+
+fn run_scripts(new_database: fn() -> Database) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/slt");
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .expect("folder")
@@ -60,7 +69,7 @@ fn scripts_end_as_they_say() {
     assert!(files.len() >= 5, "scripts are missing");
     let mut failures = Vec::new();
     for file in files {
-        let mut runner = Runner::new(|| async { Ok(Script(Database::new())) });
+        let mut runner = Runner::new(|| async move { Ok(Script(new_database())) });
         if let Err(e) = runner.run_file(&file) {
             failures.push(e.display(false).to_string());
         }

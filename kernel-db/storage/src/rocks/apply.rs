@@ -43,6 +43,7 @@ impl RocksState {
         for entry in &new {
             meta.advance(entry);
         }
+        self.watches.note(&new);
         if new.iter().any(|entry| is_rare(entry)) {
             return self.apply_directly(&mut writer, &new, meta);
         }

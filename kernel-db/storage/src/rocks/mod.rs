@@ -61,12 +61,14 @@ pub use self::shared::RocksShared;
 use self::sweep::Sweeps;
 use self::values::Values;
 use self::write::write;
+use crate::column_cache::Watches;
 use crate::format::{Identity, open_directory};
 use crate::recent::Recent;
 use crate::state::{
     AppliedEntry, Ended, Order, Reading, SESSION_RING, StateMeta, StateSnapshot, StateStore,
     Versioned,
 };
+use kernel_base::column_cache::TableCache;
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 use kernel_base::transaction::Scan;
@@ -110,6 +112,7 @@ pub struct RocksState {
     sweeps: Sweeps,
     reclaim: Reclaim,
     unflushed: Mutex<sizes::Unflushed>,
+    watches: Watches,
 }
 
 #[derive(Default)]
@@ -175,6 +178,7 @@ impl RocksState {
             forgotten: AtomicU64::new(0),
             reclaim: Reclaim::new(),
             unflushed: Mutex::default(),
+            watches: Watches::new(Arc::clone(&shared.row_groups), last_ts),
         };
         if forgetful && !state.expire(last_ts)? {
             state.forgotten.store(last_ts, Ordering::SeqCst);
@@ -357,6 +361,19 @@ impl StateSnapshot for RocksState {
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
         (self.values).reading(|| self.read_unchanged((from, to), limit, ts, batch))
+    }
+
+    fn column_cache(&self, table: u32, ts: u64) -> Result<Option<Box<dyn TableCache>>> {
+        self.check_history(ts)?;
+        Ok(Some(self.watches.open(table, ts)))
+    }
+
+    fn cached_rows(&self, table: u32) -> u64 {
+        self.watches.cached_rows(table)
+    }
+
+    fn stored_bytes(&self, table: u32) -> u64 {
+        self.table_bytes(&[table]).into_iter().sum()
     }
 
     fn ended_after(

@@ -10,6 +10,7 @@ use rocksdb::{
 };
 
 use super::keys::rocks_error;
+use crate::column_cache::RowGroups;
 use crate::segments::Placed;
 use kernel_base::error::Result;
 
@@ -53,6 +54,7 @@ pub struct RocksShared {
     placed: Arc<Placed>,
     /// The active protocol version.
     protocol: Arc<AtomicU32>,
+    pub(super) row_groups: Arc<RowGroups>,
 }
 
 impl RocksShared {
@@ -76,7 +78,20 @@ impl RocksShared {
             file_bytes_min: FILE_BYTES_MIN,
             placed: Arc::default(),
             protocol: Arc::default(),
+            row_groups: Arc::new(RowGroups::new(0)),
         }
+    }
+
+    /// Gives the column cache this much memory. Without it the cache keeps no rows.
+    #[must_use]
+    pub fn with_column_cache(self, bytes: usize) -> Self {
+        let row_groups = Arc::new(RowGroups::new(bytes));
+        Self { row_groups, ..self }
+    }
+
+    /// The memory that the column cache uses.
+    pub fn column_cache_bytes(&self) -> usize {
+        self.row_groups.bytes()
     }
 
     /// The stores write runs and references once this version has reached 14. Without it they write

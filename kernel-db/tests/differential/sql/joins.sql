@@ -81,3 +81,11 @@ SELECT a.id, l.n FROM share a, LATERAL (SELECT n FROM share b WHERE b.p = a.p) l
 SELECT DISTINCT b.n FROM share a JOIN share b ON b.p = a.p WHERE a.p = 1 AND a.id = 3 ORDER BY b.n DESC;
 SELECT DISTINCT ON (b.n) b.n, b.id FROM share a JOIN share b ON b.p = a.p WHERE a.p = 1 AND a.id = 3 ORDER BY b.n DESC, b.id;
 DROP TABLE share;
+
+-- Conditions that every branch of an OR has.
+CREATE TABLE branch (k int PRIMARY KEY, v int);
+INSERT INTO branch VALUES (1, 0), (2, 5), (3, NULL), (4, 100);
+SELECT x.k FROM branch x, branch y WHERE (x.k = y.k AND x.v < 9) OR (y.k = x.k AND y.v > 99);
+SELECT x.k, y.k FROM branch x LEFT JOIN branch y ON (x.k = y.k AND y.v > 0) OR x.k = y.k;
+SELECT k FROM branch WHERE NOT ((k > 1 AND v > 9) OR (k > 1 AND v < 3));
+SELECT k FROM branch WHERE (k = 2 AND v IS NOT NULL AND v > 0) OR (v > 0 AND k = 4) OR (v > 0 AND k = 3);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kernel_db::node::Durability;
 use tokio_postgres::{Client, NoTls};
 
-use super::{cluster, long_timeout, pushed_down};
+use super::{cluster, long_timeout, pushed_down, rows};
 use crate::cluster::{Cluster, query, state, until_runs};
 
 const COUNT: &str = "SELECT count(*) FROM t";
@@ -55,7 +55,9 @@ async fn a_join_with_many_matches_does_not_hold_up_other_scans() {
             "SELECT max(t.k) FROM t JOIN t a ON a.k * 0 = t.k * 0 AND a.k + 0 <= {small}
              JOIN t b ON b.k * 0 = t.k * 0 AND b.k + 0 <= {small}"
         );
-        assert!(pushed_down(&client, &sql).await.contains("aggregate"));
+        query(&client, "SET dbos.batches = on").await;
+        let plan = rows(&client, &format!("EXPLAIN {sql}")).await.unwrap();
+        assert!(plan.concat().contains("Batch Plan"));
         let count = async {
             until_runs(&other, "SELECT max").await;
             for _ in 0..3 {

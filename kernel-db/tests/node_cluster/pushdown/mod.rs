@@ -11,7 +11,7 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 use crate::cluster::Cluster;
 
 /// A busy machine may need more than the default timeout to load the tables.
-fn long_timeout(config: &mut NodeConfig) {
+pub fn long_timeout(config: &mut NodeConfig) {
     config.statement_timeout_ms = 600_000;
 }
 
@@ -28,7 +28,7 @@ async fn cluster(configure: impl Fn(&mut NodeConfig)) -> (Cluster, Client) {
 }
 
 /// The rows of a result with their values joined by `|`, or the SQLSTATE.
-async fn rows(client: &Client, sql: &str) -> Result<Vec<String>, String> {
+pub async fn rows(client: &Client, sql: &str) -> Result<Vec<String>, String> {
     let messages = client.simple_query(sql).await.map_err(|error| {
         let code = error.code().map(|code| code.code().to_owned());
         code.unwrap_or_else(|| panic!("{sql}: {error:?}"))

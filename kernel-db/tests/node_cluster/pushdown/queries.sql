@@ -20,7 +20,7 @@ SELECT count(*) FROM typed GROUP BY i
 SELECT date_trunc('month', t), extract(hour FROM t), max(t::text), min(t::date) FROM typed GROUP BY 1, 2
 SELECT (SELECT count(*) FROM o), (SELECT max(region) FROM c)
 
--- plan: join
+-- plan: columns
 SELECT region, count(*), sum(a) FROM o JOIN c ON c.id = cu GROUP BY 1 ORDER BY 1
 SELECT region, count(*), sum(a) FROM o LEFT JOIN c ON c.id = cu AND a > 300 GROUP BY 1 ORDER BY 1
 SELECT region, count(*), sum(a) FROM c JOIN o ON c.id = cu WHERE region > 'r1' GROUP BY 1 ORDER BY 1

@@ -1,4 +1,4 @@
--- `o` is large enough for broadcast joins and for several slices in each partition. Its column
+-- `o` is large enough for batch plans and for several slices in each partition. Its column
 -- `pad` exceeds the smallest `result_bytes_max`. Its rows are of three versions of the table.
 CREATE TYPE mood AS ENUM ('sad', 'calm', 'glad');
 CREATE TABLE c (id int4 PRIMARY KEY, region text);

@@ -13,7 +13,7 @@ mod pushdown;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,10 +21,11 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use super::Cluster;
+use crate::State;
 use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, call};
 use kernel_base::error::{Error, Result};
-use kernel_base::pushdown::Pushdown;
+use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_replication::partition::{Scan, Slot};
@@ -60,28 +61,6 @@ pub(super) struct Fetch {
     reply: oneshot::Sender<Result<Page>>,
 }
 
-/// The rows that a read has visited, and their bound.
-struct Quota {
-    rows: AtomicU64,
-    rows_max: u64,
-}
-
-impl Quota {
-    fn charge(&self, rows: u64) -> Result<()> {
-        if self
-            .rows
-            .fetch_add(rows, Ordering::Relaxed)
-            .saturating_add(rows)
-            <= self.rows_max
-        {
-            return Ok(());
-        }
-        let message = format!("the statement reads more than {} rows", self.rows_max);
-        Err(Error::limit_exceeded(message)
-            .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
-    }
-}
-
 /// Identifies a request: timestamp, group, range, direction, limit and whether it accepts heads.
 /// A point read has no limit.
 type Request = (u64, u32, Bytes, Bytes, bool, u32, bool);
@@ -109,6 +88,8 @@ pub struct ClusterStore {
     fetches: UnboundedSender<Fetch>,
     cancel: Arc<AtomicBool>,
     quota: Arc<Quota>,
+    /// The replicas on this node of the groups that other nodes serve.
+    followers: BTreeMap<u32, Arc<State>>,
     scratch: Option<Scratch>,
     kept: VecDeque<Merge>,
     prefetched: BTreeMap<Request, Page>,
@@ -155,10 +136,8 @@ impl ClusterStore {
             sources,
             fetches,
             cancel,
-            quota: Arc::new(Quota {
-                rows: AtomicU64::new(0),
-                rows_max,
-            }),
+            quota: Arc::new(Quota::new(rows_max)),
+            followers: BTreeMap::new(),
             scratch: None,
             kept: VecDeque::new(),
             prefetched: BTreeMap::new(),
@@ -574,7 +553,13 @@ impl Cluster {
     ) -> ClusterStore {
         let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
         let rows_max = self.config.read_rows_max;
-        let store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
+        let mut store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
+        for (group, source) in &store.sources {
+            if matches!(source, Source::Node(_)) {
+                let follower = self.event_loop.store(*group);
+                store.followers.extend(follower.map(|own| (*group, own)));
+            }
+        }
         store.with_scratch(crate::disk::scratch::for_reads(&self.config))
     }
 }

@@ -4,23 +4,27 @@
 //! on a pool with one thread per processor, and never on an event loop. A slice is bounded in time,
 //! so that concurrent scans take turns.
 
+use std::cell::OnceCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use crossbeam::channel::{Sender, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-use super::{ClusterStore, Fetch, Quota};
+use super::{ClusterStore, Fetch};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
+use kernel_base::column_cache::TableCache;
 use kernel_base::error::Result;
-use kernel_base::pushdown::{Pace, Pushdown, Request, RowBatch, Slice, Slices};
+use kernel_base::pushdown::{Pace, Pushdown, Quota, Replica, Request, RowBatch, Slice, Slices};
+use kernel_base::transaction::Slot;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::exec::pushdown::{Input, Limits, run_slice};
-use kernel_storage::StateSnapshot;
+use kernel_storage::{Reading, StateSnapshot, StateStore};
 
 const SLICE_TIME: Duration = Duration::from_millis(100);
 const SLICE_ROWS_MAX: u32 = 1 << 20;
@@ -60,24 +64,27 @@ pub(in crate::cluster) fn spawn_slice(
     // If the pool has no thread, the job is dropped and the receiver sees that.
     let _ = POOL.send(Box::new(move || {
         if !reply.is_closed() {
-            let _ = reply.send(run(&*state, slice, cancel));
+            let _ = reply.send(run(state, slice, cancel));
         }
     }));
     response
 }
 
-fn run(state: &dyn StateSnapshot, slice: RunSlice, cancel: Arc<AtomicBool>) -> Result<Page> {
+fn run(state: Arc<dyn StateSnapshot>, slice: RunSlice, cancel: Arc<AtomicBool>) -> Result<Page> {
     let scan = slice.scan.unwrap_or_default();
     let limits = Limits {
         rows: scan.limit.clamp(1, SLICE_ROWS_MAX) as usize,
         output_bytes: (slice.output_bytes as usize).min(OUTPUT_BYTES_MAX),
     };
-    let mut input = Replica {
-        state,
-        scan: &scan,
-        due: None,
+    let replica = AtSnapshot { state, ts: scan.ts };
+    // Counted from the first rows on, so that a slow start does not use up the slice.
+    let due = OnceCell::new();
+    let input = Input {
+        replica: &replica,
+        range: (&scan.from, &scan.to),
+        is_due: &|| Instant::now() >= *due.get_or_init(|| Instant::now() + SLICE_TIME),
     };
-    let done = run_slice(&slice.fragment, &scan.from, limits, &mut input, cancel)?;
+    let done = run_slice(&slice.fragment, input, limits, cancel)?;
     Ok(Page {
         output: done.output,
         scanned: done.scanned,
@@ -86,24 +93,37 @@ fn run(state: &dyn StateSnapshot, slice: RunSlice, cancel: Arc<AtomicBool>) -> R
     })
 }
 
-struct Replica<'a> {
-    state: &'a dyn StateSnapshot,
-    scan: &'a SnapshotScan,
-    /// Counted from the first batch on, so that a slow start does not use up the slice.
-    due: Option<Instant>,
+struct AtSnapshot {
+    state: Arc<dyn StateSnapshot>,
+    ts: u64,
 }
 
-impl Input for Replica<'_> {
-    fn read(&mut self, from: &[u8], limit: usize, batch: &mut RowBatch) -> Result<Option<Vec<u8>>> {
-        let resume = self
-            .state
-            .scan_batch(from, &self.scan.to, limit, self.scan.ts, batch);
-        self.due.get_or_insert_with(|| Instant::now() + SLICE_TIME);
-        resume
+impl Replica for AtSnapshot {
+    fn read(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        batch: &mut RowBatch,
+    ) -> Result<Option<Vec<u8>>> {
+        self.state.scan_batch(from, to, limit, self.ts, batch)
     }
 
-    fn is_due(&self) -> bool {
-        self.due.is_some_and(|due| Instant::now() >= due)
+    fn get(&self, key: &[u8], accepts_head: bool) -> Result<Option<Bytes>> {
+        let row = self.state.get_as(key, Reading::at(self.ts, accepts_head))?;
+        Ok(row.map(|row| row.value))
+    }
+
+    fn cache(&self, table: u32) -> Result<Option<Box<dyn TableCache>>> {
+        self.state.column_cache(table, self.ts)
+    }
+
+    fn cached_rows(&self, table: u32) -> u64 {
+        self.state.cached_rows(table)
+    }
+
+    fn stored_bytes(&self, table: u32) -> u64 {
+        self.state.stored_bytes(table)
     }
 }
 
@@ -167,17 +187,15 @@ impl Slices for Partition {
     fn next(&mut self) -> Result<Option<Slice>> {
         self.quota.charge(std::mem::take(&mut self.uncharged))?;
         let page = match std::mem::replace(&mut self.next, Next::End) {
-            Next::Inline(state) => run(&*state, self.request(), Arc::clone(&self.cancel))?,
+            Next::Inline(state) => run(state, self.request(), Arc::clone(&self.cancel))?,
             Next::Running(response) => response.blocking_recv().unwrap_or_else(|_| Err(gone()))?,
             Next::End => return Ok(None),
         };
-        if self.pace != Pace::Probe {
-            self.uncharged = page.scanned;
-        }
+        self.uncharged = page.scanned;
         if let Some(resume) = &page.resume {
             self.scan.from = resume.clone();
             self.scan.limit = match self.pace {
-                Pace::Growing | Pace::Probe => (self.scan.limit * GROWTH).min(SLICE_ROWS_MAX),
+                Pace::Growing => (self.scan.limit * GROWTH).min(SLICE_ROWS_MAX),
                 Pace::Whole | Pace::Large => SLICE_ROWS_MAX,
             };
             self.start_slice()?;
@@ -194,10 +212,8 @@ impl Pushdown for ClusterStore {
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
         self.check_table(&request.from)?;
         self.check_cancel()?;
-        let groups: Vec<u32> = match request.slot {
-            Some(slot) => vec![self.group_of(slot)],
-            None => self.sources.keys().copied().collect(),
-        };
+        let mut groups = self.groups_of(request.slot);
+        groups.retain(|group| !request.except.contains(group));
         let output_bytes =
             (ROUND_BYTES / groups.len().max(1)).clamp(OUTPUT_BYTES_MIN, OUTPUT_BYTES_MAX);
         let start = |group: u32| {
@@ -214,7 +230,7 @@ impl Pushdown for ClusterStore {
                     from: request.from.clone(),
                     to: request.to.clone(),
                     limit: match request.pace {
-                        Pace::Growing | Pace::Probe => GROWING_ROWS_FIRST,
+                        Pace::Growing => GROWING_ROWS_FIRST,
                         Pace::Whole => INLINE_ROWS_MAX,
                         Pace::Large => SLICE_ROWS_MAX,
                     },
@@ -231,5 +247,39 @@ impl Pushdown for ClusterStore {
             Ok(Box::new(partition) as Box<dyn Slices>)
         };
         groups.into_iter().map(start).collect()
+    }
+
+    fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
+        let replica = |group: u32| -> Option<Arc<dyn Replica>> {
+            let (state, ts) = (self.state_here(group)?, self.ts);
+            Some(Arc::new(AtSnapshot { state, ts }))
+        };
+        let groups = self.groups_of(slot).into_iter();
+        groups.map(|group| (group, replica(group))).collect()
+    }
+
+    fn quota(&mut self) -> Arc<Quota> {
+        Arc::clone(&self.quota)
+    }
+}
+
+impl ClusterStore {
+    fn groups_of(&self, slot: Option<Slot>) -> Vec<u32> {
+        match slot {
+            Some(slot) => vec![self.group_of(slot)],
+            None => self.sources.keys().copied().collect(),
+        }
+    }
+
+    /// A follower has the snapshot once it has applied all that the leader had when it promised it.
+    fn state_here(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
+        match self.sources.get(&group)? {
+            Source::Here(state) => Some(Arc::clone(state)),
+            Source::Node(far) => {
+                let follower = self.followers.get(&group)?;
+                let has_snapshot = far.applied > 0 && follower.meta().applied_index >= far.applied;
+                has_snapshot.then(|| Arc::clone(follower) as _)
+            }
+        }
     }
 }

@@ -11,7 +11,7 @@ use crate::txn_manager::Source;
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::{Intent, Row, Rows};
 use kernel_base::error::{Error, Result};
-use kernel_base::pushdown::{Request, Slices};
+use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{RowLock, Scan};
 
@@ -218,8 +218,8 @@ impl Rows for Known {
         self.quota.only_reads() && !matches!(self.view, View::Newest { .. })
     }
 
-    fn has_pushdown(&self) -> bool {
-        self.scans.is_some()
+    fn scans(&mut self) -> Option<&mut dyn Pushdown> {
+        Some(self.scans.as_deref_mut()?)
     }
 
     fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {

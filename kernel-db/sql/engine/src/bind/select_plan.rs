@@ -11,8 +11,8 @@ use super::{Aggregates, Binder};
 use crate::DataType;
 use crate::plan::choose::{self, Order, Planned};
 use crate::plan::{
-    Expr, Grouping, Matches, Query, QueryBody, SortKey, Step, Unplanned, WindowCall, join_order,
-    min_max,
+    Expr, Grouping, Matches, Query, QueryBody, SortKey, Step, Unplanned, WindowCall,
+    common_conditions, join_order, min_max,
 };
 use kernel_base::error::{Error, Result};
 
@@ -106,6 +106,7 @@ impl Binder<'_> {
     ) -> Result<Vec<DataType>> {
         let written = self.row_types()?;
         let From { steps, conditions } = &mut bound.from;
+        *conditions = common_conditions(std::mem::take(conditions));
         let Some(moves) = join_order::reorder(steps, conditions) else {
             return Ok(written);
         };

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Done, EXPLAIN, ExecCtx, Frame, query, run_statement};
+use super::{Done, EXPLAIN, ExecCtx, Frame, batch, query, run_statement};
 use crate::Value;
 use crate::explain::{Actuals, Explain, Measured, Operator};
 use crate::plan::Plan;
@@ -26,7 +26,13 @@ pub(super) fn run(explain: &Explain, ctx: &mut ExecCtx<'_>, params: &[Value]) ->
             steps: ctx.env.budget.used() - steps,
         });
     }
-    let rows = explain.rows(measured.as_ref(), &|table| ctx.store.may_push_down(table))?;
+    let mut expected = Actuals::default();
+    if let (Plan::Query(query), None) = (&explain.plan, &measured) {
+        batch::expected_plans(query, &Frame::new(params), ctx, &mut expected);
+    }
+    let rows = explain.rows(measured.as_ref(), &expected, &|table| {
+        ctx.store.may_push_down(table)
+    })?;
     Ok(Done::new(EXPLAIN, rows.len() as u64, rows))
 }
 

@@ -174,9 +174,19 @@ impl Memory {
 /// Receives the keys and results of a group of a set. False stops the query.
 type GroupSink<'s> = dyn FnMut(&mut ExecCtx<'_>, &GroupingSet, Vec<Value>) -> Result<bool> + 's;
 
-/// Rows of the groups that HAVING lets through. `steps` is none if FROM has no rows.
+/// Passes rows to its sink.
+type Produce<'p> = dyn Fn(&mut ExecCtx<'_>, &mut steps::RowSink<'_>) -> Result<()> + 'p;
+
+/// The rows that are grouped.
+#[derive(Clone, Copy)]
+pub(super) enum Input<'i> {
+    Steps(&'i [Step]),
+    Rows(&'i Produce<'i>),
+}
+
+/// Rows of the groups that HAVING lets through.
 pub(super) fn rows(
-    steps: Option<&[Step]>,
+    input: Input<'_>,
     grouping: &Grouping,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -192,14 +202,14 @@ pub(super) fn rows(
         ctx.count(grouping, Operator::Aggregate, 0, 1);
         sink(ctx, row)
     };
-    if let Some(steps) = steps
+    if let Input::Steps(steps) = input
         && pushdown::groups(steps, grouping, frame, ctx, &mut |ctx, row| {
             emit(ctx, &grouping.sets[0], row)
         })?
     {
         return Ok(());
     }
-    let (sets, overflow) = collect(steps, grouping, frame, ctx)?;
+    let (sets, overflow) = collect(input, grouping, frame, ctx)?;
     for Groups { set, list, .. } in sets {
         for group in list {
             if !emit(ctx, set, group.finish(&grouping.calls)?)? {
@@ -214,7 +224,7 @@ pub(super) fn rows(
 
 /// Reads all rows. Returns the groups in memory, and the rows of the others.
 fn collect<'p>(
-    steps: Option<&[Step]>,
+    input: Input<'_>,
     grouping: &'p Grouping,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -255,16 +265,16 @@ fn collect<'p>(
             false => ControlFlow::Continue(()),
         })
     };
-    match steps {
-        Some(scans) if grouping.first_rows => {
+    match input {
+        Input::Steps(scans) if grouping.first_rows => {
             for scan in scans.chunks(1) {
                 let _ = steps::run(scan, frame, ctx, &mut add)?;
             }
         }
-        Some(steps) => {
+        Input::Steps(steps) => {
             let _ = steps::run(steps, frame, ctx, &mut add)?;
         }
-        None => {}
+        Input::Rows(produce) => produce(ctx, &mut add)?,
     }
     Ok((sets, memory.overflow))
 }

@@ -94,7 +94,7 @@ impl Loader {
 
 /// A step's rows, or the cost of doing without them so far.
 ///
-/// The planner has no statistics. A step that can be looked up or hashed therefore starts with
+/// A row plan uses no statistics. A step that can be looked up or hashed therefore starts with
 /// lookups, and from time to time tries to read the table within the cost of all lookups so far.
 /// The total stays within a constant factor of the better method.
 #[derive(Clone, Default)]

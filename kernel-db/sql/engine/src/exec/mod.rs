@@ -8,6 +8,7 @@ pub mod advisory;
 mod analyze;
 pub(super) mod arena;
 mod backfill;
+mod batch;
 pub mod capture;
 pub(super) mod compiled;
 mod cost;
@@ -122,6 +123,7 @@ pub struct ExecCtx<'a> {
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
     statement: Option<Box<statement::StatementState>>,
     snapshots: snapshot::Snapshots,
+    batch: batch::State,
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
     /// A function is being called whose writes pass a full journal.
@@ -165,6 +167,7 @@ impl<'a> ExecCtx<'a> {
             working: Vec::new(),
             statement: None,
             snapshots: snapshot::Snapshots::default(),
+            batch: batch::State::default(),
             procedure: 0,
             is_essential: false,
             captured: None,
@@ -318,8 +321,11 @@ pub fn run_plan(
     params: &[Value],
     rows_max: usize,
 ) -> Result<Done> {
+    let outer = std::mem::replace(&mut ctx.batch.may_stop, rows_max < usize::MAX);
     let run = |ctx: &mut ExecCtx<'_>| run_statement(plan, ctx, params, rows_max);
-    with_events(ctx, |ctx| as_statement(ctx, run))
+    let done = with_events(ctx, |ctx| as_statement(ctx, run));
+    ctx.batch.may_stop = outer;
+    done
 }
 
 /// Runs a statement, and then the foreign key actions and the AFTER triggers that it has queued.

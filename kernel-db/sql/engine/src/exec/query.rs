@@ -9,7 +9,7 @@ use super::kept::Kept;
 use super::limit::Limit;
 use super::spill::{OrderBy, Windows};
 use super::truth::truth;
-use super::{ExecCtx, Frame, group, pushdown, recursive, row_locks, steps};
+use super::{ExecCtx, Frame, batch, group, pushdown, recursive, row_locks, steps};
 use crate::Value;
 use crate::compare::{GroupKey, compare};
 use crate::explain::Operator;
@@ -32,12 +32,15 @@ pub fn run(
     // Whoever asks from within a query that locks its rows only reads.
     let outer = ctx.store.will_lock(None);
     ctx.count(query, Operator::Output, 1, 0);
+    let may_stop = ctx.batch.may_stop;
+    ctx.batch.may_stop = query.may_stop(may_stop);
     let result = match frame.outer {
         None => run_own(query, frame, ctx, sink),
         Some(_) => stacker::maybe_grow(LEVEL_STACK_BYTES, 4 * LEVEL_STACK_BYTES, || {
             run_own(query, frame, ctx, sink)
         }),
     };
+    ctx.batch.may_stop = may_stop;
     ctx.store.will_lock(outer);
     result
 }
@@ -240,7 +243,21 @@ fn body(
 }
 
 /// Rows of FROM, or of its groups.
+#[inline]
 fn input_rows(
+    query: &Query,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut steps::RowSink<'_>,
+) -> Result<()> {
+    if batch::input_rows(query, frame, ctx, sink)? {
+        return Ok(());
+    }
+    input_by_rows(query, frame, ctx, sink)
+}
+
+/// As `input_rows`, in the row executor.
+pub(super) fn input_by_rows(
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -261,8 +278,12 @@ fn input_rows(
     };
     match grouping {
         Some(grouping) => {
-            let steps = has_rows.then_some(steps.as_slice());
-            group::rows(steps, grouping, frame, ctx, &mut |ctx, mut row| {
+            let input = if has_rows {
+                group::Input::Steps(steps)
+            } else {
+                group::Input::Rows(&|_, _| Ok(()))
+            };
+            group::rows(input, grouping, frame, ctx, &mut |ctx, mut row| {
                 Ok(sink(ctx, &mut row)?.is_continue())
             })
         }

@@ -1,7 +1,7 @@
 //! What the executor keeps for the duration of one statement. A function that the statement calls
 //! starts with a state of its own.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use super::ExecCtx;
@@ -16,6 +16,8 @@ pub(super) struct StatementState {
     pub steps: HashMap<usize, Cached>,
     /// The spilled rows of IN subqueries, by the query's address.
     pub in_sets: HashMap<usize, Rc<DiskTable>>,
+    /// The addresses of the inner queries that have no batch plan.
+    pub by_rows: HashSet<usize>,
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
     pub present: PresentCaches,

@@ -86,6 +86,7 @@ impl Walk<'_> {
             return sink(ctx, row);
         };
         ctx.count(step, Operator::Step, 1, 0);
+        ctx.check_trial()?;
         let mut matched = false;
         let flow = if step.hash.is_none() && !step.keep {
             self.read_rows(i, step, row, ctx, &mut matched, sink)?
@@ -154,6 +155,7 @@ impl Walk<'_> {
         matched: &mut bool,
         sink: &mut RowSink<'_>,
     ) -> Result<ControlFlow<()>> {
+        ctx.check_trial()?;
         if let Some(on) = &step.on
             && truth(on, &self.outer.with_row(row), ctx)? != Some(true)
         {

@@ -1,5 +1,5 @@
 //! EXPLAIN: the operators of a plan with their access paths, and the partitions that it touches.
-//! The planner has no statistics, so there are no estimates.
+//! Only the operators of a batch plan have estimates.
 
 mod access;
 mod operators;
@@ -8,10 +8,12 @@ mod output;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::plan::{Expr, Plan, Routing, Site};
+use crate::plan::{Expr, Plan, Query, QueryBody, Routing, Site};
 use crate::{DataType, Value, text};
 use access::expr_text;
 use kernel_base::error::Result;
+
+const ALL: &str = "all";
 
 #[derive(Debug)]
 pub struct Explain {
@@ -59,22 +61,45 @@ struct Actual {
     rows: u64,
 }
 
-/// Counters by the address of their plan node.
-#[derive(Default)]
-pub struct Actuals(HashMap<(usize, Operator), Actual>);
+/// An operator of a batch plan. Its inputs are the following lines of greater depth.
+#[derive(Clone)]
+pub struct BatchLine {
+    pub depth: usize,
+    pub title: String,
+    pub estimate: u64,
+    /// None if the plan has not run.
+    pub rows: Option<u64>,
+}
+
+/// Counters and batch plans, by the address of their plan node.
+#[derive(Clone, Default)]
+pub struct Actuals {
+    counters: HashMap<(usize, Operator), Actual>,
+    batch_plans: HashMap<usize, Vec<BatchLine>>,
+}
 
 impl Actuals {
     #[cold]
     pub fn add<T>(&mut self, node: &T, operator: Operator, loops: u64, rows: u64) {
         let key = (std::ptr::from_ref(node).addr(), operator);
-        let actual = self.0.entry(key).or_default();
+        let actual = self.counters.entry(key).or_default();
         actual.loops += loops;
         actual.rows += rows;
     }
 
+    pub fn set_batch_plan(&mut self, query: &Query, lines: Vec<BatchLine>) {
+        self.batch_plans
+            .insert(std::ptr::from_ref(query).addr(), lines);
+    }
+
+    fn batch_plan(&self, query: &Query) -> &[BatchLine] {
+        let lines = self.batch_plans.get(&std::ptr::from_ref(query).addr());
+        lines.map_or(&[], Vec::as_slice)
+    }
+
     fn get<T>(&self, node: &T, operator: Operator) -> Actual {
         let key = (std::ptr::from_ref(node).addr(), operator);
-        self.0.get(&key).copied().unwrap_or_default()
+        self.counters.get(&key).copied().unwrap_or_default()
     }
 }
 
@@ -87,16 +112,37 @@ struct Line {
 }
 
 impl Explain {
+    pub fn needs_statistics(&self) -> bool {
+        let (Plan::Query(query), false, ALL) = (&self.plan, self.writes, &*self.partitions) else {
+            return false;
+        };
+        let mut operators = 0;
+        query.walk(&mut |query| {
+            if let QueryBody::Select {
+                steps, grouping, ..
+            } = &query.body
+            {
+                operators += steps.len() + usize::from(grouping.is_some() || query.distinct);
+            }
+        });
+        operators > 1
+    }
+
     /// The result: a row for each line of text, or one JSON value. `may_push_down` says of a
-    /// table's storage id whether a read can scan the table inside the partitions.
+    /// table's storage id whether a read can scan the table inside the partitions. `expected` has
+    /// the batch plans of a statement that has not run.
     pub fn rows(
         &self,
         measured: Option<&Measured>,
+        expected: &Actuals,
         may_push_down: &dyn Fn(u32) -> bool,
     ) -> Result<Vec<Vec<Value>>> {
-        let lines = operators::lines(&self.plan, measured.map(|m| &m.actuals), &|table| {
-            !self.writes && may_push_down(table)
-        });
+        let lines = operators::lines(
+            &self.plan,
+            measured.map(|m| &m.actuals),
+            expected,
+            &|table| !self.writes && may_push_down(table),
+        );
         let summary = measured.filter(|_| self.options.summary);
         if self.options.json {
             let json = output::json(&lines, &self.partitions, summary);
@@ -127,7 +173,7 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
             Site::AnyOf(list) => list.iter().for_each(add),
             Site::Elements(array) => return format!("those of the keys in {}", expr_text(array)),
             Site::Computed if writes => {}
-            Site::Computed | Site::Unknown => return "all".to_string(),
+            Site::Computed | Site::Unknown => return ALL.to_string(),
         }
     }
     let more = if routing.may_leave() {
@@ -136,7 +182,7 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
         ""
     };
     match keys.as_slice() {
-        [] if routing.may_leave() => "all".to_string(),
+        [] if routing.may_leave() => ALL.to_string(),
         [only] => format!("one, of key {only}{more}"),
         several => format!("those of keys {}{more}", several.join(", ")),
     }

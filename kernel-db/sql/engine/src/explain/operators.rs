@@ -1,18 +1,20 @@
 //! A plan as a list of operators.
 
 use super::access::{access_text, key_conditions};
-use super::{Actual, Actuals, Line, Operator};
+use super::{Actual, Actuals, BatchLine, Line, Operator};
 use crate::exec::pushdown;
 use crate::plan::{Expr, InsertSource, JoinKind, Plan, Query, QueryBody, SetKind, Source, Step};
 
 pub(super) fn lines(
     plan: &Plan,
     actuals: Option<&Actuals>,
+    expected: &Actuals,
     pushes_down: &dyn Fn(u32) -> bool,
 ) -> Vec<Line> {
     let lines = Vec::new();
     let mut writer = Writer {
         actuals,
+        expected,
         pushes_down,
         lines,
     };
@@ -22,6 +24,7 @@ pub(super) fn lines(
 
 struct Writer<'a> {
     actuals: Option<&'a Actuals>,
+    expected: &'a Actuals,
     pushes_down: &'a dyn Fn(u32) -> bool,
     lines: Vec<Line>,
 }
@@ -120,13 +123,16 @@ impl Writer<'_> {
             QueryBody::Values(rows) => {
                 self.line(depth, format!("Values: {} row(s)", rows.len()), body);
             }
-            QueryBody::Select { .. } => depth = self.select(query, depth, body),
+            QueryBody::Select { .. } => match self.select(query, depth, body) {
+                Some(first) => depth = first,
+                None => return query.expressions_above(&mut |e| self.subplans(e, depth + 1)),
+            },
         }
         query.expressions(&mut |e| self.subplans(e, depth));
     }
 
-    /// Returns the depth of the first step.
-    fn select(&mut self, query: &Query, mut depth: usize, body: Option<Actual>) -> usize {
+    /// Returns the depth of the first step. None if a batch plan has run in place of the steps.
+    fn select(&mut self, query: &Query, mut depth: usize, body: Option<Actual>) -> Option<usize> {
         let QueryBody::Select {
             steps,
             grouping,
@@ -134,12 +140,18 @@ impl Writer<'_> {
             ..
         } = &query.body
         else {
-            return depth;
+            return Some(depth);
         };
         if !windows.is_empty() {
             self.line(depth, "WindowAgg", body);
             depth += 1;
         }
+        let batch_plan = self.actuals.unwrap_or(self.expected).batch_plan(query);
+        if self.actuals.is_some() && !batch_plan.is_empty() {
+            self.batch_plan(batch_plan, depth);
+            return None;
+        }
+        let top = depth;
         if let Some(grouping) = grouping {
             let title = match grouping.keys.is_empty() {
                 true if grouping.first_rows => "Aggregate of First Rows",
@@ -164,7 +176,20 @@ impl Writer<'_> {
             }
             _ => self.steps(steps, &[], depth),
         }
-        depth
+        self.batch_plan(batch_plan, top + 1);
+        Some(depth)
+    }
+
+    fn batch_plan(&mut self, lines: &[BatchLine], depth: usize) {
+        let actual = |line: &BatchLine| line.rows.map(|rows| Actual { loops: 1, rows });
+        let Some(root) = lines.first() else { return };
+        self.line(depth, "Batch Plan", actual(root));
+        self.lines.extend(lines.iter().map(|line| Line {
+            depth: depth + 1 + line.depth,
+            title: line.title.clone(),
+            details: vec![format!("Estimated Rows: {}", line.estimate)],
+            actual: actual(line),
+        }));
     }
 
     fn subplans(&mut self, expr: &Expr, depth: usize) {

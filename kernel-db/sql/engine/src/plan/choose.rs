@@ -14,7 +14,7 @@ use super::computed::Usable;
 use super::expr::{CompareOp, Expr};
 use super::join::{Reads, hash_keys, is_lasting};
 use super::key_path::{Path, best_path};
-use super::{Each, JoinKind, SiteKeys, Source, Step, semi_join};
+use super::{Each, JoinKind, SiteKeys, Source, Step, common_conditions, semi_join};
 use crate::catalog::Table;
 use crate::{DataType, Value};
 
@@ -40,7 +40,7 @@ pub fn plan(
     limited: bool,
     types: &[DataType],
 ) -> Planned {
-    let conditions: Vec<Expr> = conditions
+    let conditions: Vec<Expr> = common_conditions(conditions)
         .into_iter()
         .map(equalities_as_list)
         .map(single_value_as_equality)
@@ -229,7 +229,7 @@ struct Given<'g> {
 /// Returns whether the rows come in the wanted order. `joined` are keys from later steps.
 fn plan_step(step: &mut Step, mut joined: Vec<Candidate>, given: &Given<'_>) -> bool {
     let conditions = step.on.take().map(Expr::conjuncts).unwrap_or_default();
-    let mut conditions: Vec<Expr> = conditions
+    let mut conditions: Vec<Expr> = common_conditions(conditions)
         .into_iter()
         .map(single_value_as_equality)
         .collect();
@@ -241,7 +241,7 @@ fn plan_step(step: &mut Step, mut joined: Vec<Candidate>, given: &Given<'_>) -> 
         if hash.is_some() {
             joined.clear();
         }
-        let may_hash = hash.is_some() && given.prefix == Before::Wide;
+        let may_hash = hash.is_some() && matches!(given.prefix, Before::Wide | Before::Empty);
         if let Some((mut path, scan)) = table_path(step, &conditions, joined, may_hash, given) {
             sorted |= path.sorted;
             hash.iter_mut().for_each(|hash| hash.scan.clone_from(&scan));
@@ -301,8 +301,11 @@ fn table_path(
     let reads = best.reads(offset);
     let is_plain = best.each.is_none() && !reads.unrepeatable;
     // A path with an alternative leaves all conditions to the filter, which serves both.
-    if may_hash && reads.prefix && is_plain {
-        let is_constant = |r: Reads| !r.prefix && !r.unrepeatable;
+    // The first step of a subquery may look in every partition for each outer row.
+    let is_repeated = reads.outer && given.prefix == Before::Empty && everywhere;
+    let is_repeated = is_repeated && given.order.is_none() && best.access.has_equality();
+    if may_hash && (reads.prefix || is_repeated) && is_plain {
+        let is_constant = |r: Reads| !(r.prefix || r.unrepeatable || is_repeated && r.outer);
         found.retain(|c| c.each.is_none() && is_constant(c.reads(offset)));
         best.used.clear();
         return Some((best, Some(path(&found).access)));

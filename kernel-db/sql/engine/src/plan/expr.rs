@@ -254,7 +254,7 @@ impl Expr {
     }
 
     /// Calls `f` on each direct child that is evaluated in the same row context (not inside subqueries' plans).
-    pub fn children(&self, f: &mut dyn FnMut(&Expr)) {
+    pub fn children<'e>(&'e self, f: &mut dyn FnMut(&'e Expr)) {
         match self {
             Self::Const(_)
             | Self::Param(_)

@@ -8,6 +8,7 @@ mod candidates;
 pub mod choose;
 mod computed;
 mod expr;
+mod factor;
 mod fold;
 pub mod implication;
 mod join;
@@ -35,6 +36,7 @@ mod write;
 
 pub use access::{Access, Bound, KeyPart, RangeAccess};
 pub use expr::{AggregateCall, AnyOf, CompareOp, Expr, InList, RoutineCall, SubqueryKind};
+pub use factor::common_conditions;
 pub use kernel_sql_syntax::clauses::Exclusion;
 pub use kernel_sql_types::reply::Origin;
 pub use link::{Link, Placement, Side, actions_stay_local, index_for};

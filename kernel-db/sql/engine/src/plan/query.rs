@@ -117,6 +117,17 @@ pub struct Grouping {
     pub first_rows: bool,
 }
 
+impl Grouping {
+    /// Calls `f` on the expressions that see the rows which are grouped.
+    pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
+        self.keys.iter().for_each(&mut *f);
+        for call in &self.calls {
+            call.args.iter().chain(&call.filter).for_each(&mut *f);
+            call.order.iter().for_each(|(e, ..)| f(e));
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct GroupingSet {
     /// For each key, whether the set groups by it. The other keys are NULL in its rows.
@@ -159,6 +170,16 @@ impl Query {
         }
     }
 
+    /// True if the query may end before it has read all rows of its FROM. `is_stopped`: its reader may want
+    /// only its first rows.
+    pub fn may_stop(&self, is_stopped: bool) -> bool {
+        let is_blocking = !self.sort.is_empty()
+            || matches!(&self.body, QueryBody::Select { grouping, windows, .. }
+                if grouping.is_some() || !windows.is_empty());
+        // EXISTS has no columns.
+        !is_blocking && (is_stopped || self.limit.is_some() || self.columns.is_empty())
+    }
+
     /// Calls `f` on this query and then on all queries inside it.
     pub fn walk(&self, f: &mut dyn FnMut(&Query)) {
         f(self);
@@ -188,14 +209,7 @@ impl Query {
         {
             steps.iter().for_each(|s| s.expressions(f));
             filter.iter().for_each(&mut *f);
-            if let Some(g) = grouping {
-                g.keys.iter().for_each(&mut *f);
-                for call in &g.calls {
-                    call.args.iter().for_each(&mut *f);
-                    call.filter.iter().for_each(&mut *f);
-                    call.order.iter().for_each(|(e, ..)| f(e));
-                }
-            }
+            grouping.iter().for_each(|g| g.expressions(f));
         }
     }
 

@@ -170,6 +170,12 @@ impl Step {
         self.site.is_none() && matches!(self.each, Some(Each::Rows(_)))
     }
 
+    /// True if the source and its access path read no other step and no outer row.
+    pub fn is_independent(&self) -> bool {
+        let reads = super::join::Reads::of_source(self);
+        !reads.prefix && !reads.outer && !matches!(self.each, Some(Each::Joined { .. }))
+    }
+
     /// Every row of `source`, with nothing known of it yet.
     pub fn new(source: Source, kind: JoinKind, offset: usize, width: usize) -> Self {
         Self {

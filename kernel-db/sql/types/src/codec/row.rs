@@ -248,23 +248,31 @@ pub fn decode_column(row: &Bytes, rest: &mut &[u8], data_type: DataType) -> Resu
     }
 }
 
-/// Overwrites an `int4` or `int8` with the integer of a stored field of the same type. False if
-/// the value or the field is something else. This is faster than assigning a decoded value.
+/// A stored field, as far as it can be read without its type.
+pub enum Field<'a> {
+    Int(i64),
+    /// A text, a byte string, or a value in the general format.
+    Varying(&'a [u8]),
+    Other,
+}
+
+/// Removes one field from the front of `rest`.
 #[inline(always)]
-pub fn overwrite_int(value: &mut Value, field: &[u8]) -> bool {
-    let int = match *field {
-        [tag::ZERO] => 0,
-        [tag::INT1, a] => i32::from(a as i8),
-        [tag::INT2, a, b] => i32::from(i16::from_le_bytes([a, b])),
-        [tag::INT4, a, b, c, d] => i32::from_le_bytes([a, b, c, d]),
-        _ => return false,
-    };
-    match value {
-        Value::Int4(old) => *old = int,
-        Value::Int8(old) => *old = int.into(),
-        _ => return false,
-    }
-    true
+pub fn take_field<'a>(rest: &mut &'a [u8]) -> Result<Field<'a>> {
+    let start = *rest;
+    let [tag] = take::<1>(rest)?;
+    Ok(match tag {
+        tag::ZERO => Field::Int(0),
+        tag::INT1 => Field::Int(i8::from_le_bytes(take(rest)?).into()),
+        tag::INT2 => Field::Int(i16::from_le_bytes(take(rest)?).into()),
+        tag::INT4 => Field::Int(i32::from_le_bytes(take(rest)?).into()),
+        tag::INT8 => Field::Int(i64::from_le_bytes(take(rest)?)),
+        tag::SHORT | tag::LONG => Field::Varying(take_bytes(rest, tag)?),
+        _ => {
+            *rest = start;
+            skip_field(rest).map(|()| Field::Other)?
+        }
+    })
 }
 
 fn decode_other(row: &Bytes, rest: &mut &[u8], tag: u8, data_type: DataType) -> Result<Value> {

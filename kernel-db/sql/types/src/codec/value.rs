@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::array::{self, Dimension, Shape};
+use crate::numeric::small::Small;
 use crate::{DataType, Value};
 
 /// How deeply records and arrays may nest, so that damaged bytes cannot exhaust the stack.
@@ -236,6 +237,17 @@ pub fn take_borrowed<'r>(rest: &mut &'r [u8], or_bytea: bool) -> Option<&'r [u8]
     let bytes = take_bytes(&mut tail)?;
     *rest = tail;
     Some(bytes)
+}
+
+/// The number that `encoded` holds, if that is a numeric with few digits.
+#[inline]
+pub fn small_numeric(encoded: &[u8]) -> Option<Small> {
+    match encoded {
+        [tag::NUMERIC, length, text @ ..] if usize::from(*length) == text.len() => {
+            Small::parse(text)
+        }
+        _ => None,
+    }
 }
 
 /// Takes what [`put_all`] wrote.

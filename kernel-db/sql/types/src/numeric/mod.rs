@@ -4,6 +4,7 @@
 //! operation: a sum has the larger scale, a product both together, a quotient enough for 16 significant digits.
 //! NaN and the infinities are [`crate::Value::NonFinite`], and do not come here.
 
+pub mod small;
 mod transcendental;
 
 pub use transcendental::{exp, ln, log, power};
@@ -87,6 +88,9 @@ pub fn aligned(a: &BigDecimal, b: &BigDecimal) -> (BigInt, BigInt, i64) {
 
 /// Parses PostgreSQL's input syntax: 22P02 when it is none, 22003 beyond the bounds.
 pub fn parse(text: &str) -> Result<BigDecimal> {
+    if let Some(small) = small::Small::parse(text.as_bytes()) {
+        return Ok(small.into());
+    }
     let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace());
     let invalid = || {
         Error::new(

@@ -87,6 +87,9 @@ pub(super) static GENERAL: &[Definition] = &[
     free("client_min_messages", "notice", "enum", min_messages),
     reported(free("DateStyle", "ISO, MDY", "string", date_style_setting)),
     free(AS_OF, "", "string", as_of::check),
+    free(super::BATCHES, "auto", "enum", |v| {
+        one_of(v, &["auto", "on", "off"])
+    }),
     free("dbos.job", "", "string", any),
     free("dbos.mount", "", "string", any),
     free("dbos.pipeline_flush", "each", "enum", |v| {

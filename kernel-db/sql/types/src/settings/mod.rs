@@ -50,6 +50,8 @@ pub const TAKES_LOCKS: &str = "dbos.takes_locks";
 
 /// `off` refuses what a read-only transaction allows, but what still changes the cluster.
 pub const SIDE_EFFECTS: &str = "dbos.side_effects";
+/// Whether queries run over batches: `auto`, `on` or `off`.
+pub const BATCHES: &str = "dbos.batches";
 
 /// 25006 if `setting`, the value of [`SIDE_EFFECTS`], is off. `what` completes "cannot ...".
 pub fn require_side_effects(setting: Option<&str>, what: &str) -> Result<()> {

@@ -125,6 +125,42 @@ async fn assert_standing_calls_stay_on_their_node(cluster: &LocalCluster) {
     assert!(refused > 0, "node 1 leads all partitions");
 }
 
+/// Node 3 has the last release. Its fragments, which may carry joins, run in the partitions of the new
+/// nodes, and theirs in its partitions.
+fn assert_large_queries_agree(cluster: &LocalCluster) {
+    for setup in [
+        "CREATE TABLE fact (k int4 PRIMARY KEY, d int4, n numeric)",
+        "CREATE TABLE dim (d int4 PRIMARY KEY, name text)",
+        "INSERT INTO fact SELECT g, g % 10, g / 4.0 FROM generate_series(1, 20000) g",
+        "INSERT INTO dim SELECT g, 'd' || g % 2 FROM generate_series(0, 7) g",
+    ] {
+        sql(cluster, 1, setup).unwrap();
+    }
+    let joined =
+        "SELECT count(*) AS v, name FROM fact LEFT JOIN dim USING (d) GROUP BY 2 ORDER BY 2";
+    for (query, expected) in [
+        (joined, &[8000, 8000, 4000][..]),
+        (
+            "SELECT sum(n)::int4 AS v FROM fact WHERE d = 0",
+            &[5_002_500],
+        ),
+        (
+            "SELECT k AS v FROM fact ORDER BY d DESC, n DESC LIMIT 2",
+            &[19_999, 19_989],
+        ),
+        (
+            "SELECT k AS v FROM fact WHERE n IN (7, 4900)",
+            &[28, 19_600],
+        ),
+    ] {
+        for node in [1, 3, 1, 3] {
+            let rows = sql(cluster, node, query).unwrap();
+            let found = (0..expected.len()).map(|at| rows[at]["v"].as_i64().unwrap());
+            assert_eq!(Vec::from_iter(found), expected, "node {node}: {query}");
+        }
+    }
+}
+
 #[test]
 #[ignore = "needs the last release, which make test-long builds"]
 fn long_a_cluster_of_the_last_release_upgrades_under_load() {
@@ -142,6 +178,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         let refused = format!("{:?}", sql(&cluster, 1, new_format).unwrap_err());
         assert!(refused.contains("needs protocol version 14"), "{refused}");
         assert_standing_calls_stay_on_their_node(&cluster).await;
+        assert_large_queries_agree(&cluster);
         let create = "CREATE VIEW pairs AS \
             SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
         sql(&cluster, 1, create).unwrap();

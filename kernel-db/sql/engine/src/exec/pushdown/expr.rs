@@ -90,10 +90,12 @@ pub fn bind(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option<Exp
     // The executor caches values by the address of an expression, so only the plan is evaluated.
     let mut children = Vec::new();
     expr.children(&mut |child| children.push(bind(child, frame, ctx)));
-    build(
-        &attributes(expr)?,
-        children.into_iter().collect::<Option<_>>()?,
-    )
+    with_children(expr, children.into_iter().collect::<Option<_>>()?)
+}
+
+/// A node like `expr` over other operands. None if the node is not portable.
+pub fn with_children(expr: &Expr, children: Vec<Expr>) -> Option<Expr> {
+    build(&attributes(expr)?, children)
 }
 
 /// Appends an expression that [`bind`] has returned.

@@ -6,13 +6,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kernel_sql_columns::Column;
 
-use super::partial::Call;
+use super::partial::{call_of, signature_of};
 use super::{expr, malformed};
+use crate::Value;
+use crate::catalog::Table;
 use crate::codec::{row, value};
+use crate::exec::batch::groups::Call;
 use crate::exec::{ExecCtx, Frame, scan};
 use crate::plan::{Expr, RangeAccess, Source, Step};
-use crate::{DataType, Value};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pace, Request, Slices};
@@ -29,16 +32,6 @@ pub struct Fragment {
     pub columns: Vec<Column>,
     pub filter: Option<Expr>,
     pub output: Output,
-}
-
-/// A column of the scanned table that the query reads.
-pub struct Column {
-    /// Its position in a stored row.
-    pub field: usize,
-    pub place: usize,
-    pub data_type: DataType,
-    /// Its value in the rows that were stored before it was added.
-    pub missing: Value,
 }
 
 pub enum Output {
@@ -64,7 +57,7 @@ pub struct Groups {
     pub calls: Vec<Call>,
 }
 
-/// A hash join with a small table, whose rows travel with the fragment.
+/// A hash join with a small table, whose rows travel with the fragment. Only release 0.1 sends these.
 pub struct Join {
     pub probe: Vec<Expr>,
     pub on: Option<Expr>,
@@ -74,6 +67,34 @@ pub struct Join {
     pub places: Vec<usize>,
     /// For each row its encoded key, and a value for each of `places`.
     pub rows: Bytes,
+}
+
+/// The columns whose places are wanted, in the order of their fields. The first column has the place `base`.
+pub fn columns_of(
+    table: &Table,
+    base: usize,
+    is_wanted: impl Fn(usize) -> bool,
+) -> Result<Vec<Column>> {
+    let mut columns = Vec::new();
+    for (position, column) in table.columns.iter().enumerate() {
+        if !is_wanted(base + position) {
+            continue;
+        }
+        let listed = table
+            .stored_fields
+            .iter()
+            .position(|own| *own == Some(position));
+        let field = listed.or(table.stored_fields.is_empty().then_some(position));
+        let (missing, data_type) = (column.missing.clone().unwrap_or_default(), column.data_type);
+        columns.push(Column {
+            field: field.ok_or_else(malformed)?,
+            place: base + position,
+            data_type,
+            missing: row::decode(&missing.into(), &[data_type])?.swap_remove(0),
+        });
+    }
+    columns.sort_by_key(|column| column.field);
+    Ok(columns)
 }
 
 impl Fragment {
@@ -87,27 +108,8 @@ impl Fragment {
         let Source::Table { table, wanted, .. } = &step.source else {
             return Err(malformed());
         };
-        let mut columns = Vec::new();
-        for (position, data_type) in wanted.iter().enumerate() {
-            let Some(data_type) = *data_type else {
-                continue;
-            };
-            let field = match table.stored_fields.is_empty() {
-                true => Some(position),
-                false => table
-                    .stored_fields
-                    .iter()
-                    .position(|own| *own == Some(position)),
-            };
-            let missing = table.columns[position].missing.clone().unwrap_or_default();
-            columns.push(Column {
-                field: field.ok_or_else(malformed)?,
-                place: step.offset + position,
-                data_type,
-                missing: row::decode(&missing.into(), &[data_type])?.swap_remove(0),
-            });
-        }
-        columns.sort_by_key(|column| column.field);
+        let is_wanted = |place: usize| wanted.get(place - step.offset).is_some_and(Option::is_some);
+        let columns = columns_of(table, step.offset, is_wanted)?;
         Ok(Self {
             context: ctx.env.context.clone(),
             wall_us: ctx.env.wall_us,
@@ -138,10 +140,11 @@ impl Fragment {
             to: Bytes::copy_from_slice(&to),
             slot,
             pace,
+            except: Vec::new(),
         })
     }
 
-    fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         let mut out = Writer(Vec::with_capacity(256));
         out.list(self.context.as_slice(), |out, context| {
             out.bytes(&context.to_bytes())
@@ -171,7 +174,7 @@ impl Fragment {
                 out.list(&groups.joins, Writer::join);
                 out.exprs(&groups.keys);
                 out.list(&groups.calls, |out, call| {
-                    out.values(&call.signature());
+                    out.values(&signature_of(&call.aggregate));
                     out.exprs(call.arg.as_slice());
                     out.exprs(call.filter.as_slice());
                 });
@@ -256,14 +259,6 @@ impl<'a> Reader<'a> {
         value::take_all(self.whole, &mut self.rest)
     }
 
-    /// Appends the values of a list to `out`.
-    pub fn values_into(&mut self, out: &mut Vec<Value>) -> Option<()> {
-        for _ in 0..self.number()? {
-            out.push(value::take(self.whole, &mut self.rest)?);
-        }
-        Some(())
-    }
-
     fn list<T>(&mut self, take: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         (0..value::take_count(&mut self.rest)?)
             .map(|_| take(self))
@@ -307,9 +302,8 @@ impl<'a> Reader<'a> {
             2 => Output::Groups(Groups {
                 joins: self.list(|own| own.join(width))?,
                 keys: self.exprs()?,
-                calls: self.list(|own| {
-                    Call::of_signature(&own.values()?, own.exprs()?.pop(), own.exprs()?.pop())
-                })?,
+                calls: self
+                    .list(|own| call_of(&own.values()?, own.exprs()?.pop(), own.exprs()?.pop()))?,
             }),
             _ => return None,
         };

@@ -1,19 +1,20 @@
 //! GROUP BY at the gateway: merges the partial groups of all slices.
 
 use bytes::Bytes;
+use kernel_sql_columns::KeyIndex;
 
-use super::fragment::{Fragment, Groups, Join, Output, Reader};
-use super::key_index::KeyIndex;
-use super::partial::{Call, merge_state};
+use super::fragment::{Fragment, Groups, Output, Reader};
+use super::partial::merge_state;
 use super::rows::{filter, is_enabled};
-use super::{broadcast, expr, malformed, plan};
+use super::{expr, malformed, plan};
 use crate::aggregate::State;
 use crate::codec::value;
+use crate::exec::batch::groups::Call;
 use crate::exec::query::Sink;
 use crate::exec::spill::{Sorted, Sorter};
 use crate::exec::{ExecCtx, Frame};
 use crate::explain::Operator;
-use crate::plan::{AggregateCall, Expr, Grouping, RangeAccess, Step};
+use crate::plan::{AggregateCall, Expr, Grouping, Step};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pace;
 
@@ -29,7 +30,8 @@ pub fn groups(
     ctx: &mut ExecCtx<'_>,
     sink: &mut Sink<'_>,
 ) -> Result<bool> {
-    if ctx.store.pushdown().is_none() {
+    // A trial must end after few rows, so it reads them in growing slices.
+    if ctx.store.pushdown().is_none() || ctx.batch.is_trial() {
         return Ok(false);
     }
     let Some(range) =
@@ -37,28 +39,13 @@ pub fn groups(
     else {
         return Ok(false);
     };
-    let Some(mut pushed) = bind(grouping, frame, ctx) else {
+    let conditions: Vec<&Expr> = steps[0].on.iter().collect();
+    let Some((pushed, filter)) = bind(grouping, frame, ctx).zip(filter(&conditions, frame, ctx))
+    else {
         return Ok(false);
     };
-    let Some(scan) = choose_scan(steps, range, &mut pushed.joins, frame, ctx)? else {
-        return Ok(false);
-    };
-    // The first step has no join that would apply its conditions.
-    let conditions: Vec<&Expr> = match std::ptr::eq(scan.0, &steps[0]) {
-        true => scan.0.on.iter().collect(),
-        false => Vec::new(),
-    };
-    let Some(filter) = filter(&conditions, frame, ctx) else {
-        return Ok(false);
-    };
-    let mut fragment = Fragment::new(scan.0, filter, Output::Groups(pushed), ctx)?;
-    fragment.width = steps.last().map_or(0, |last| last.offset + last.width);
-    let pace = if steps.len() > 1 {
-        Pace::Large
-    } else {
-        Pace::Whole
-    };
-    let mut partitions = fragment.start(scan, pace, frame, ctx)?;
+    let fragment = Fragment::new(&steps[0], filter, Output::Groups(pushed), ctx)?;
+    let mut partitions = fragment.start((&steps[0], range), Pace::Whole, frame, ctx)?;
     ctx.count(&steps[0], Operator::Step, 1, 0);
     let mut merged = Merged::new(&grouping.calls);
     // The partitions take turns, so that each always has a slice in progress.
@@ -66,7 +53,7 @@ pub fn groups(
         for mut partition in std::mem::take(&mut partitions) {
             if let Some(slice) = partition.next()? {
                 ctx.steps(slice.scanned)?;
-                merged.add_slice(&slice.output, steps, ctx)?;
+                merged.add_slice(&slice.output, &steps[0], ctx)?;
                 partitions.push(partition);
             }
         }
@@ -86,6 +73,7 @@ fn bind(grouping: &Grouping, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option
             aggregate: call.aggregate.clone(),
             arg: bind(&call.args)?.pop(),
             filter: bind(call.filter.as_slice())?.pop(),
+            distinct: false,
         })
     });
     let calls = calls.collect::<Option<_>>()?;
@@ -94,36 +82,6 @@ fn bind(grouping: &Grouping, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option
         keys,
         calls,
     })
-}
-
-/// The step that the partitions scan. The other steps are read into `joins`.
-fn choose_scan<'q>(
-    steps: &'q [Step],
-    range: &'q RangeAccess,
-    joins: &mut Vec<Join>,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<Option<(&'q Step, &'q RangeAccess)>> {
-    let first = (&steps[0], range);
-    if steps.len() == 1 || broadcast::is_large(first, frame, ctx)? {
-        for step in &steps[1..] {
-            match broadcast::join(step, None, frame, ctx)? {
-                Some(join) => joins.push(join),
-                None => break,
-            }
-        }
-        if joins.len() == steps.len() - 1 {
-            return Ok(broadcast::is_bounded(joins)?.then_some(first));
-        }
-    }
-    if let Some(range) = plan::swapped(steps)
-        && broadcast::is_large((&steps[1], range), frame, ctx)?
-        && let Some(join) = broadcast::join(&steps[1], Some(&steps[0]), frame, ctx)?
-    {
-        joins.push(join);
-        return Ok(Some((&steps[1], range)));
-    }
-    Ok(None)
 }
 
 /// A group of one slice.
@@ -211,17 +169,10 @@ impl<'q> Merged<'q> {
         }
     }
 
-    fn add_slice(&mut self, output: &Bytes, steps: &[Step], ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let (mut reader, mut loops) = (Reader::new(output), 0);
-        for step in steps {
-            let rows = reader.number().ok_or_else(malformed)? as u64;
-            ctx.count(
-                step,
-                Operator::Step,
-                std::mem::replace(&mut loops, rows),
-                rows,
-            );
-        }
+    fn add_slice(&mut self, output: &Bytes, step: &Step, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let mut reader = Reader::new(output);
+        let rows = reader.number().ok_or_else(malformed)?;
+        ctx.count(step, Operator::Step, 0, rows as u64);
         while !reader.rest.is_empty() {
             let (key, start) = (reader.bytes().ok_or_else(malformed)?, reader.rest);
             let part = Part::take(output, &mut reader)?;

@@ -6,25 +6,26 @@
 //!
 //! * Rows are merged by key, and the gateway applies all conditions again. A row on which a pushed
 //!   expression fails is sent too, so the error occurs only if the query reaches that row.
-//! * Groups are ordered by their first rows, unless they spill or the sides of a join are swapped.
+//! * Groups are ordered by their first rows, unless they spill.
 //! * Sums of floating-point numbers depend on the order of their terms, and stay at the gateway.
 //!
 //! Not pushed down: index scans, backward scans, subqueries, user functions and volatile functions.
 
-mod broadcast;
-mod expr;
+pub(super) mod expr;
 mod fragment;
 mod groups;
-mod key_index;
 mod partial;
 mod plan;
+mod remote;
 mod rows;
 mod slice;
 mod top;
 
+pub(super) use fragment::columns_of;
 pub(super) use groups::groups;
-pub(super) use plan::is_top;
 pub(crate) use plan::{describe, tables_allow};
+pub(super) use plan::{is_aggregated, is_constant_access, is_top};
+pub(super) use remote::RemoteRows;
 pub(super) use rows::{table_rows, top_rows};
 pub use slice::{Input, Limits, run_slice};
 

@@ -3,51 +3,43 @@
 //! The output starts with the number of rows after the scan and after each join. Each group then
 //! has four byte strings: its encoded key, the position of its first row, its key values, and the
 //! states of its aggregates.
+//!
+//! Only a gateway of release 0.1 sends joins.
 
-use super::broadcast::JoinTable;
+use kernel_sql_columns::{Batch, Builder, KEY, Places};
+
 use super::expr::{data_type, is_portable};
-use super::fragment::{Groups, Reader};
-use super::key_index::KeyIndex;
+use super::fragment::{Fragment, Groups, Join, Reader};
 use super::malformed;
-use super::slice::{Operator, Stored};
+use super::slice::Operator;
+use crate::Value;
 use crate::aggregate::{Aggregate, AggregateKind, State, count_star, resolve_aggregate};
 use crate::codec::value;
-use crate::exec::eval::{eval, peek};
-use crate::exec::spill::put_key;
-use crate::exec::truth::truth;
-use crate::exec::{ExecCtx, Frame};
+use crate::exec::ExecCtx;
+use crate::exec::batch::accumulator::{add_part, into_part, is_mergeable};
+use crate::exec::batch::groups::{self, Call};
+use crate::exec::batch::hash_join::{HashJoin, JoinType};
+use crate::exec::batch::pipeline::{Stage, encoded_key, push};
 use crate::plan::{AggregateCall, Expr};
-use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
 /// A slice ends only between two rows of the scan, and joins may make many groups of one row.
-const OUTPUT_BYTES_MAX: usize = 128 << 20;
-/// The usual size of an encoded state.
-const STATE_BYTES: usize = 24;
-
-pub struct Call {
-    pub aggregate: Aggregate,
-    pub arg: Option<Expr>,
-    pub filter: Option<Expr>,
-}
+const GROUP_BYTES_MAX: usize = 128 << 20;
 
 fn name_of(aggregate: &Aggregate) -> Option<&'static str> {
     Some(match aggregate.kind {
-        AggregateKind::Sum | AggregateKind::Avg if aggregate.ret == DataType::Float8 => {
-            return None;
-        }
-        AggregateKind::CountStar | AggregateKind::Count => "count",
+        _ if !is_mergeable(aggregate) => return None,
         AggregateKind::Sum => "sum",
         AggregateKind::Avg => "avg",
         AggregateKind::Min => "min",
         AggregateKind::Max => "max",
         AggregateKind::BoolAnd => "bool_and",
         AggregateKind::BoolOr => "bool_or",
-        AggregateKind::StringAgg | AggregateKind::ArrayAgg | AggregateKind::Collect => return None,
+        _ => "count",
     })
 }
 
-fn signature_of(aggregate: &Aggregate) -> Vec<Value> {
+pub fn signature_of(aggregate: &Aggregate) -> Vec<Value> {
     let types = aggregate.args.iter().map(|arg| Value::Oid(arg.oid()));
     [name_of(aggregate).into()]
         .into_iter()
@@ -71,96 +63,13 @@ pub fn is_partial(call: &AggregateCall) -> bool {
         && call.args.iter().chain(&call.filter).all(is_portable)
 }
 
-impl Call {
-    pub fn signature(&self) -> Vec<Value> {
-        signature_of(&self.aggregate)
-    }
-
-    pub fn of_signature(
-        signature: &[Value],
-        arg: Option<Expr>,
-        filter: Option<Expr>,
-    ) -> Option<Self> {
-        let aggregate = aggregate_of(signature)?;
-        Some(Self {
-            aggregate,
-            arg,
-            filter,
-        })
-    }
-
-    #[inline]
-    fn update(&self, state: &mut State, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        if !holds(self.filter.as_ref(), frame, ctx)? {
-            return Ok(());
-        }
-        let Some(arg) = &self.arg else {
-            return self.aggregate.update(state, &[]);
-        };
-        match (state, peek(arg, frame)) {
-            (State::Int { sum, count }, Some(value)) => {
-                if let Some(int) = value.as_int() {
-                    *sum += i128::from(int);
-                    *count += 1;
-                }
-                Ok(())
-            }
-            (state, Some(value)) => self.aggregate.update(state, std::slice::from_ref(value)),
-            (state, None) => self.aggregate.update(state, &[eval(arg, frame, ctx)?]),
-        }
-    }
-}
-
-#[inline]
-pub fn holds(condition: Option<&Expr>, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
-    match condition {
-        Some(condition) => Ok(truth(condition, frame, ctx)? == Some(true)),
-        None => Ok(true),
-    }
-}
-
-/// Replaces `key` by the encoded values of `exprs`.
-#[inline]
-pub fn key_of(
-    exprs: &[Expr],
-    key: &mut Vec<u8>,
-    frame: &Frame<'_>,
-    ctx: &mut ExecCtx<'_>,
-) -> Result<()> {
-    key.clear();
-    for expr in exprs {
-        match peek(expr, frame) {
-            Some(value) => put_key(key, value),
-            None => put_key(key, &eval(expr, frame, ctx)?),
-        }
-    }
-    Ok(())
-}
-
-/// A state as a value and the number of rows behind it.
-fn put_state(out: &mut Vec<u8>, state: State) {
-    let (total, count) = match state {
-        State::Count(count) => (Value::Null, count),
-        State::Int { sum, count } => (Value::Uuid(sum.to_le_bytes()), count),
-        State::Numeric { sum, count } => (Value::numeric(sum), count),
-        State::Interval {
-            sum: (months, days, micros),
-            count,
-        } => (
-            Value::Interval {
-                months,
-                days,
-                micros,
-            },
-            count,
-        ),
-        State::NonFinite(sum) => (Value::NonFinite(sum), 1),
-        State::Extreme(_, best) => (best, 1),
-        State::Bool(_, truth) => (truth.into(), 1),
-        // `is_partial` admits no other state.
-        _ => return,
-    };
-    value::put_all(out, &[total, Value::Int8(count)]);
+pub fn call_of(signature: &[Value], arg: Option<Expr>, filter: Option<Expr>) -> Option<Call> {
+    Some(Call {
+        aggregate: aggregate_of(signature)?,
+        arg,
+        filter,
+        distinct: false,
+    })
 }
 
 /// Adds the next state of `reader` to `state`.
@@ -169,207 +78,113 @@ pub fn merge_state(
     state: &mut State,
     reader: &mut Reader<'_>,
 ) -> Result<()> {
-    let pair = reader.values().ok_or_else(malformed)?;
-    let [total, Value::Int8(rows)] = &pair[..] else {
-        return Err(malformed());
-    };
-    match (&mut *state, total) {
-        _ if *rows == 0 => {}
-        (State::Count(count), _) => *count += rows,
-        (State::Int { sum, count }, Value::Uuid(part)) => {
-            *sum += i128::from_le_bytes(*part);
-            *count += rows;
-        }
-        _ => {
-            aggregate.update(state, std::slice::from_ref(total))?;
-            if let State::Numeric { count, .. } | State::Interval { count, .. } = state {
-                *count += rows - 1;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The groups of a slice.
-struct Table<'f> {
-    plan: &'f Groups,
-    index: KeyIndex,
-    /// Of each group: the position of its first row and its key values, as they are sent.
-    heads: Vec<Vec<u8>>,
-    /// One for each group and call.
-    states: Vec<State>,
-    /// The rows after the scan and after each join.
-    counts: Vec<u64>,
-    key: Vec<u8>,
-    bytes: usize,
-}
-
-impl Table<'_> {
-    /// Joins the row with each of `joins`, and adds the results to their groups.
-    #[inline]
-    fn add(
-        &mut self,
-        joins: &[JoinTable<'_>],
-        first: &[u8],
-        row: &mut [Value],
-        ctx: &mut ExecCtx<'_>,
-    ) -> Result<()> {
-        self.counts[self.plan.joins.len() - joins.len()] += 1;
-        match joins.split_first() {
-            None => self.aggregate(first, &Frame::new(&[]).with_row(row), ctx),
-            Some((table, later)) => self.join(table, later, first, row, ctx),
-        }
-    }
-
-    fn join(
-        &mut self,
-        table: &JoinTable<'_>,
-        later: &[JoinTable<'_>],
-        first: &[u8],
-        row: &mut [Value],
-        ctx: &mut ExecCtx<'_>,
-    ) -> Result<()> {
-        let (join, frame) = (table.join, Frame::new(&[]));
-        let (mut next, mut has_matched) = (None, false);
-        if !join.rows.is_empty() {
-            key_of(&join.probe, &mut self.key, &frame.with_row(row), ctx)?;
-            next = table.first(&self.key);
-        }
-        while let Some(number) = next {
-            ctx.step()?;
-            next = table.fill(number, row);
-            if holds(join.on.as_ref(), &frame.with_row(row), ctx)? {
-                has_matched = true;
-                if holds(join.after.as_ref(), &frame.with_row(row), ctx)? {
-                    self.add(later, first, row, ctx)?;
-                }
-            }
-        }
-        if !has_matched && join.keeps_left {
-            join.places
-                .iter()
-                .for_each(|place| row[*place] = Value::Null);
-            if holds(join.after.as_ref(), &frame.with_row(row), ctx)? {
-                self.add(later, first, row, ctx)?;
-            }
-        }
-        Ok(())
-    }
-
-    #[inline]
-    fn aggregate(&mut self, first: &[u8], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let Groups { keys, calls, .. } = self.plan;
-        let found = match keys.is_empty() {
-            true => (!self.heads.is_empty()).then_some(0),
-            false => {
-                key_of(keys, &mut self.key, frame, ctx)?;
-                self.index.get(&self.key)
-            }
-        };
-        let group = match found {
-            Some(group) => group,
-            None => self.insert(first, frame, ctx)?,
-        };
-        for (call, state) in calls.iter().zip(&mut self.states[group * calls.len()..]) {
-            call.update(state, frame, ctx)?;
-        }
-        Ok(())
-    }
-
-    #[cold]
-    fn insert(&mut self, first: &[u8], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<usize> {
-        let Groups { keys, calls, .. } = self.plan;
-        let values = crate::exec::eval::eval_all(keys, frame, ctx)?;
-        self.key.clear();
-        values
-            .iter()
-            .for_each(|value| put_key(&mut self.key, value));
-        // The number orders the groups that one row of the scan has started.
-        let number = (self.heads.len() as u32).to_be_bytes();
-        let (mut head, mut encoded) = (Vec::new(), Vec::new());
-        value::put_bytes(&mut head, &[first, &number].concat());
-        value::put_all(&mut encoded, &values);
-        value::put_bytes(&mut head, &encoded);
-        self.bytes += self.key.len() + head.len() + calls.len() * STATE_BYTES;
-        if self.bytes > OUTPUT_BYTES_MAX {
-            let message =
-                format!("one row joins into more than {OUTPUT_BYTES_MAX} bytes of groups");
-            return Err(Error::limit_exceeded(message).hint("narrow the conditions of the join"));
-        }
-        self.heads.push(head);
-        self.states
-            .extend(calls.iter().map(|call| call.aggregate.start()));
-        Ok(self.index.insert(&self.key))
+    match &reader.values().ok_or_else(malformed)?[..] {
+        [total, Value::Int8(rows)] => add_part(aggregate, state, (total, *rows)),
+        _ => Err(malformed()),
     }
 }
 
 pub struct PartialGroups<'f> {
-    joins: Vec<JoinTable<'f>>,
-    table: Table<'f>,
+    stages: Vec<Stage<'f>>,
+    joins: usize,
+    groups: groups::Groups<'f>,
+    /// The rows that have reached the groups.
+    rows: u64,
 }
 
 impl<'f> PartialGroups<'f> {
-    pub fn new(plan: &'f Groups) -> Result<Self> {
+    pub fn new(fragment: &'f Fragment, plan: &'f Groups) -> Result<Self> {
+        let mut needed: Places = fragment.columns.iter().map(|own| own.place).collect();
+        needed.extend(plan.joins.iter().flat_map(|join| &join.places));
+        if plan.joins.is_empty() {
+            needed = groups::inputs(&plan.keys, &plan.calls);
+        }
+        needed.insert(KEY);
+        let filter = |conditions: &'f Option<Expr>| Stage::Filter {
+            keys: Vec::new(),
+            conditions: conditions.as_slice(),
+            needed: needed.clone(),
+        };
+        let mut stages = vec![filter(&fragment.filter)];
+        for join in &plan.joins {
+            stages.extend([join_stage(join, needed.clone())?, filter(&join.after)]);
+        }
         Ok(Self {
-            joins: plan
-                .joins
-                .iter()
-                .map(JoinTable::new)
-                .collect::<Result<_>>()?,
-            table: Table {
-                plan,
-                index: KeyIndex::default(),
-                heads: Vec::new(),
-                states: Vec::new(),
-                counts: vec![0; plan.joins.len() + 1],
-                key: Vec::new(),
-                bytes: 0,
-            },
+            stages,
+            joins: plan.joins.len(),
+            groups: groups::Groups::new(&plan.keys, &plan.calls),
+            rows: 0,
         })
     }
 }
 
+fn join_stage(join: &Join, needed: Places) -> Result<Stage<'_>> {
+    let mut builders: Vec<Builder> = join.places.iter().map(|_| Builder::default()).collect();
+    let (mut reader, mut keys, mut rows) = (Reader::new(&join.rows), Builder::default(), 0);
+    while !reader.rest.is_empty() {
+        let (key, values) = reader.bytes().zip(reader.values()).ok_or_else(malformed)?;
+        if values.len() != builders.len() {
+            return Err(malformed());
+        }
+        keys.push(Value::Bytea(join.rows.slice_ref(key)));
+        (builders.iter_mut().zip(values)).for_each(|(builder, value)| builder.push(value));
+        rows += 1;
+    }
+    let vectors = builders.into_iter().map(Builder::finish);
+    let columns = join.places.iter().copied().zip(vectors).collect();
+    let kind = if join.keeps_left {
+        JoinType::Left
+    } else {
+        JoinType::Inner
+    };
+    let built = (Batch { rows, columns }, &[keys.finish()][..]);
+    Ok(Stage::Join {
+        keys: &join.probe,
+        is_encoded: true,
+        join: Box::new(HashJoin::new((kind, join.on.as_slice()), built, needed)),
+    })
+}
+
 impl Operator for PartialGroups<'_> {
-    fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
-        let Groups { joins, keys, calls } = self.table.plan;
-        let of_joins = joins
-            .iter()
-            .flat_map(|j| j.probe.iter().chain(&j.on).chain(&j.after));
-        let of_calls = calls
-            .iter()
-            .flat_map(|call| call.arg.iter().chain(&call.filter));
-        of_joins.chain(keys).chain(of_calls).for_each(f);
-    }
-
-    #[inline]
-    fn add(&mut self, stored: &Stored<'_>, row: &mut [Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
-        self.table.add(&self.joins, stored.key, row, ctx)
-    }
-
-    fn failed(&mut self, _: &Stored<'_>, error: Error) -> Result<()> {
-        Err(error)
+    fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        push(&self.stages, batch.clone(), ctx, &mut |batch, ctx| {
+            self.rows += batch.rows as u64;
+            self.groups.add(&batch, ctx)?;
+            if self.groups.bytes() > GROUP_BYTES_MAX {
+                let message = format!("some rows make more than {GROUP_BYTES_MAX} bytes of groups");
+                return Err(Error::limit_exceeded(message).hint("narrow the conditions"));
+            }
+            Ok(())
+        })
     }
 
     fn bytes(&self) -> usize {
-        self.table.bytes
+        self.groups.bytes()
     }
 
-    fn finish(self) -> Vec<u8> {
-        let table = self.table;
-        let (mut out, mut encoded) = (Vec::with_capacity(table.bytes), Vec::new());
-        table
-            .counts
-            .iter()
-            .for_each(|count| value::put_len(&mut out, *count));
-        let mut states = table.states.into_iter();
-        for (group, head) in table.heads.iter().enumerate() {
-            value::put_bytes(&mut out, table.index.key(group));
-            out.extend_from_slice(head);
+    fn finish(&mut self) -> Result<Vec<u8>> {
+        let (mut out, mut encoded) = (Vec::new(), Vec::new());
+        (0..=self.joins).for_each(|_| value::put_len(&mut out, self.rows));
+        let keys = self.groups.key_values()?.columns.into_iter();
+        let keys = Vec::from_iter(keys.map(|(_, values)| values));
+        for group in 0..self.groups.count() {
+            value::put_bytes(&mut out, &encoded_key(&keys, group));
+            // The number orders the groups that one row of the scan has started.
+            let number = (group as u32).to_be_bytes();
+            value::put_bytes(&mut out, &[self.groups.first(group), &number].concat());
             encoded.clear();
-            let own = states.by_ref().take(table.plan.calls.len());
-            own.for_each(|state| put_state(&mut encoded, state));
+            value::put_all(
+                &mut encoded,
+                &Vec::from_iter(keys.iter().map(|key| key.get(group))),
+            );
+            value::put_bytes(&mut out, &encoded);
+            encoded.clear();
+            for state in self.groups.states(group) {
+                let (total, rows) = into_part(state?);
+                value::put_all(&mut encoded, &[total, Value::Int8(rows)]);
+            }
             value::put_bytes(&mut out, &encoded);
         }
-        out
+        Ok(out)
     }
 }

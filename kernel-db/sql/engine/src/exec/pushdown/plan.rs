@@ -4,7 +4,7 @@ use super::expr::{is_constant, is_portable};
 use super::partial::is_partial;
 use crate::plan::{Access, Expr, Grouping, JoinKind, Query, QueryBody, RangeAccess, Source, Step};
 
-fn is_constant_access(access: &Access) -> bool {
+pub fn is_constant_access(access: &Access) -> bool {
     let mut constant = true;
     access.expressions(&mut |e| constant &= is_constant(e));
     constant
@@ -127,34 +127,19 @@ pub fn top(query: &Query) -> Option<(&Step, &RangeAccess)> {
     Some((step, complete_range(step).filter(|_| is_pushed)?))
 }
 
-/// The range of the first step, if the partitions can aggregate it and join the other steps to it.
+/// The range of the only step, if the partitions can aggregate it.
 pub fn aggregated<'q>(steps: &'q [Step], grouping: &Grouping) -> Option<&'q RangeAccess> {
-    let (first, later) = steps.split_first()?;
+    let [step] = steps else { return None };
     let is_plain = matches!(&grouping.sets[..], [set] if !set.has_key.contains(&false));
     let is_pushed = is_plain
         && !grouping.first_rows
         && grouping.keys.iter().all(is_portable)
-        && grouping.calls.iter().all(is_partial)
-        && later.iter().all(is_broadcast);
-    complete_range(first).filter(|_| is_pushed)
+        && grouping.calls.iter().all(is_partial);
+    complete_range(step).filter(|_| is_pushed)
 }
 
-fn is_broadcast(step: &Step) -> bool {
-    let Some(hash) = &step.hash else { return false };
-    let mut exprs = hash
-        .probe
-        .iter()
-        .chain(&hash.own)
-        .chain(&step.on)
-        .chain(&step.after);
-    !step.kind.keeps_right() && whole_access(step).is_some() && exprs.all(is_portable)
-}
-
-/// Of steps that `aggregated` accepts: the range of the second, if the first may be joined to it.
-pub fn swapped(steps: &[Step]) -> Option<&RangeAccess> {
-    let [_, second] = steps else { return None };
-    let is_hashed = second.hash.as_ref().is_some_and(|hash| hash.scan.is_none());
-    range(whole_access(second)?).filter(|_| is_hashed && second.kind == JoinKind::Inner)
+pub fn is_aggregated(steps: &[Step], grouping: &Grouping) -> bool {
+    aggregated(steps, grouping).is_some()
 }
 
 /// For EXPLAIN: what the partitions do for each step of the query.
@@ -165,14 +150,11 @@ pub fn describe(query: &Query) -> Vec<Option<String>> {
     else {
         return Vec::new();
     };
-    let is_aggregated = grouping.iter().any(|g| aggregated(steps, g).is_some());
+    let is_aggregated = grouping.iter().any(|g| is_aggregated(steps, g));
     let of_step = |(index, step): (usize, &Step)| {
         let Source::Table { table, wanted, .. } = &step.source else {
             return None;
         };
-        if is_aggregated && index > 0 {
-            return Some("join, if one side is small and the other large".to_string());
-        }
         let last = match index {
             0 if is_aggregated => Some("partial aggregate"),
             0 if top(query).is_some() => Some("top-N"),

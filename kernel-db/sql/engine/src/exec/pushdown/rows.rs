@@ -4,15 +4,16 @@ use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
+use kernel_sql_columns::Column;
 
-use super::fragment::{Column, Fragment, Output, Reader, Top};
-use super::partial::holds;
+use super::fragment::{Fragment, Output, Reader, Top};
 use super::{expr, malformed, plan};
 use crate::Value;
 use crate::codec::row;
 use crate::exec::query::{Sink, projected};
 use crate::exec::source::Consumer;
 use crate::exec::spill::Heap;
+use crate::exec::truth::truth;
 use crate::exec::{ExecCtx, Frame};
 use crate::explain::Operator;
 use crate::plan::{Access, Expr, Query, QueryBody, RangeAccess, Step};
@@ -30,6 +31,10 @@ const LONG_SLICE_ROWS: u64 = 16 << 10;
 pub fn is_enabled(steps: &[Step], range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
     (range.equal.is_empty() || ctx.depth() == 0)
         && plan::tables_allow(steps, &|table| ctx.store.may_push_down(table))
+}
+
+fn holds(condition: Option<&Expr>, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    condition.map_or(Ok(true), |own| Ok(truth(own, frame, ctx)? == Some(true)))
 }
 
 /// The filter of a fragment. None if the conditions cannot be bound.
@@ -274,6 +279,7 @@ fn merge(
     let mut heap = Heap::new((0..cursors.len()).collect(), |a, b| is_less(&cursors, a, b));
     while let Some(first) = heap.first() {
         ctx.step()?;
+        ctx.check_trial()?;
         let mut scanned = 0;
         if cursors[first].is_between {
             scanned = cursors[first].enter(ctx)?;

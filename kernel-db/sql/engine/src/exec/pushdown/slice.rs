@@ -1,38 +1,42 @@
-//! Running a fragment over a slice of one partition's rows.
+//! Running a fragment over a slice of one partition's rows, in batches from the column cache.
+//!
+//! Only the columns that an expression reads are decoded. The rows that are sent are stored fields, which the
+//! slice copies from the store.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
+use kernel_sql_columns::{
+    Batch, BooleanBuffer, Column, KEY, ROW_GROUP_ROWS, TableReader, selected,
+};
 
-use super::fragment::{Column, Fragment, Output};
+use super::fragment::{Fragment, Output};
+use super::malformed;
 use super::partial::PartialGroups;
 use super::top::TopRows;
-use crate::catalog::Catalog;
 use crate::codec::{row, value};
-use crate::exec::truth::truth;
-use crate::exec::{ExecCtx, Frame, NoStore, detached_env};
+use crate::exec::ExecCtx;
+use crate::exec::batch::evaluate::{passing, places_of};
+use crate::exec::batch::threads::Surroundings;
 use crate::plan::Expr;
-use crate::{DataType, Value};
-use kernel_base::error::{Error, Result};
-use kernel_base::pushdown::{RowBatch, Slice};
+use kernel_base::error::Result;
+use kernel_base::pushdown::{Replica, Slice};
 use kernel_base::transaction::Budget;
 
-const BATCH_ROWS: usize = 16 << 10;
-/// Rows between two checks of the time and of the cancel flag.
-const CHECKED_ROWS: usize = 256;
-/// The time is also checked after this many steps, which joins and costly expressions take.
-const CHECKED_STEPS: u64 = 4096;
-/// Bytes of stored rows in one slice. This also bounds the values that `min` and `max` keep.
-const INPUT_BYTES_MAX: usize = 32 << 20;
+/// The rows between the first two checks of the time. They grow while that takes few steps, which joins and
+/// costly expressions do not.
+const PIECE_ROWS_FIRST: usize = 32;
+const PIECE_GROWTH: usize = 8;
+const PIECE_STEPS_MAX: u64 = 1 << 15;
 
-/// The rows of one partition at the timestamp of a read.
-pub trait Input {
-    /// Replaces `batch` by about `limit` rows from the key `from` on. Returns the key to resume at,
-    /// or None at the end of the range.
-    fn read(&mut self, from: &[u8], limit: usize, batch: &mut RowBatch) -> Result<Option<Vec<u8>>>;
+/// What a slice reads.
+#[derive(Clone, Copy)]
+pub struct Input<'a> {
+    pub replica: &'a dyn Replica,
+    pub range: (&'a [u8], &'a [u8]),
     /// True if the slice has had its share of time.
-    fn is_due(&self) -> bool;
+    pub is_due: &'a dyn Fn() -> bool,
 }
 
 /// A slice ends when it reaches one of these.
@@ -44,229 +48,208 @@ pub struct Limits {
 
 /// What a slice does with its rows.
 pub(super) trait Operator {
-    /// Calls `f` with the expressions that need the values of `row`.
-    fn expressions(&self, f: &mut dyn FnMut(&Expr));
-    /// Takes a row that has passed the filter.
-    fn add(&mut self, stored: &Stored<'_>, row: &mut [Value], ctx: &mut ExecCtx<'_>) -> Result<()>;
-    /// Takes a row on which the filter or `add` has failed.
-    fn failed(&mut self, stored: &Stored<'_>, error: Error) -> Result<()>;
+    /// Takes the next rows of the scan, which have not been filtered.
+    fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()>;
+    /// Called after the rows of each read, of which there were `scanned`. Returns the key to resume at, if
+    /// the output has no room for all of them.
+    fn flush(&mut self, _reader: &mut TableReader<'_>, _scanned: usize) -> Result<Option<Bytes>> {
+        Ok(None)
+    }
     /// About the size of the output so far.
     fn bytes(&self) -> usize;
-    fn finish(self) -> Vec<u8>;
+    fn finish(&mut self) -> Result<Vec<u8>>;
 }
 
-/// The wanted fields of a stored row.
-pub(super) struct Stored<'a> {
-    pub key: &'a [u8],
-    columns: &'a [Column],
-    /// Empty where the row ends before the column.
-    fields: Vec<&'a [u8]>,
+pub(super) fn key_of(batch: &Batch, row: usize) -> Result<&[u8]> {
+    let (_, keys) = batch.column(KEY)?.byte_strings().ok_or_else(malformed)?;
+    Ok(keys.value(row))
 }
 
-impl<'a> Stored<'a> {
-    #[inline]
-    fn split(&mut self, key: &'a [u8], mut rest: &'a [u8]) -> Result<()> {
-        self.key = key;
-        let mut next = 0;
-        for (column, field) in self.columns.iter().zip(&mut self.fields) {
-            while next < column.field && !rest.is_empty() {
-                row::skip_field(&mut rest)?;
-                next += 1;
-            }
+/// The rows that meet the filter.
+pub(super) fn filtered(filter: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<u32>> {
+    passing(filter, batch, BooleanBuffer::new_set(batch.rows), ctx).map(|mask| selected(&mask))
+}
+
+/// Calls `f` with the batch, or with ever smaller parts of it while it fails. It gets a single row on which
+/// it has failed once more, with true.
+pub(super) fn isolating_errors(
+    batch: &Batch,
+    f: &mut dyn FnMut(&Batch, bool) -> Result<()>,
+) -> Result<()> {
+    match f(batch, false) {
+        Err(error) if error.sqlstate() == sqlstate::QUERY_CANCELED => Err(error),
+        Err(_) if batch.rows == 1 => f(batch, true),
+        Err(_) => (batch.halves().iter()).try_for_each(|half| isolating_errors(half, f)),
+        Ok(()) => Ok(()),
+    }
+}
+
+/// Appends a row in the format of `Output::Rows`.
+pub(super) fn put_row(
+    out: &mut Vec<u8>,
+    columns: &[Column],
+    key: &[u8],
+    stored: &[u8],
+) -> Result<()> {
+    value::put_bytes(out, key);
+    // Nearly all rows need one byte for their length.
+    let length_at = out.len();
+    out.push(0);
+    let (mut rest, mut next) = (stored, 0);
+    // Fields are missing only at the end of a row, and the gateway knows their values.
+    for column in columns {
+        while next <= column.field && !rest.is_empty() {
             let start = rest;
-            if !rest.is_empty() {
-                row::skip_field(&mut rest)?;
-                next += 1;
+            row::skip_field(&mut rest)?;
+            if next == column.field {
+                out.extend_from_slice(&start[..start.len() - rest.len()]);
             }
-            *field = &start[..start.len() - rest.len()];
+            next += 1;
         }
-        Ok(())
     }
-
-    /// Puts the columns with these indexes into their places.
-    #[inline]
-    fn decode(&self, indexes: &[usize], row: &mut [Value]) -> Result<()> {
-        static NO_BYTES: Bytes = Bytes::new();
-        for index in indexes {
-            let (column, mut field) = (&self.columns[*index], self.fields[*index]);
-            // The place holds this column's value of an earlier row, or NULL.
-            if row::overwrite_int(&mut row[column.place], field) {
-                continue;
-            }
-            row[column.place] = match column.data_type {
-                _ if field.is_empty() => column.missing.clone(),
-                // Byte strings share the memory that they are decoded from.
-                DataType::Bytea | DataType::Array(_) | DataType::Record => {
-                    let copy = Bytes::copy_from_slice(field);
-                    row::decode_column(&copy, &mut &copy[..], column.data_type)?
-                }
-                data_type => row::decode_column(&NO_BYTES, &mut field, data_type)?,
-            };
+    match out.len() - length_at - 1 {
+        length @ ..0x80 => out[length_at] = length as u8,
+        length => {
+            let mut encoded = Vec::new();
+            value::put_len(&mut encoded, length as u64);
+            out.splice(length_at..=length_at, encoded);
         }
-        Ok(())
     }
-
-    /// Appends the row in the format of `Output::Rows`.
-    #[inline]
-    pub fn write(&self, out: &mut Vec<u8>) {
-        value::put_bytes(out, self.key);
-        // Fields are missing only at the end of a row, and the gateway knows their values.
-        value::put_len(
-            out,
-            self.fields.iter().map(|field| field.len() as u64).sum(),
-        );
-        self.fields
-            .iter()
-            .for_each(|field| out.extend_from_slice(field));
-    }
+    Ok(())
 }
 
 /// The operator of `Output::Rows`.
-struct AllRows(Vec<u8>);
+struct AllRows<'f> {
+    fragment: &'f Fragment,
+    bytes_max: usize,
+    /// The rows to send of the present read.
+    chosen: Vec<(Batch, Vec<u32>)>,
+    out: Vec<u8>,
+}
 
-impl Operator for AllRows {
-    fn expressions(&self, _: &mut dyn FnMut(&Expr)) {}
-
-    #[inline]
-    fn add(&mut self, stored: &Stored<'_>, _: &mut [Value], _: &mut ExecCtx<'_>) -> Result<()> {
-        stored.write(&mut self.0);
-        Ok(())
+impl Operator for AllRows<'_> {
+    /// A row on which the filter fails is sent too, so that the gateway meets the error if it gets there.
+    fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        isolating_errors(batch, &mut |batch, has_failed| {
+            let filter = self.fragment.filter.as_slice();
+            let rows = if has_failed {
+                vec![0]
+            } else {
+                filtered(filter, batch, ctx)?
+            };
+            self.chosen.push((batch.clone(), rows));
+            Ok(())
+        })
     }
 
-    fn failed(&mut self, stored: &Stored<'_>, _: Error) -> Result<()> {
-        stored.write(&mut self.0);
-        Ok(())
+    fn flush(&mut self, reader: &mut TableReader<'_>, scanned: usize) -> Result<Option<Bytes>> {
+        let (chosen, mut keys, mut resume) = (std::mem::take(&mut self.chosen), Vec::new(), None);
+        for (batch, rows) in &chosen {
+            let (_, all) = batch.column(KEY)?.byte_strings().ok_or_else(malformed)?;
+            keys.extend(rows.iter().map(|row| all.value(*row as usize)));
+        }
+        reader.stored_rows((&keys, scanned), &mut |key, stored| {
+            if self.out.len() > self.bytes_max {
+                resume = Some(Bytes::copy_from_slice(key));
+                return Ok(false);
+            }
+            put_row(&mut self.out, &self.fragment.columns, key, stored).map(|()| true)
+        })?;
+        Ok(resume)
     }
 
     fn bytes(&self) -> usize {
-        self.0.len()
+        self.out.len()
     }
 
-    fn finish(self) -> Vec<u8> {
-        self.0
+    fn finish(&mut self) -> Result<Vec<u8>> {
+        Ok(std::mem::take(&mut self.out))
     }
 }
 
-/// Runs an encoded fragment over the rows of `input` from the key `from` on. Setting `cancel` ends
-/// it with 57014.
+/// Runs an encoded fragment. Setting `cancel` ends it with 57014.
 pub fn run_slice(
     fragment: &Bytes,
-    from: &[u8],
+    input: Input<'_>,
     limits: Limits,
-    input: &mut dyn Input,
     cancel: Arc<AtomicBool>,
 ) -> Result<Slice> {
-    let fragment = Fragment::decode(fragment)?;
-    let mut env = detached_env();
-    env.wall_us = fragment.wall_us;
-    env.context.clone_from(&fragment.context);
-    env.budget = Budget::until(cancel);
-    let (mut store, catalog) = (NoStore, Arc::new(Catalog::default()));
-    let ctx = &mut ExecCtx::new(&mut store, &mut env, &catalog, None);
-    let scan = Scan {
-        fragment: &fragment,
-        from,
-        limits,
-        input,
-    };
-    match &fragment.output {
-        Output::Rows => scan.run(AllRows(Vec::new()), ctx),
-        Output::Top(top) => scan.run(TopRows::new(top), ctx),
-        Output::Groups(groups) => scan.run(PartialGroups::new(groups)?, ctx),
-    }
-}
-
-struct Scan<'a> {
-    fragment: &'a Fragment,
-    from: &'a [u8],
-    limits: Limits,
-    input: &'a mut dyn Input,
-}
-
-impl Scan<'_> {
-    /// The indexes of the columns that the filter reads, and of the others that `operator` reads.
-    fn decoded(&self, operator: &impl Operator) -> (Vec<usize>, Vec<usize>) {
-        let (mut early, mut late) = (Vec::new(), Vec::new());
-        for (index, column) in self.fragment.columns.iter().enumerate() {
-            let mut is_read = false;
-            operator.expressions(&mut |e| is_read |= e.reads(column.place));
-            if self
-                .fragment
-                .filter
-                .iter()
-                .any(|filter| filter.reads(column.place))
-            {
-                early.push(index);
-            } else if is_read {
-                late.push(index);
-            }
+    let fragment = &Fragment::decode(fragment)?;
+    let mut read = places_of(&fragment.filter);
+    let mut operator: Box<dyn Operator> = match &fragment.output {
+        Output::Rows => Box::new(AllRows {
+            fragment,
+            bytes_max: limits.output_bytes,
+            chosen: Vec::new(),
+            out: Vec::new(),
+        }),
+        Output::Top(top) => {
+            let keys = top.keys.iter().map(|(key, ..)| key);
+            read.append(&mut places_of(keys.chain(&top.checks)));
+            Box::new(TopRows::new(fragment, top))
         }
-        (early, late)
+        Output::Groups(groups) => {
+            read.extend(fragment.columns.iter().map(|column| column.place));
+            Box::new(PartialGroups::new(fragment, groups)?)
+        }
+    };
+    let mut columns = fragment.columns.clone();
+    columns.retain(|column| read.contains(&column.place));
+    let fields = fragment.columns.last().map_or(0, |last| last.field + 1);
+    let mut reader = TableReader::new(input.replica, &columns, fields);
+    let sends_all = matches!(fragment.output, Output::Rows) && fragment.filter.is_none();
+    // A reader that may stop early would not gain from decoding a whole row group.
+    if limits.rows >= ROW_GROUP_ROWS && !sends_all {
+        reader = reader.cached(input.range.0)?;
     }
+    let surroundings = Surroundings {
+        context: fragment.context.clone(),
+        wall_us: fragment.wall_us,
+        budget: Budget::until(cancel),
+    };
+    surroundings.enter(|ctx| scan(&mut reader, &mut *operator, (input, limits), ctx))
+}
 
-    fn run(self, mut operator: impl Operator, ctx: &mut ExecCtx<'_>) -> Result<Slice> {
-        let (columns, filter) = (&self.fragment.columns, &self.fragment.filter);
-        let limits = self.limits;
-        let (early, late) = self.decoded(&operator);
-        let mut row = vec![Value::Null; self.fragment.width];
-        let (mut batch, mut resume) = (RowBatch::default(), Some(self.from.to_vec()));
-        let needed = columns.last().map_or(0, |column| column.field + 1);
-        batch.shorten = Some(Box::new(move |bytes| row::length_of_fields(bytes, needed)));
-        let (mut scanned, mut input_bytes, mut checked_at) = (0, 0, 0);
-        'slice: while let Some(from) = &resume {
-            ctx.step()?;
-            resume = self
-                .input
-                .read(from, BATCH_ROWS.min(limits.rows - scanned), &mut batch)?;
-            input_bytes += batch.bytes();
-            let fields = vec![&[][..]; columns.len()];
-            let mut stored = Stored {
-                key: &[],
-                columns,
-                fields,
-            };
-            for (key, value) in batch.rows() {
-                let mut is_checked = scanned % CHECKED_ROWS == CHECKED_ROWS - 1;
-                if is_checked {
-                    ctx.steps(CHECKED_ROWS as u64)?;
-                }
-                if scanned > 0 && ctx.env.budget.used() - checked_at >= CHECKED_STEPS {
-                    (is_checked, checked_at) = (true, ctx.env.budget.used());
-                }
-                if operator.bytes() > limits.output_bytes || is_checked && self.input.is_due() {
-                    resume = Some(key.to_vec());
-                    break 'slice;
-                }
-                scanned += 1;
-                stored.split(key, value)?;
-                stored.decode(&early, &mut row)?;
-                let passes = match filter {
-                    Some(filter) => truth(filter, &Frame::new(&[]).with_row(&row), ctx),
-                    None => Ok(Some(true)),
-                };
-                let added = match passes {
-                    Ok(Some(true)) => {
-                        stored.decode(&late, &mut row)?;
-                        operator.add(&stored, &mut row, ctx)
-                    }
-                    other => other.map(drop),
-                };
-                match added {
-                    Ok(()) => {}
-                    Err(error) if error.sqlstate() == sqlstate::QUERY_CANCELED => {
-                        return Err(error);
-                    }
-                    Err(error) => operator.failed(&stored, error)?,
-                }
+fn scan(
+    reader: &mut TableReader<'_>,
+    operator: &mut dyn Operator,
+    (input, limits): (Input<'_>, Limits),
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Slice> {
+    let mut resume = Some(Bytes::copy_from_slice(input.range.0));
+    let (mut scanned, mut piece, mut is_over) = (0, PIECE_ROWS_FIRST, false);
+    while let Some(from) = resume.take_if(|_| !is_over) {
+        let (batch, mut done);
+        let limit = ROW_GROUP_ROWS.min(limits.rows);
+        ((batch, resume), done) = (reader.read(&from, input.range.1, limit)?, 0);
+        is_over = (input.is_due)();
+        while done < batch.rows {
+            let (rows, before) = (piece.min(batch.rows - done), ctx.env.budget.used());
+            operator.add(&batch.slice(done, rows), ctx)?;
+            if ctx.env.budget.used() - before < PIECE_STEPS_MAX / PIECE_GROWTH as u64 {
+                piece = (piece * PIECE_GROWTH).min(2 * ROW_GROUP_ROWS);
             }
-            if scanned >= limits.rows || input_bytes >= INPUT_BYTES_MAX || self.input.is_due() {
+            ctx.steps(rows as u64)?;
+            done += rows;
+            is_over = (input.is_due)() || operator.bytes() > limits.output_bytes;
+            if is_over && done < batch.rows {
+                resume = Some(Bytes::copy_from_slice(key_of(&batch, done)?));
                 break;
             }
         }
-        Ok(Slice {
-            output: operator.finish().into(),
-            scanned: scanned as u64,
-            resume: resume.map(Bytes::from),
-        })
+        if let Some(key) = operator.flush(reader, done)? {
+            done = (0..done)
+                .take_while(|at| key_of(&batch, *at).is_ok_and(|k| *k < *key))
+                .count();
+            resume = Some(key);
+        }
+        ctx.step()?;
+        scanned += done;
+        is_over |= scanned >= limits.rows || operator.bytes() > limits.output_bytes;
     }
+    Ok(Slice {
+        output: operator.finish()?.into(),
+        scanned: scanned as u64,
+        resume,
+    })
 }

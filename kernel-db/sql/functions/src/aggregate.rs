@@ -5,12 +5,12 @@ use std::cmp::Ordering;
 
 use bigdecimal::BigDecimal;
 
-use super::compare::compare;
-use super::functions::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
-use super::{DataType, Value, array, interval, numeric};
+use super::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::compare::compare;
 use kernel_sql_types::errors::float_overflow;
 use kernel_sql_types::size::check_size;
+use kernel_sql_types::{DataType, Value, array, interval, numeric};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AggregateKind {
@@ -134,7 +134,11 @@ fn string_agg(text: DataType, separator: DataType) -> Option<Aggregate> {
     let fits = |given: DataType| match (given, arg) {
         (Unknown, _) => true,
         (_, Bytea) => given == Bytea,
-        _ => crate::cast::can_cast(given, Text, crate::cast::CastContext::Implicit),
+        _ => kernel_sql_types::cast::can_cast(
+            given,
+            Text,
+            kernel_sql_types::cast::CastContext::Implicit,
+        ),
     };
     (fits(text) && fits(separator)).then(|| Aggregate {
         kind: AggregateKind::StringAgg,
@@ -433,7 +437,7 @@ fn mismatch() -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::to_text;
+    use kernel_sql_types::text::to_text;
 
     fn run(name: &str, data_type: DataType, values: &[Value]) -> Option<String> {
         let aggregate = resolve_aggregate(name, &[data_type]).unwrap().unwrap();

@@ -35,6 +35,10 @@ impl KeyIndex {
         self.bounds.len() - 1
     }
 
+    pub fn bytes(&self) -> usize {
+        size_of_val(&self.slots[..]) + self.keys.len() + size_of_val(&self.bounds[..])
+    }
+
     #[inline]
     pub fn key(&self, number: usize) -> &[u8] {
         &self.keys[self.bounds[number]..self.bounds[number + 1]]

@@ -1,0 +1,144 @@
+//! Batch plans and the column cache on real nodes.
+
+mod cache;
+
+use kernel_db::node::{Durability, NodeConfig};
+use tokio_postgres::Client;
+
+use crate::cluster::{Cluster, query, state};
+use crate::pushdown::{long_timeout, rows};
+
+fn queries() -> impl Iterator<Item = &'static str> {
+    let lines = include_str!("queries.sql").lines();
+    lines.filter(|line| line.starts_with("SELECT"))
+}
+
+async fn load(client: &Client) {
+    for script in include_str!("tables.sql").split("\n\n") {
+        client.batch_execute(script).await.unwrap();
+    }
+}
+
+async fn shop(
+    (nodes, replicas): (usize, u32),
+    configure: impl Fn(&mut NodeConfig),
+) -> (Cluster, Client) {
+    let cluster = Cluster::prepare_steady(nodes, 4, replicas, Durability::Memory);
+    let cluster = (cluster.configured(long_timeout).configured(configure)).started();
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    load(&client).await;
+    (cluster, client)
+}
+
+/// The rows, sorted unless the query orders them.
+async fn result(client: &Client, sql: &str) -> Result<Vec<String>, String> {
+    let mut rows = rows(client, sql).await?;
+    let last_clause = sql.rsplit(')').next().unwrap_or(sql);
+    if !last_clause.contains("ORDER BY") {
+        rows.sort();
+    }
+    Ok(rows)
+}
+
+async fn analysed(client: &Client, sql: &str) -> String {
+    let plan = rows(client, &format!("EXPLAIN ANALYZE {sql}")).await;
+    plan.unwrap().join("\n")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn batch_plans_agree_with_postgresql_on_local_and_remote_partitions() {
+    let server = testkit::postgres(&[]);
+    let postgres = testkit::sql::connect(&server.url()).await;
+    load(&postgres).await;
+    query(&postgres, "ANALYZE").await;
+    for nodes in [1, 2] {
+        let (_cluster, client) = shop((nodes, 1), |_| {}).await;
+        for sql in queries() {
+            let expected = result(&postgres, sql).await;
+            assert!(expected.is_ok(), "{sql}");
+            for mode in ["auto", "on"] {
+                query(&client, &format!("SET dbos.batches = {mode}")).await;
+                assert_eq!(result(&client, sql).await, expected, "{mode}: {sql}");
+            }
+            let plan = analysed(&client, sql).await;
+            let is_partial = nodes > 1 && plan.contains("partial aggregate");
+            assert!(plan.contains("Batch Plan") || is_partial, "{sql}\n{plan}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_size_of_the_work_chooses_the_executor_and_the_order_of_the_joins() {
+    // A transaction's statement leaves the event loop after these steps.
+    let (_cluster, client) = shop((1, 1), |config| config.run_limit_steps = 5000).await;
+    let join = "SELECT count(*) FROM item JOIN sale s ON s.id = sale JOIN buyer b ON b.id = buyer";
+    let narrow = analysed(&client, &format!("{join} WHERE sale IN (5, 6)")).await;
+    assert!(!narrow.contains("Batch Plan"), "{narrow}");
+    let wide = format!("{join} WHERE credit < -60");
+    for begin in ["SELECT 1", "BEGIN"] {
+        query(&client, begin).await;
+        let plan = analysed(&client, &wide).await;
+        let scans = plan
+            .lines()
+            .filter_map(|line| line.split_once("Column Scan on "));
+        let scans = Vec::from_iter(scans.map(|(indent, rest)| (&rest[..4], indent.len())));
+        let [("item", outer), ("sale", inner), ("buye", _)] = scans[..] else {
+            panic!("{plan}");
+        };
+        assert!(outer < inner, "{plan}");
+    }
+    query(&client, "COMMIT").await;
+    let expected = rows(&client, &format!("EXPLAIN {wide}")).await.unwrap();
+    let at = expected
+        .iter()
+        .position(|line| line.ends_with("Column Scan on buyer b"));
+    let count = query(&client, "SELECT count(*) FROM buyer WHERE credit < -60").await;
+    assert_eq!(
+        expected[at.unwrap() + 1].trim(),
+        format!("Estimated Rows: {count}")
+    );
+
+    let tables = (1..50).map(|n| format!(" JOIN sale s{n} ON s{n}.id = s{}.id + 1", n - 1));
+    let chain = format!("SELECT count(*) FROM sale s0{}", String::from_iter(tables));
+    assert!(analysed(&client, &chain).await.contains("Batch Plan"));
+    assert_eq!(query(&client, &chain).await, "2951");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_row_executor_decides_errors_and_takes_over_when_memory_is_short() {
+    let (_cluster, client) = shop((1, 1), |config| config.result_bytes_max = 1 << 20).await;
+    query(&client, "SET dbos.batches = on").await;
+    // Only a sale without a buyer divides by zero, and the row plan never reaches it.
+    let guarded = "SELECT count(*) FROM buyer b JOIN sale ON buyer = b.id \
+        WHERE b.id IN (31, 62) AND 1 / coalesce(buyer, 0) >= 0";
+    assert_eq!(query(&client, guarded).await, "20");
+    let overflow = "SELECT sum(good * 2000000000) FROM item";
+    assert_eq!(state(&client, overflow).await, "22003");
+    let two_rows =
+        "SELECT count(*) FROM sale s WHERE (SELECT good FROM item WHERE sale = s.id) > 0";
+    assert_eq!(state(&client, two_rows).await, "21000");
+    let large =
+        "SELECT count(*) FROM (SELECT FROM item GROUP BY repeat(md5(sale || '/' || line), 9)) t";
+    assert_eq!(query(&client, large).await, "7250");
+    assert!(!analysed(&client, large).await.contains("Batch Plan"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_policy_hides_rows_from_a_batch_plan_and_from_its_estimates() {
+    let (_cluster, client) = shop((1, 1), |_| {}).await;
+    let join = "SELECT count(*) FROM sale s JOIN item ON sale = s.id WHERE state = 'P'";
+    assert_ne!(query(&client, join).await, "0");
+    let rules = "CREATE ROLE clerk; GRANT SELECT ON sale, item TO clerk; \
+        ALTER TABLE sale ENABLE ROW LEVEL SECURITY; CREATE POLICY open ON sale USING (state = 'O')";
+    client.batch_execute(rules).await.unwrap();
+    query(&client, "SET ROLE clerk").await;
+    query(&client, "SET dbos.batches = on").await;
+    assert_eq!(query(&client, join).await, "0");
+    assert!(analysed(&client, join).await.contains("Row Scan on sale"));
+    let explain = async |sql: String| rows(&client, &format!("EXPLAIN {sql}")).await.unwrap();
+    assert_eq!(
+        explain(join.into()).await,
+        explain(join.replace("'P'", "'X'")).await
+    );
+}

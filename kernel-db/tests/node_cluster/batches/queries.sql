@@ -1,0 +1,45 @@
+-- One query on each line. Each has a batch plan, and a total order if it has an ORDER BY.
+
+-- Groups.
+SELECT count(*), count(good), sum(amount), avg(amount), min(sent), round(max(loose), 2), sum(loose), bool_or(gift) FROM item
+SELECT line, gift, count(*), sum(amount * (1 - loose)), avg(good), count(DISTINCT good) FROM item GROUP BY 1, 2
+SELECT count(*) FROM item GROUP BY loose
+SELECT sale, sum(amount) FROM item GROUP BY sale HAVING sum(amount) > 2500 AND count(*) > 1
+SELECT state, rate, min(note), max(note), count(*) FILTER (WHERE note LIKE '%a%b%') FROM sale GROUP BY 1, 2
+SELECT extract(year FROM day), sum(CASE WHEN state = 'O' THEN id * 0.25 ELSE 0 END) FROM sale GROUP BY 1
+SELECT sum(amount * 99999999999 * good), sum(sale * 3000000000000), max(amount / line) FROM item
+SELECT count(*), sum(amount), min(good) FROM item WHERE good < 0
+SELECT count(*) FROM item WHERE line <> 2 AND 10 / (line - 2) > 4 OR good IN (1, 2, NULL) OR NOT gift
+SELECT count(*) FROM sale WHERE day < date '2021-01-01' + interval '3 months' AND rate * 2 >= -0.0 AND buyer > 100
+SELECT state, sum(rate), string_agg(note, '' ORDER BY id) FROM sale WHERE id % 50 < 2 GROUP BY ROLLUP (state)
+SELECT DISTINCT line, gift FROM item WHERE sent > '2020-06-01'
+
+-- Joins.
+SELECT l.name, count(*), sum(amount) FROM item, sale s, buyer b, land l WHERE sale = s.id AND buyer = b.id AND land = l.id AND zone = 1 GROUP BY 1
+SELECT s.id, day, sum(amount) t FROM buyer b JOIN sale s ON buyer = b.id JOIN item ON sale = s.id WHERE credit > 300 AND sent > day + 7 GROUP BY 1, 2 ORDER BY t DESC, 1 LIMIT 9
+SELECT n, count(*) FROM (SELECT b.id, count(s.id) n FROM buyer b LEFT JOIN sale s ON buyer = b.id AND note NOT LIKE '%a%' GROUP BY 1) t GROUP BY n
+SELECT count(*), count(b.id), count(l.id) FROM sale LEFT JOIN buyer b ON b.id = buyer AND rate > 0 LEFT JOIN land l ON l.id = land WHERE zone IS NULL
+SELECT count(*) FROM sale s, item WHERE (sale = s.id AND state = 'O' AND good < 50) OR (s.id = sale AND state = 'F' AND amount > 900)
+SELECT a.name, b.name, count(*) FROM land a, land b, buyer x, buyer y, sale WHERE x.land = a.id AND y.land = b.id AND x.id = buyer AND y.id = sale.id AND (a.zone = 0 AND b.zone = 1 OR a.zone = 2 AND b.zone = 0) GROUP BY 1, 2
+SELECT count(*) FROM item a JOIN buyer b ON a.loose = b.credit
+SELECT count(*) FROM buyer a JOIN buyer b ON a.name = b.name JOIN sale ON buyer = a.id WHERE a.id < b.id
+SELECT count(*), sum(z) FROM sale JOIN (SELECT g, 7 z FROM generate_series(1, 99) g) t ON g = buyer, land WHERE zone > rate
+SELECT s.id, line, name FROM item JOIN sale s ON s.id = sale JOIN buyer b ON b.id = buyer WHERE good IN (7, 8) ORDER BY sale, line
+SELECT s.id, rank() OVER (ORDER BY amount DESC) FROM sale s JOIN item ON sale = s.id WHERE buyer = 31 AND line = 1
+SELECT count(*), count(one) FROM sale LEFT JOIN (SELECT id, 1 one FROM buyer WHERE credit > 0) b ON b.id = buyer
+
+-- Subqueries.
+SELECT state, count(*) FROM sale s WHERE EXISTS (SELECT FROM item WHERE sale = s.id AND sent > day + 10) GROUP BY 1
+SELECT count(*) FROM item a WHERE EXISTS (SELECT FROM item b WHERE b.sale = a.sale AND b.good <> a.good) AND NOT EXISTS (SELECT FROM item c WHERE c.sale = a.sale AND c.amount > a.amount)
+SELECT count(*) FROM sale s WHERE rate > 1 OR EXISTS (SELECT FROM buyer b WHERE b.id = buyer AND credit < 0)
+SELECT count(*) FROM buyer WHERE id NOT IN (SELECT buyer FROM sale WHERE buyer IS NOT NULL)
+SELECT count(*) FROM buyer WHERE id NOT IN (SELECT buyer FROM sale)
+SELECT count(*) FROM sale WHERE buyer NOT IN (SELECT id FROM buyer WHERE id < 0)
+SELECT buyer IN (SELECT land FROM buyer), count(*) FROM sale GROUP BY 1
+SELECT id FROM sale WHERE id IN (SELECT sale FROM item GROUP BY sale HAVING sum(amount) > 2800)
+SELECT count(*) FROM item WHERE (sale, line) IN (SELECT id, buyer FROM sale)
+SELECT count(*) FROM sale s WHERE buyer IN (SELECT good FROM item WHERE sale = s.id + 1)
+SELECT sum(amount) FROM item a, sale s WHERE s.id = sale AND buyer < 9 AND amount < (SELECT 0.5 * avg(amount) FROM item WHERE good = a.good)
+SELECT id FROM sale s WHERE (SELECT count(*) + 1 FROM item WHERE sale = s.id AND good > 20) = 1
+SELECT count(*) FROM sale WHERE (SELECT coalesce(land, 99) FROM buyer b WHERE b.id = buyer) > 10
+SELECT count(*) FROM sale WHERE id > (SELECT avg(sale) FROM item) AND buyer IN (SELECT id FROM buyer ORDER BY credit, id LIMIT 20)
