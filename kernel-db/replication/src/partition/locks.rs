@@ -7,8 +7,10 @@
 //! What holds: locks of one owner on one span are one lock of the stronger mode, and so are ranges that follow one another, as
 //! the pages of a scan do; no two owners hold conflicting locks,
 //! but for a range that was locked, and read, before a key in it was locked for a prepare that then is refused, and for what a
-//! prepare has read although somebody not prepared holds it, who is refused in his turn, and for a lease that a transaction keeps; an owner not
+//! prepare has read although somebody not prepared holds it, who is refused in his turn; an owner not
 //! prepared that was silent for its lease is gone with all its locks; a prepared one stays until it is settled (I12).
+//!
+//! A transaction may also lock keys under the leases of its own client, if it names those leases.
 //!
 //! Adjacent ranges are merged because every key access checks the range locks. With one lock per
 //! page, the cost of a large statement would grow quadratically.
