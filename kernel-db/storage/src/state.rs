@@ -350,6 +350,9 @@ pub trait StateSnapshot: Send + Sync {
 pub trait StateStore: StateSnapshot + 'static {
     /// Applies entries in order, atomically per call: rows, history, sessions and `StateMeta` together (I8). Entries at
     /// or below `applied_index` are skipped, so that a replay after a crash is harmless.
+    ///
+    /// The atomicity is that of a crash. A concurrent read of current rows may see any part of an
+    /// entry above `applied_index`.
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()>;
     fn meta(&self) -> StateMeta;
     /// Applied index that survives a crash: what was flushed.

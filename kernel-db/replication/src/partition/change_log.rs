@@ -44,6 +44,14 @@ pub fn log_range() -> Span {
     Span::range(start(LOG_TABLE_ID), start(LOG_TABLE_ID + 1))
 }
 
+/// The key of the row `number` of the entry `index`.
+pub fn log_key(index: u64, number: u32) -> Bytes {
+    let table = LOG_TABLE_ID.to_be_bytes();
+    [&table[..], &index.to_be_bytes(), &number.to_be_bytes()]
+        .concat()
+        .into()
+}
+
 pub fn decode<M: Message + Default>(row: Bytes) -> Result<M> {
     M::decode(row).map_err(|e| Error::internal(format!("a row of a slot move is damaged: {e}")))
 }
@@ -108,10 +116,9 @@ impl ChangeLog {
         let changed = changed.filter(|key| !(injected && resolved.contains_key(key)));
         let changed: Vec<Bytes> = changed.collect();
         for (keys, number) in changed.chunks(ROW_KEYS_MAX).zip(0_u32..) {
-            let (table, keys) = (LOG_TABLE_ID.to_be_bytes(), keys.to_vec());
-            let key = [&table[..], &index.to_be_bytes(), &number.to_be_bytes()].concat();
+            let keys = keys.to_vec();
             ops.push(Op::Put {
-                key: key.into(),
+                key: log_key(index, number),
                 value: ChangedKeys { keys }.encode_to_vec().into(),
                 fresh: true,
             });
