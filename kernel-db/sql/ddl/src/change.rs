@@ -8,7 +8,7 @@ use super::DdlStatement;
 use super::access::audit_access;
 use super::backfill_end::index_ready;
 use super::namespace::{follow_changes, report_temporary_schema};
-use super::tables::{check_personal_tables, note_former_columns};
+use super::tables::{check_no_personal_source, check_personal_tables, note_former_columns};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{
@@ -90,6 +90,7 @@ pub(super) fn run(
         follow_changes(&mut change, &before)?;
         note_former_columns(&mut change, &before);
         check_personal_tables(&change.catalog)?;
+        check_no_personal_source(&change.catalog)?;
         audit_access(&mut change, &before, &plan.text)?;
         report_temporary_schema(&mut change);
         Ok(tag)

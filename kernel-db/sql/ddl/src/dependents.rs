@@ -3,10 +3,11 @@
 //! A function that another function calls is not kept: its body is text, as in PostgreSQL.
 
 use super::Change;
-use super::namespace::drop_views_on;
+use super::namespace::{drop_views_on, kind_of};
 use super::tables::texts::References;
 use super::tables::{
-    Target, complete, drop_column, drop_index_of, remove_foreign_key, revise_triggers,
+    Target, complete, drop_column, drop_index_of, remove_foreign_key, remove_tables,
+    revise_triggers,
 };
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Object, Table};
@@ -67,6 +68,9 @@ pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
 fn parts_using(change: &Change<'_>, table: &Table, oid: u32, found: &mut Vec<Dependent>) {
     let (catalog, own) = (change.shared(), table.meta.oid);
     let uses = |references: References| references.objects.contains(&oid);
+    if (table.materialized.as_ref()).is_some_and(|own| own.depends.contains(&oid)) {
+        return found.push(Dependent::Object(own));
+    }
     let keys = table.foreign_keys.iter().filter(|key| key.parent == oid);
     found.extend(keys.map(|key| Dependent::ForeignKey(own, key.id)));
     let checks = table.checks.iter();
@@ -123,6 +127,9 @@ pub(super) fn remove_dependents(
 fn remove_dependent(change: &mut Change<'_>, dependent: &Dependent, shown: &str) -> Result<()> {
     let target = Target::existing(dependent.oid());
     match dependent {
+        Dependent::Object(oid) if change.catalog.table_by_oid(*oid).is_some() => {
+            return remove_tables(change, &[*oid], true);
+        }
         Dependent::Object(oid) => {
             release(change, *oid, shown, true)?;
             change.catalog.remove(*oid);
@@ -154,7 +161,7 @@ fn remove_dependent(change: &mut Change<'_>, dependent: &Dependent, shown: &str)
 /// A dependent as messages name it; none if it does not exist.
 fn describe(catalog: &Catalog, dependent: &Dependent) -> Option<String> {
     let object = catalog.object(dependent.oid())?;
-    let whole = format!("{} {}", object.kind(), object.name());
+    let whole = format!("{} {}", kind_of(object), object.name());
     let table = object.as_table();
     let column = |number: u16| table.and_then(|t| Some(&t.columns[t.position_of(number)?].name));
     Some(match dependent {

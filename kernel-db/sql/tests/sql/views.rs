@@ -160,3 +160,28 @@ fn the_triggers_of_a_view_are_stored_from_protocol_14_on() {
     db.run("INSERT INTO item VALUES (1, 'a', 7)").unwrap();
     assert_eq!(db.show("TABLE batch"), ["7|1|{a}"]);
 }
+
+#[test]
+fn a_materialized_view_needs_protocol_14_and_copies_no_personal_values() {
+    const MARK: &str = "ALTER TABLE t SET (dbos.subject = 'k', dbos.personal = 'mail')";
+    let mut db = Database::with(
+        "CREATE TABLE t (k int PRIMARY KEY, mail text);
+         CREATE VIEW v AS SELECT * FROM t; CREATE VIEW other AS SELECT 1 AS k",
+    );
+    let create = "CREATE MATERIALIZED VIEW m AS SELECT k FROM v";
+    db.protocol = 13;
+    assert_eq!(db.fails(create), "55000");
+    db.protocol = 14;
+    db.run(create).unwrap();
+    db.catalog = Arc::new(Catalog::from_bytes(&db.catalog.to_bytes().unwrap()).unwrap());
+    assert_eq!(db.fails(MARK), "0A000");
+    db.run("DROP MATERIALIZED VIEW m").unwrap();
+    db.run(MARK).unwrap();
+    assert_eq!(db.fails(create), "0A000");
+    db.run("CREATE MATERIALIZED VIEW m AS SELECT k FROM other")
+        .unwrap();
+    assert_eq!(
+        db.fails("CREATE OR REPLACE VIEW other AS SELECT k FROM t"),
+        "0A000"
+    );
+}

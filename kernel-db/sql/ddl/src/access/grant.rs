@@ -20,7 +20,12 @@ pub(super) fn acl_kind(kind: Kind) -> AclKind {
         Kind::Sequence => AclKind::Sequence,
         Kind::Function => AclKind::Function,
         Kind::Type => AclKind::Type,
-        Kind::Table | Kind::View | Kind::Index | Kind::Column | Kind::Constraint => AclKind::Table,
+        Kind::Table
+        | Kind::View
+        | Kind::MaterializedView
+        | Kind::Index
+        | Kind::Column
+        | Kind::Constraint => AclKind::Table,
     }
 }
 

@@ -1,4 +1,4 @@
-//! DROP SCHEMA and DROP VIEW, and the views that go with a dropped object.
+//! DROP SCHEMA and DROP [MATERIALIZED] VIEW, and the views that go with a dropped object.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,6 +40,10 @@ pub(super) fn drop_targets(
             Err(error) => return Err(error),
         }
     }
+    if roots.iter().any(|root| root.as_table().is_some()) {
+        let materialized = Vec::from_iter(roots.iter().map(Object::oid));
+        return remove_tables(change, &materialized, cascade);
+    }
     let mut dependents = Vec::new();
     for root in &roots {
         let shown = describe(&change.catalog, root);
@@ -63,7 +67,7 @@ pub(super) fn drop_targets(
         .iter()
         .chain(dependents.iter().map(|(object, _)| object));
     for view in views.filter(|object| object.as_view().is_some()) {
-        release_policies(change, view, cascade)?;
+        release_view(change, view, cascade)?;
         change.catalog.remove(view.oid());
     }
     let schemas = roots
@@ -138,17 +142,21 @@ fn drop_views(
     add_views(&change.catalog, &[], &mut dependents);
     report(change, what, &dependents, cascade)?;
     for (view, _) in dependents {
-        release_policies(change, &view, cascade)?;
+        release_view(change, &view, cascade)?;
         change.catalog.remove(view.oid());
     }
     Ok(())
 }
 
-/// Apart from other views, only policies and `regclass` constants can depend on a view.
-fn release_policies(change: &mut Change<'_>, view: &Object, cascade: bool) -> Result<()> {
-    let mut policies = dependents_of(change, view.oid());
-    policies.retain(|own| matches!(own, crate::dependents::Dependent::Policy(..)));
-    remove_dependents(change, policies, &describe(&change.catalog, view), cascade)
+/// Apart from other views, only policies, materialized views and `regclass` constants can depend on
+/// a view.
+fn release_view(change: &mut Change<'_>, view: &Object, cascade: bool) -> Result<()> {
+    let mut users = dependents_of(change, view.oid());
+    users.retain(|own| match own {
+        crate::dependents::Dependent::Object(oid) => change.catalog.table_by_oid(*oid).is_some(),
+        other => matches!(other, crate::dependents::Dependent::Policy(..)),
+    });
+    remove_dependents(change, users, &describe(&change.catalog, view), cascade)
 }
 
 /// Adds the views that depend on `roots` or on `found`, directly or through other views.

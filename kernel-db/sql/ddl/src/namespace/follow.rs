@@ -123,8 +123,8 @@ fn follow_columns(
         let views = change
             .catalog
             .dependents(old.oid())
-            .filter_map(Object::as_view);
-        for mut view in views.map(|view| View::clone(view)).collect::<Vec<_>>() {
+            .filter_map(Object::defining_view);
+        for view in views.collect::<Vec<_>>() {
             let (oid, name) = (old.oid(), &old_column.name);
             let user = format!("view {}", view.name);
             match (column_use(before, &view, oid, name)?, new_column) {
@@ -136,8 +136,7 @@ fn follow_columns(
                 (_, Some(new)) if is_retyped(new) => return Err(type_in_use(name, &user)),
                 (ColumnUse::Renamable, Some(new)) => {
                     let renamed = rename_column(before, &view.query, oid, name, &new.name)?;
-                    view.query = renamed.0;
-                    change.catalog.put(view);
+                    put_query(change, view, renamed.0)?;
                 }
                 (ColumnUse::Fixed, Some(_)) => {
                     let what = format!("renaming a column that {user} joins by or reads whole");
@@ -147,6 +146,19 @@ fn follow_columns(
         }
     }
     Ok(())
+}
+
+/// Replaces the query of a view, or of the materialized view that `view` stands for.
+fn put_query(change: &mut Change<'_>, view: View, query: String) -> Result<()> {
+    if change.catalog.table_by_oid(view.meta.oid).is_none() {
+        change.catalog.put(View { query, ..view });
+        return Ok(());
+    }
+    change.revise(view.meta.oid, |table| {
+        if let Some(own) = &mut table.materialized {
+            own.query = query;
+        }
+    })
 }
 
 /// Each old column of a relation, and the same column afterwards unless it was dropped.

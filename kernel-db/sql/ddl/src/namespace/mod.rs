@@ -13,10 +13,11 @@ mod view;
 pub(crate) use alter::{alter_object, checked_clause, move_object, rename_object, stored};
 pub(crate) use drop::{drop_views_grouping_by_key, drop_views_on, remove_objects, remove_schemas};
 pub(crate) use follow::{column_pairs, follow_changes};
-pub(crate) use target::{describe, find_overload, find_target, is_missing};
+pub(crate) use target::{describe, find_overload, find_target, is_missing, kind_of};
 pub(crate) use temporary::report_temporary_schema;
 pub(crate) use view::{define_query, rename_view_column};
 
+use super::tables::{create_materialized, refresh};
 use super::{Change, DdlStatement};
 use kernel_base::error::Result;
 use kernel_sql_syntax::ddl::namespace::Statement;
@@ -45,6 +46,14 @@ impl DdlStatement for Statement {
                 alter::create_schema(change, name.as_deref(), owner, *if_not_exists),
             ),
             Self::CreateView(create) => ("CREATE VIEW", view::create_view(change, create)),
+            Self::CreateMaterialized {
+                view,
+                if_not_exists,
+                with_data,
+            } => {
+                return create_materialized(change, view, *if_not_exists, *with_data);
+            }
+            Self::Refresh(own) => ("REFRESH MATERIALIZED VIEW", refresh(change, own)),
             Self::Drop {
                 kind,
                 targets,

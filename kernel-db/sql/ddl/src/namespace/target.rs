@@ -125,6 +125,9 @@ fn find_relation(
     };
     match (found, kind) {
         (Relation::Table(table), _) if table.is_system => Err(system_object(name)),
+        (Relation::Table(table), Kind::MaterializedView) if table.materialized.is_some() => {
+            Ok(Object::Table(table.clone()))
+        }
         (Relation::Table(table), Kind::Table | Kind::Column | Kind::Constraint)
         | (Relation::Index(table, _), Kind::Index) => Ok(Object::Table(table.clone())),
         // ALTER TABLE also takes views and sequences.
@@ -142,6 +145,7 @@ pub(super) fn wrong_kind(name: &str, kind: Kind) -> Error {
     let what = match kind {
         Kind::Index => "an index",
         Kind::View => "a view",
+        Kind::MaterializedView => "a materialized view",
         Kind::Sequence => "a sequence",
         _ => "a table",
     };
@@ -168,5 +172,12 @@ pub(crate) fn describe(catalog: &Catalog, object: &Object) -> String {
         let types: Vec<&str> = def.inputs().map(|arg| arg.data_type.name()).collect();
         name = format!("{name}({})", types.join(","));
     }
-    format!("{} {name}", object.kind())
+    format!("{} {name}", kind_of(object))
+}
+
+pub(crate) fn kind_of(object: &Object) -> &'static str {
+    match object {
+        Object::Table(table) if table.materialized.is_some() => Kind::MaterializedView.name(),
+        _ => object.kind(),
+    }
 }

@@ -150,6 +150,7 @@ fn subject(change: &mut Change<'_>, alter: &Alter) -> Result<Option<Subject>> {
 
 fn alter_table(change: &mut Change<'_>, table: &Table, actions: &[Action]) -> Result<()> {
     check_no_pending(change, table, "ALTER TABLE")?;
+    table.require_changeable()?;
     let target = Target::existing(table.meta.oid);
     // The constraints of the added columns.
     let mut implied: Vec<&ConstraintSpec> = Vec::new();

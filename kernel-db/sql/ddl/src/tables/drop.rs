@@ -11,6 +11,7 @@ use crate::Change;
 use crate::dependents::{Dependent, dependents_of, release, remove_dependents};
 use crate::namespace::drop_views_on;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::view::{ColumnUse, column_use};
 use kernel_sql_engine::catalog::{Relation, Sequence};
 use kernel_sql_syntax::ddl::tables::{DropRelations, Name, RelationKind, Removal};
 
@@ -34,7 +35,7 @@ pub(super) fn drop_relations(change: &mut Change<'_>, drop: &DropRelations) -> R
         }
         match (drop.kind, found) {
             (_, None) => missing_relation(change, name, drop)?,
-            (RelationKind::Table, Some(Relation::Table(table))) => {
+            (RelationKind::Table, Some(Relation::Table(table))) if table.materialized.is_none() => {
                 if table.is_system {
                     return Err(system_table(table));
                 }
@@ -88,6 +89,12 @@ pub(crate) fn drop_sequence(
 pub(crate) fn remove_tables(change: &mut Change<'_>, oids: &[u32], cascade: bool) -> Result<()> {
     let doomed: BTreeSet<u32> = oids.iter().copied().collect();
     let mut sequences = Vec::new();
+    for oid in &doomed {
+        // A view that goes first must not take one of these along.
+        if change.definition(*oid)?.materialized.is_some() {
+            change.revise(*oid, |table| table.materialized = None)?;
+        }
+    }
     for oid in &doomed {
         drop_views_on(change, *oid, None, cascade)?;
         let mut dependents = dependents_of(change, *oid);
@@ -199,6 +206,16 @@ fn dependents_of_column(
     for (other, column) in table.columns.iter().enumerate() {
         if References::of_column(&catalog, &table, column).has_column(position) {
             found.push(Dependent::Column(target.oid, table.number_of(other)));
+        }
+    }
+    let readers = catalog
+        .dependents(target.oid)
+        .filter_map(|own| own.as_table()?.defining_view());
+    for view in readers.filter(|view| view.meta.depends.contains(&target.oid)) {
+        if column_use(&catalog, &view, target.oid, &table.columns[position].name)?
+            != ColumnUse::None
+        {
+            found.push(Dependent::Object(view.meta.oid));
         }
     }
     let triggers = table.triggers.iter();

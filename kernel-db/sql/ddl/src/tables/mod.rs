@@ -16,6 +16,7 @@ mod duties;
 mod foreign_keys;
 mod index;
 mod like;
+mod materialized;
 mod naming;
 mod personal;
 mod rename;
@@ -31,6 +32,7 @@ pub(crate) use constraints::drop_index_of;
 pub(crate) use create_as::select_into;
 pub(crate) use drop::{drop_column, drop_sequence, remove_tables};
 pub(crate) use foreign_keys::{drop_replaced_key_indexes, remove_foreign_key};
+pub(crate) use materialized::{check_no_personal_source, create_materialized, refresh};
 pub(crate) use personal::{check_personal_tables, note_former_columns};
 pub(crate) use sequence::owned_sequences;
 pub(crate) use trigger::revise_triggers;
@@ -155,6 +157,7 @@ fn owned_table(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
 fn permitted_table(catalog: &Catalog, name: &Name, privilege: Privileges) -> Result<Arc<Table>> {
     let table = named_table(catalog, name)?;
     catalog.require(table.secured(), privilege)?;
+    table.require_changeable()?;
     Ok(table)
 }
 

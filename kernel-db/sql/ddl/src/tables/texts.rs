@@ -120,6 +120,7 @@ impl References {
 /// The oids of all objects that a table needs, for `Meta::depends`.
 pub fn dependencies(catalog: &Arc<Catalog>, table: &Table) -> Vec<u32> {
     let mut oids: Vec<u32> = table.foreign_keys.iter().map(|key| key.parent).collect();
+    oids.extend(table.materialized.iter().flat_map(|own| &own.depends));
     for column in &table.columns {
         oids.extend(References::of_default(catalog, column).objects);
         oids.extend(References::of_column(catalog, table, column).objects);

@@ -60,7 +60,7 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
 }
 
 /// Removes all rows of a table, without regard to foreign keys.
-fn empty_table(change: &mut Change<'_>, old: &Table) {
+pub(super) fn empty_table(change: &mut Change<'_>, old: &Table) {
     let mut table = old.clone();
     assign_storage(change, &mut table);
     table.emptied.push(Emptied {

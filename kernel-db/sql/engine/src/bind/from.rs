@@ -262,7 +262,8 @@ impl Binder<'_> {
             .map(|c| (c.name.clone(), c.data_type))
             .collect();
         let visible = table.visible_columns().len();
-        let source = if table.is_system {
+        // A view may name a materialized view without rows, so only the executor refuses it.
+        let source = if table.is_system || !table.is_populated() {
             Source::System { table }
         } else {
             let shown = alias.map_or_else(|| plain.clone(), |a| ident(&a.name));
@@ -437,6 +438,7 @@ impl Binder<'_> {
             );
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
+        table.require_changeable()?;
         Ok(Arc::clone(table))
     }
 }

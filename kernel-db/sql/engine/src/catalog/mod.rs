@@ -16,6 +16,7 @@ mod dependencies;
 mod enums;
 mod function;
 mod layout;
+mod materialized;
 mod names;
 mod object;
 pub mod oid;
@@ -51,6 +52,7 @@ pub use kernel_sql_syntax::ddl::options::{
 };
 pub use kernel_sql_types::scope::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope, PUBLIC};
 pub use layout::{COPY_IDS, Growth, Layout};
+pub use materialized::Materialized;
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;

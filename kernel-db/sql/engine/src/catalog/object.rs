@@ -178,6 +178,7 @@ impl Object {
                         .filter_map(|c| c.expression.as_mut());
                     texts.extend(keys.chain(&mut index.predicate));
                 }
+                texts.extend(table.materialized.iter_mut().map(|own| &mut own.query));
                 texts.extend(table.triggers.iter_mut().flat_map(|t| &mut t.condition));
                 let policies = table.row_security.policies.iter_mut();
                 texts.extend(policies.flat_map(super::Policy::texts_mut));

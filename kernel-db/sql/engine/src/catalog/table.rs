@@ -143,6 +143,9 @@ pub struct Table {
     /// None for a table that records no provenance events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub capture: Option<Box<Capture>>,
+    /// None unless this is a materialized view.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub materialized: Option<Box<super::Materialized>>,
     /// None for a table without personal data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub personal: Option<Personal>,

@@ -161,6 +161,9 @@ fn view(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let found = relation(catalog_of(ctx), &args[0])?;
     Ok(match found.map(|class| class.relation) {
         Some(Relation::View(view)) => deparse::view(catalog_of(ctx), view, is_pretty(args)).value(),
+        Some(Relation::Table(table)) => table.defining_view().map_or(Value::Null, |view| {
+            deparse::view(catalog_of(ctx), &view, is_pretty(args)).value()
+        }),
         _ => Value::Null,
     })
 }
@@ -168,8 +171,8 @@ fn view(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 fn rule(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let catalog = catalog_of(ctx);
     let part = oid::part_of(catalog, oid_of(&args[0]));
-    let view = part.and_then(|(owner, _)| catalog.object(owner)?.as_view());
-    let text = view.map(|view| {
+    let view = part.and_then(|(owner, _)| catalog.object(owner)?.defining_view());
+    let text = view.as_ref().map(|view| {
         let name = qualified(catalog.schema_name(&view.meta), &view.name);
         let query = deparse::view(catalog, view, is_pretty(args));
         format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}")

@@ -211,6 +211,7 @@ impl<'a> Class<'a> {
     pub fn kind(self) -> &'static str {
         match self.relation {
             Relation::Table(table) if table.is_system && !table.hidden_row_id => "v",
+            Relation::Table(table) if table.materialized.is_some() => "m",
             Relation::Table(_) => "r",
             Relation::View(_) => "v",
             Relation::Sequence(_) => "S",

@@ -167,7 +167,9 @@ impl PartOids {
             let triggers = table.triggers.iter().map(|own| Part::trigger(&own.name));
             let policies = table.row_security.policies.iter();
             let named = triggers.chain(policies.map(|own| Part::policy(&own.name)));
-            for part in indexes.chain(defaults).chain(constraints).chain(named) {
+            let rule = table.materialized.iter().map(|_| Part::Rule);
+            let others = named.chain(rule);
+            for part in indexes.chain(defaults).chain(constraints).chain(others) {
                 all.add(table.meta.oid, part);
             }
         }

@@ -33,6 +33,12 @@ pub enum Statement {
         if_not_exists: bool,
     },
     CreateView(CreateView),
+    CreateMaterialized {
+        view: CreateView,
+        if_not_exists: bool,
+        with_data: bool,
+    },
+    Refresh(Refresh),
     Drop {
         kind: Kind,
         targets: Vec<Target>,
@@ -63,6 +69,14 @@ pub struct CreateView {
     pub query: Box<ast::Query>,
 }
 
+/// REFRESH MATERIALIZED VIEW.
+#[derive(Debug)]
+pub struct Refresh {
+    pub target: Target,
+    pub concurrently: bool,
+    pub with_data: bool,
+}
+
 #[derive(Debug)]
 pub enum Action {
     Rename(String),
@@ -87,6 +101,7 @@ pub enum Kind {
     Schema,
     Table,
     View,
+    MaterializedView,
     Sequence,
     Index,
     Function,
@@ -96,11 +111,12 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Database,
         Self::Schema,
         Self::Table,
         Self::View,
+        Self::MaterializedView,
         Self::Sequence,
         Self::Index,
         Self::Function,
@@ -116,6 +132,7 @@ impl Kind {
             Self::Schema => "schema",
             Self::Table => "table",
             Self::View => "view",
+            Self::MaterializedView => "materialized view",
             Self::Sequence => "sequence",
             Self::Index => "index",
             Self::Function => "function",

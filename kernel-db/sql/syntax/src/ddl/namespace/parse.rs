@@ -6,7 +6,7 @@ use sqlparser::ast::{DataType, Expr, Query, Value};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::{Action, CreateView, Kind, SettingValue, Statement, Target};
+use super::{Action, CreateView, Kind, Refresh, SettingValue, Statement, Target};
 use crate::ddl::access::RoleSpec;
 use crate::ddl::tokens::{
     Parsed, dotted_name, eat, expect, is_at_end, name, skip_rest, string, value,
@@ -21,6 +21,12 @@ pub(in crate::ddl) fn try_parse(p: &mut Parser<'_>) -> Parse {
         drop_statement(p)?
     } else if eat(p, "alter") {
         alter(p)?
+    } else if eat(p, "refresh materialized view") {
+        Some(Statement::Refresh(Refresh {
+            concurrently: eat(p, "concurrently"),
+            target: target(p, Kind::MaterializedView)?,
+            with_data: with_data(p),
+        }))
     } else if eat(p, "comment on") {
         Some(comment(p)?)
     } else if eat(p, super::COMMIT_ACTIONS) {
@@ -45,15 +51,15 @@ fn create(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
     let or_replace = eat(p, "or replace");
     let temporary = ["temp", "temporary", "local temp", "local temporary"];
     let temporary = temporary.iter().any(|words| eat(p, words));
-    for kind in ["materialized view", "recursive view"] {
-        if eat(p, kind) {
-            return Ok(Some(unsupported(p, format!("a {kind}"))));
-        }
+    if eat(p, "recursive view") {
+        return Ok(Some(unsupported(p, "a recursive view")));
     }
-    if !eat(p, "view") {
+    let is_materialized = !or_replace && !temporary && eat(p, "materialized view");
+    if !is_materialized && !eat(p, "view") {
         return Ok(None);
     }
-    let view = p.parse_object_name(false)?;
+    let if_not_exists = is_materialized && eat(p, "if not exists");
+    let name_of_view = p.parse_object_name(false)?;
     let mut columns = Vec::new();
     if p.consume_token(&Token::LParen) {
         columns = p.parse_comma_separated(name)?;
@@ -65,16 +71,29 @@ fn create(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
     expect(p, "as")?;
     let mut query = p.parse_query()?;
     separate_signs(&mut query);
-    if eat(p, "with") {
-        return Ok(Some(unsupported(p, "WITH CHECK OPTION")));
-    }
-    Ok(Some(Statement::CreateView(CreateView {
-        name: view,
+    let view = CreateView {
+        name: name_of_view,
         or_replace,
         temporary,
         columns,
         query,
-    })))
+    };
+    Ok(Some(if is_materialized {
+        Statement::CreateMaterialized {
+            view,
+            if_not_exists,
+            with_data: with_data(p),
+        }
+    } else if eat(p, "with") {
+        unsupported(p, "WITH CHECK OPTION")
+    } else {
+        Statement::CreateView(view)
+    }))
+}
+
+/// `[WITH [NO] DATA]`.
+fn with_data(p: &mut Parser<'_>) -> bool {
+    eat(p, "with data") || !eat(p, "with no data")
 }
 
 /// Turns `- -x` into `-(-x)`, because it would be stored as `--x`, which starts a comment.
@@ -167,7 +186,15 @@ fn argument(p: &mut Parser<'_>) -> Parsed<Option<DataType>> {
 }
 
 fn drop_statement(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
-    let Some(kind) = kind(p, &[Kind::Database, Kind::Schema, Kind::View]) else {
+    let Some(kind) = kind(
+        p,
+        &[
+            Kind::Database,
+            Kind::Schema,
+            Kind::View,
+            Kind::MaterializedView,
+        ],
+    ) else {
         return Ok(None);
     };
     let if_exists = eat(p, "if exists");
@@ -197,14 +224,24 @@ fn drop_statement(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
 
 /// Tables, sequences and types have ALTER statements of their own, apart from the actions here.
 fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
-    use Kind::{Database, Function, Schema, Sequence, Table, Type, View};
+    use Kind::{Database, Function, MaterializedView, Schema, Sequence, Table, Type, View};
     let Some(kind) = kind(
         p,
-        &[Database, Schema, View, Function, Type, Table, Sequence],
+        &[
+            Database,
+            Schema,
+            View,
+            MaterializedView,
+            Function,
+            Type,
+            Table,
+            Sequence,
+        ],
     ) else {
         return Ok(None);
     };
-    let if_exists = matches!(kind, View | Table | Sequence) && eat(p, "if exists");
+    let if_exists =
+        matches!(kind, View | MaterializedView | Table | Sequence) && eat(p, "if exists");
     let _ = kind == Table && eat(p, "only");
     let target = target(p, kind)?;
     let action = if eat(p, "owner to") {

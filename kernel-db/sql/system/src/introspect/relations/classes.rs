@@ -30,7 +30,7 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
             reltuples = -1.0,
             relpersistence = if class.is_temporary() { "t" } else { "p" },
             relkind = class.kind(),
-            relispopulated = true,
+            relispopulated = !matches!(class.relation, Relation::Table(own) if !own.is_populated()),
             relreplident = "n",
         );
         match class.relation {
@@ -72,7 +72,8 @@ fn has_triggers(table: &Table) -> bool {
 
 fn table_class(rows: &mut Rows<'_>, class: Class<'_>, table: &Table) {
     set!(rows;
-        relam = if class.kind() == "r" { oid::HEAP } else { 0 },
+        relam = if class.kind() == "v" { 0 } else { oid::HEAP },
+        relhasrules = table.materialized.is_some(),
         relnatts = table.visible_columns().len() + table.dropped_columns.len(),
         relchecks = table.checks.len(),
         relhasindex = indexes(table).next().is_some(),
@@ -202,7 +203,11 @@ pub(super) fn sequences(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn rules(rows: &mut Rows<'_>, catalog: &Catalog) {
-    for view in catalog.views() {
+    let materialized: Vec<_> = catalog
+        .tables()
+        .filter_map(|own| own.defining_view())
+        .collect();
+    for view in catalog.views().map(|own| &**own).chain(&materialized) {
         row!(rows;
             oid = oid::part(catalog, &view.meta, Part::Rule),
             rulename = "_RETURN",
@@ -227,6 +232,21 @@ pub(super) fn tables(rows: &mut Rows<'_>, catalog: &Catalog) {
                 hasrules = false,
                 hastriggers = has_triggers(table),
                 rowsecurity = table.row_security.is_enabled,
+            );
+        }
+    }
+}
+
+pub(super) fn materialized_views(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for table in catalog.tables() {
+        if let Some(view) = table.defining_view() {
+            row!(rows;
+                schemaname = &table.schema,
+                matviewname = &table.name,
+                matviewowner = role_name(catalog, table.meta.owner),
+                hasindexes = !table.indexes.is_empty(),
+                ispopulated = table.is_populated(),
+                definition = deparse::view(catalog, &view, false),
             );
         }
     }

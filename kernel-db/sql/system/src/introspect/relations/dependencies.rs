@@ -142,6 +142,11 @@ impl Graph<'_, '_> {
         }
         constraints(table).for_each(|constraint| self.constraint(constraint));
         self.triggers(table);
+        if let Some(own) = &table.materialized {
+            let rule = self.part(oid::PG_REWRITE, &table.meta, Part::Rule);
+            self.add(rule, column(table, 0), INTERNAL);
+            self.uses(rule, &own.depends);
+        }
     }
 
     fn triggers(&mut self, table: &Table) {

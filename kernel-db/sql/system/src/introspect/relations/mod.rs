@@ -90,6 +90,7 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_policies" => roles::policy_definitions,
         "pg_policy" => roles::policies,
         "pg_proc" => routines::functions,
+        "pg_matviews" => classes::materialized_views,
         "pg_rewrite" => classes::rules,
         "pg_sequence" => classes::sequences,
         "pg_shdescription" => databases::comments,
