@@ -78,15 +78,14 @@ BEGIN
     SELECT array_agg(e.source) AS sources, array_agg(e.target) AS targets, array_agg(greatest(p.started_at, since)) AS times,
            array_agg((extract(epoch FROM coalesce(p.finished_at, now())) * 1000000)::int8) AS leaves,
            array_agg((extract(epoch FROM greatest(p.started_at, since)) * 1000000)::int8) AS arrives,
-           array_agg(NULL::int8) AS nothing, array_agg(false) AS dead_ends, array_agg(e.source = suspect) AS seeds INTO g
+           array_agg(e.source = suspect) AS seeds INTO g
         FROM provenance.placements(since) p,
              LATERAL (VALUES ('host:' || p.host, 'user:' || p.user_name), ('user:' || p.user_name, 'host:' || p.host))
                  e (source, target);
     RETURN QUERY
         SELECT e.target, min(w.depth), min(e.at)
         FROM unnest(g.targets, g.times) WITH ORDINALITY e (target, at, n)
-             JOIN provenance.walk(g.sources, g.targets, g.leaves, g.arrives, g.nothing, g.nothing, g.dead_ends, g.seeds,
-                                  max_depth) w ON w.edge = e.n
+             JOIN provenance.walk(g.sources, g.targets, g.leaves, g.arrives, g.seeds, max_depth) w ON w.edge = e.n
         WHERE e.target <> suspect GROUP BY e.target ORDER BY 2, 1;
 END
 $$;

@@ -3,11 +3,9 @@
 -- A breadth-first search of a graph whose edges have times. Element n of each array describes edge n.
 --
 -- The search starts with the edges that are `seeds`. An edge follows one that has arrived at its source
--- no later than it leaves, and at most `patience` before. It does not follow one with the same
--- `guard`, unless it has a `patience`. No edge follows a `dead_end`.
--- Each edge is returned once, and each level sorts at most all.
-CREATE OR REPLACE FUNCTION provenance.walk(sources text[], targets text[], leaves int8[], arrives int8[], patience int8[],
-                                           guards int8[], dead_ends bool[], seeds bool[], max_depth int4)
+-- no later than it leaves. Each edge is returned once.
+CREATE OR REPLACE FUNCTION provenance.walk(sources text[], targets text[], leaves int8[], arrives int8[], seeds bool[],
+                                           max_depth int4)
 RETURNS TABLE (edge int8, depth int4) LANGUAGE plpgsql IMMUTABLE AS $$
 DECLARE
     frontier int8[] := ARRAY(SELECT s.n FROM unnest(seeds) WITH ORDINALITY s (is_seed, n) WHERE s.is_seed);
@@ -22,25 +20,11 @@ BEGIN
         visited := visited || frontier;
         frontier := ARRAY(
             WITH arrival AS MATERIALIZED (
-                SELECT e.node, e.at, e.guard
-                FROM unnest(targets, arrives, guards, dead_ends) WITH ORDINALITY e (node, at, guard, is_dead_end, n)
-                WHERE NOT e.is_dead_end AND e.n IN (SELECT unnest(frontier))
-            ), step AS (
-                SELECT a.node, a.at, NULL::int8 AS n, NULL::int8 AS wait, a.guard FROM arrival a
-                UNION ALL
-                SELECT e.node, e.at, e.n, e.wait, e.guard
-                FROM unnest(sources, leaves, patience, guards) WITH ORDINALITY e (node, at, wait, guard, n)
-                WHERE e.node IN (SELECT a.node FROM arrival a) AND e.n NOT IN (SELECT unnest(visited))
-            ), compared AS (
-                SELECT s.n, s.at, s.wait, s.guard, max(s.at) FILTER (WHERE s.n IS NULL) OVER so_far AS arrived_at,
-                       min(s.guard) FILTER (WHERE s.n IS NULL) OVER so_far AS low,
-                       max(s.guard) FILTER (WHERE s.n IS NULL) OVER so_far AS high
-                FROM step s
-                WINDOW so_far AS (PARTITION BY s.node ORDER BY s.at, s.n NULLS FIRST ROWS UNBOUNDED PRECEDING)
+                SELECT e.node, min(e.at) AS at FROM unnest(targets, arrives) WITH ORDINALITY e (node, at, n)
+                WHERE e.n IN (SELECT unnest(frontier)) GROUP BY e.node
             )
-            SELECT c.n FROM compared c
-            WHERE c.n IS NOT NULL AND c.at - c.arrived_at <= coalesce(c.wait, c.at - c.arrived_at)
-              AND (c.wait IS NOT NULL OR (c.guard = c.low AND c.guard = c.high) IS NOT TRUE));
+            SELECT e.n FROM unnest(sources, leaves) WITH ORDINALITY e (node, at, n) JOIN arrival a USING (node)
+            WHERE e.at >= a.at AND e.n NOT IN (SELECT unnest(visited)));
     END LOOP;
 END
 $$;
@@ -57,46 +41,24 @@ RETURNS TABLE (depth int4, source text, target text, at timestamptz, kind text, 
 DECLARE
     starts text[] := provenance.aliases(subject, since);
     goals  text[] := CASE WHEN goal IS NULL THEN '{}' ELSE provenance.aliases(goal, since) END;
-    g      record;
 BEGIN
     IF within < interval '0' OR within > interval '1000 years' THEN
         RAISE EXCEPTION 'the window must be from 0 to 1000 years, not %', within USING ERRCODE = '22023';
-    END IF;
-    WITH access AS (
-        SELECT DISTINCT a.at, a.transaction_id, a.actor, a.action, a.object, a.identity, a.container, a.user_name,
-               a.workflow, a.mount
-        FROM provenance.accesses_between(since, 'infinity') a WHERE a.action IN ('read', 'write', 'delete')
-        LIMIT 1000001
-    ), edge AS (
-        SELECT a.*, (a.action = 'read') = forwards AS leaves_object, ARRAY[a.object, a.identity, a.container] AS objects,
-               provenance.agents(a.actor, a.user_name, a.workflow, a.mount, a.transaction_id) AS agents
-        FROM access a
-    )
-    SELECT count(*) AS edges, array_agg(e.at) AS times, array_agg(e.actor) AS actors, array_agg(e.action) AS actions,
-           array_agg(e.object) AS objects, array_agg(e.identity) AS identities, array_agg(e.container) AS containers,
-           -- Backwards, a deletion explains only its own object.
-           array_agg(CASE WHEN NOT e.leaves_object THEN e.actor WHEN e.action <> 'delete' THEN e.identity END) AS sources,
-           array_agg(CASE WHEN e.leaves_object THEN e.actor ELSE e.identity END) AS targets,
-           array_agg((extract(epoch FROM e.at) * CASE WHEN forwards THEN 1000000 ELSE -1000000 END)::int8) AS clocks,
-           array_agg(CASE WHEN NOT e.leaves_object THEN (1000000 * extract(epoch FROM coalesce(
-               within, CASE WHEN starts_with(e.actor, 'job:') THEN interval '1000 years' ELSE usual END)))::int8 END) AS patience,
-           -- An UPDATE reads the row as it was before its own write.
-           array_agg(e.transaction_id) AS guards,
-           array_agg(forwards AND e.action = 'delete') AS dead_ends,
-           array_agg(starts && CASE WHEN e.leaves_object THEN e.objects ELSE e.agents END) AS seeds,
-           array_agg(goals && CASE WHEN e.leaves_object THEN e.agents ELSE e.objects END) AS goals
-        INTO g FROM edge e;
-    IF g.edges > 1000000 THEN
-        RAISE EXCEPTION 'the period has more than 1000000 accesses' USING ERRCODE = '54000',
-            HINT = 'start it later, with the argument since or with --since';
+    ELSIF (max_depth BETWEEN 1 AND 1000) IS NOT TRUE THEN
+        RAISE EXCEPTION 'the depth must be from 1 to 1000' USING ERRCODE = '22023';
     END IF;
     RETURN QUERY
-        SELECT w.depth, CASE WHEN e.action = 'read' THEN e.object ELSE e.actor END,
-               CASE WHEN e.action = 'read' THEN e.actor ELSE e.object END, e.at, e.action, e.identity, e.container, e.is_goal
-        FROM unnest(g.times, g.actors, g.actions, g.objects, g.identities, g.containers, g.goals)
-                 WITH ORDINALITY e (at, actor, action, object, identity, container, is_goal, n)
-             JOIN provenance.walk(g.sources, g.targets, g.clocks, g.clocks, g.patience, g.guards, g.dead_ends, g.seeds,
-                                  max_depth) w ON w.edge = e.n;
+        WITH edge AS MATERIALIZED (
+            SELECT DISTINCT * FROM dbos_provenance_trace(
+                starts, goals, forwards, since, (1000000 * extract(epoch FROM coalesce(within, interval '1000 years')))::int8,
+                (1000000 * extract(epoch FROM coalesce(within, usual)))::int8, max_depth)
+        )
+        SELECT e.depth, CASE WHEN e.action = 'read' THEN coalesce(f.node, e.object) ELSE e.actor END,
+               CASE WHEN e.action = 'read' THEN e.actor ELSE coalesce(f.node, e.object) END, e.at, e.action, e.identity,
+               e.container, e.is_goal
+        FROM edge e LEFT JOIN provenance.shown_names(
+            ARRAY(SELECT DISTINCT o.identity FROM edge o WHERE starts_with(o.identity, 'inode:')), since) f
+            ON f.identity = e.identity;
 END
 $$;
 

@@ -4,12 +4,9 @@
 CREATE OR REPLACE FUNCTION provenance.changes(node text, after timestamptz DEFAULT '-infinity')
 RETURNS TABLE (at timestamptz, transaction_id int8, actor text, kind text, table_name text, key jsonb, old_row jsonb,
                new_row jsonb) LANGUAGE sql STABLE AS $$
-    WITH subject AS MATERIALIZED (SELECT provenance.aliases(node, after) AS names)
     SELECT e.at, e.transaction_id, e.actor, e.kind, e.table_name, e.key, e.old_row, e.new_row
-    FROM subject s, provenance.classified(after, 'infinity') e
+    FROM dbos_provenance_classified(after, 'infinity', provenance.aliases(node, after)) e
     WHERE e.kind <> 'read' AND e.at > after
-      AND s.names && ARRAY[CASE WHEN e.class IN ('block', 'entry') THEN 'inode:' ELSE '' END || e.identity,
-                           'table:' || e.table_name, 'queue:' || e.queue, 'message:' || e.queue || '/' || (e.key->>'id')]
     ORDER BY e.at, e.partition_id, e.position
 $$;
 

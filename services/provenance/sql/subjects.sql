@@ -83,7 +83,10 @@ BEGIN
     IF since IS NULL THEN
         RAISE EXCEPTION 'the start of the period is NULL' USING ERRCODE = '22004', HINT = 'use ''-infinity'' for all events';
     ELSIF starts_with(full_name, 'file:') THEN
-        RETURN ARRAY(SELECT DISTINCT 'inode:' || f.inode FROM provenance.file_names(since) f WHERE f.node = full_name);
+        RETURN ARRAY(SELECT e.identity FROM dbos_provenance_classified(since, 'infinity', ARRAY[full_name]) e
+                     UNION
+                     SELECT 'inode:' || f.inode FROM provenance.live_files_where(NULL, split_part(full_name, '/', -1)) f
+                     WHERE provenance.file_node(f.user_name, f.parent, f.name) = full_name);
     ELSIF starts_with(full_name, 'message:sub:') THEN
         RETURN ARRAY['offset:' || split_part(full_name, '/', -1)];
     ELSIF starts_with(full_name, 'row:') THEN
@@ -94,22 +97,17 @@ BEGIN
 END
 $$;
 
--- The nodes for which an access was made.
-CREATE OR REPLACE FUNCTION provenance.agents(actor text, user_name text, workflow text, mount text, transaction_id int8)
-RETURNS text[] LANGUAGE sql IMMUTABLE AS $$
-    SELECT ARRAY[actor, 'user:' || user_name, 'workflow:' || workflow, 'mount:' || mount, 'transaction:' || transaction_id]
-$$;
-
 -- Who has used an object, or what an actor has used.
 CREATE OR REPLACE FUNCTION provenance.who(node text, since timestamptz DEFAULT '-infinity')
 RETURNS TABLE (actor text, user_name text, action text, object text, transactions int8, first_at timestamptz,
                last_at timestamptz) LANGUAGE sql STABLE AS $$
-    WITH subject AS MATERIALIZED (SELECT provenance.aliases(node, since) AS names)
-    SELECT a.actor, a.user_name, a.action, a.object, count(DISTINCT a.transaction_id), min(a.at), max(a.at)
-    FROM subject s, provenance.accesses_between(since, 'infinity') a
-    WHERE s.names && (ARRAY[a.object, a.identity, a.container]
-                      || provenance.agents(a.actor, a.user_name, a.workflow, a.mount, a.transaction_id))
-    GROUP BY a.actor, a.user_name, a.action, a.object ORDER BY min(a.at), a.actor, a.action, a.object
+    WITH used AS MATERIALIZED (
+        SELECT * FROM dbos_provenance_accesses(since, 'infinity', provenance.aliases(node, since))
+    )
+    SELECT a.actor, a.user_name, a.action, coalesce(f.node, a.object), count(DISTINCT a.transaction_id), min(a.at), max(a.at)
+    FROM used a LEFT JOIN provenance.shown_names(
+        ARRAY(SELECT DISTINCT u.identity FROM used u WHERE starts_with(u.identity, 'inode:')), since) f USING (identity)
+    GROUP BY 1, 2, 3, 4 ORDER BY 6, 1, 3, 4
 $$;
 
 -- Raises P0002 with the cause if no access since a time belongs to a subject.
@@ -124,7 +122,7 @@ DECLARE
                            WHEN full_name ~ '^table:' THEN substring(full_name, 7)
                            ELSE substring(full_name FROM '^row:((?:"[^"]*"|[^":])+):') END;
 BEGIN
-    IF EXISTS (SELECT 1 FROM provenance.who(full_name, since)) THEN
+    IF EXISTS (SELECT 1 FROM dbos_provenance_accesses(since, 'infinity', provenance.aliases(full_name, since))) THEN
         RETURN true;
     ELSIF needed IS NOT NULL AND to_regclass(needed) IS NULL THEN
         RAISE EXCEPTION 'no such table: %', needed USING ERRCODE = 'P0002';

@@ -40,14 +40,16 @@ pub const SERVICE: Service = Service {
     replaceable: &[],
 };
 
-/// This is no migration of [`SERVICE`], because the history service of the last release would then
-/// refuse the schema.
-const SHARDS: Service = Service {
-    name: "provenance shards",
+/// Renews the functions of [`SERVICE`]. This is no migration of that service, because the history
+/// service of the last release would then refuse the schema.
+const RENEWAL: Service = Service {
+    name: "provenance index",
     tables: &[],
-    migrations: &[sql_file!("0001_shards.sql")],
-    procedures: &[],
-    replaceable: &[],
+    migrations: &[
+        sql_file!("0001_accesses.sql"),
+        sql_file!("0002_procedures.sql"),
+    ],
+    ..SERVICE
 };
 
 /// Fails with 0A000 unless the server captures events.
@@ -64,12 +66,6 @@ pub fn require_kernel(client: &Client) -> Result<()> {
 /// Brings the schema up to date. Returns false if it was.
 pub async fn install(client: &Client) -> Result<bool> {
     require_kernel(client)?;
-    let mut questions = SERVICE.migrate(client).await?;
-    if SHARDS.migrate(client).await? {
-        questions = true;
-    } else if questions {
-        // The first migration has run again.
-        client.install_schema(SHARDS.migrations).await?;
-    }
+    let questions = SERVICE.migrate(client).await? | RENEWAL.migrate(client).await?;
     Ok(alerts::SERVICE.migrate(client).await? || questions)
 }

@@ -8,6 +8,7 @@
 //! tables, so rollbacks, backups and repartitioning leave it alone.
 
 mod command;
+mod index;
 mod page;
 mod reader;
 mod shapes;
@@ -17,6 +18,7 @@ use bytes::Bytes;
 
 use crate::error::Error;
 pub use command::{Acknowledge, Action, Command, Control, Rewrite, RewrittenPage, Trim};
+pub use index::{IndexedRecord, Span, TermIndex, TermIndexes};
 pub use page::{Entry, Page, PageBuilder, Record};
 pub use reader::{Backlog, Limits, Reader, WARNING_PERCENT};
 pub use shapes::StoredShapes;
@@ -109,6 +111,12 @@ pub fn damaged() -> Error {
         sqlstate::DATA_CORRUPTED,
         "a page of provenance events is damaged",
     )
+}
+
+/// 40001, for a search that an erasure has overtaken.
+pub fn erased() -> Error {
+    let message = "provenance events were erased during the search";
+    Error::retry(sqlstate::SERIALIZATION_FAILURE, message)
 }
 
 /// 53400, for a write to a captured table.

@@ -6,7 +6,7 @@
 
 use bytes::{Buf, Bytes};
 
-use super::damaged;
+use super::{Mark, damaged};
 use crate::error::Result;
 
 /// The first byte of a body that stands for lost events. Their number (u64) follows.
@@ -30,6 +30,12 @@ pub struct Record {
 }
 
 impl Record {
+    /// The time of its events, in the page that ends at `mark`.
+    pub fn time_in(&self, mark: Mark) -> i64 {
+        let own = Some(self.ts).filter(|ts| (1..mark.ts).contains(ts));
+        own.unwrap_or(mark.ts).cast_signed()
+    }
+
     /// The number of lost events, if this record is a gap.
     pub fn lost(&self) -> Option<u64> {
         let count = self.body.strip_prefix(&[GAP])?.first_chunk()?;

@@ -61,13 +61,23 @@ impl Reader<'_> {
             ts: 0,
             bytes: control.trimmed_bytes,
         };
-        let mut last = self.scan(control.trimmed_position, true, 1)?;
+        let mut last = self.scan((control.trimmed_position, u64::MAX), true, 1)?;
         Ok(last.pop().map_or(trimmed, |(mark, _)| mark))
     }
 
     /// Up to `limit` pages, from the one that has the first event after `position`.
     pub fn pages_after(&mut self, position: u64, limit: usize) -> Result<Vec<(Mark, Bytes)>> {
-        let (mut pages, mut shapes) = (self.scan(position, false, limit)?, HashMap::new());
+        self.pages_within(position, u64::MAX, limit)
+    }
+
+    /// As [`Reader::pages_after`], up to the page that ends at `last`.
+    pub fn pages_within(
+        &mut self,
+        position: u64,
+        last: u64,
+        limit: usize,
+    ) -> Result<Vec<(Mark, Bytes)>> {
+        let (mut pages, mut shapes) = (self.scan((position, last), false, limit)?, HashMap::new());
         for (_, page) in &mut pages {
             *page = self.expand(std::mem::take(page), &mut shapes)?;
         }
@@ -76,11 +86,16 @@ impl Reader<'_> {
 
     /// The page that has the first event after `position`, as it is stored.
     fn next_page(&mut self, position: u64) -> Result<Option<(Mark, Bytes)>> {
-        Ok(self.scan(position, false, 1)?.pop())
+        Ok(self.scan((position, u64::MAX), false, 1)?.pop())
     }
 
-    fn scan(&mut self, after: u64, reverse: bool, limit: usize) -> Result<Vec<(Mark, Bytes)>> {
-        let (from, to) = page_range(after.saturating_add(1), u64::MAX);
+    fn scan(
+        &mut self,
+        (after, last): (u64, u64),
+        reverse: bool,
+        limit: usize,
+    ) -> Result<Vec<(Mark, Bytes)>> {
+        let (from, to) = page_range(after.saturating_add(1), last);
         let scan = Scan {
             from: &from,
             to: &to,

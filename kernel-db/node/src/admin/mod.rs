@@ -74,6 +74,7 @@ impl Jobs {
         spawn_local(Rc::clone(&journals).record_reads(Arc::clone(&status.view.reads)));
         spawn_local(Rc::clone(&journals).trim_all());
         if cluster.event_loop.index() == FIRST {
+            spawn_local(Rc::clone(&journals).follow_indexes());
             spawn_local(Upgrade::new(cluster, &membership, status).run());
         }
         Rc::new(Self {

@@ -51,6 +51,7 @@ pub struct Loops {
     pub certificates: Option<Arc<Certificates>>,
     pub versions: Arc<StoredVersions>,
     pub holds: crate::disk::holds::HistoryHolds,
+    pub journal_indexes: Arc<kernel_base::journal::TermIndexes>,
     pub restart: crate::restart::Restart,
 }
 
@@ -100,6 +101,7 @@ impl Loops {
             certificates,
             versions: Arc::new(versions),
             holds: Default::default(),
+            journal_indexes: Arc::default(),
             restart: Default::default(),
         };
         (Arc::new(loops), receivers)

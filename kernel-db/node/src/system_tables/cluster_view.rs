@@ -22,7 +22,7 @@ use crate::cluster::ClusterStore;
 use crate::monitor::History;
 use crate::parts::Parts;
 use kernel_base::error::{Error, Result};
-use kernel_base::journal::{Action, Entry};
+use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::{Store, TOO_LONG};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
@@ -122,6 +122,14 @@ impl SystemTables for ClusterView {
 
     fn change_journal(&self, partition: u32, action: Action) -> Result<()> {
         self.ask(async move |parts| parts.admin.journals.change(partition + 1, action).await)
+    }
+
+    fn journal_indexes(&self) -> Result<Arc<TermIndexes>> {
+        self.ask(async |parts| {
+            Ok(Arc::clone(
+                &parts.cluster.event_loop.loops().journal_indexes,
+            ))
+        })
     }
 
     fn journal_bytes_max(&self) -> Result<u64> {

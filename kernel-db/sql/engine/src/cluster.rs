@@ -1,11 +1,13 @@
 //! What only the nodes know, and how the executor asks them.
 
+use std::sync::Arc;
+
 use crate::Value;
 use crate::catalog::oid::oid_of;
 use crate::catalog::{BOOTSTRAP_ROLE, denied};
 use crate::exec::ExecCtx;
 use kernel_base::error::{Error, Result};
-use kernel_base::journal::{Action, Entry};
+use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::{Store, TOO_LONG};
 
 /// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
@@ -57,6 +59,11 @@ pub trait SystemTables: Send + Sync {
 
     /// Changes a partition's journal, outside of the transaction.
     fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
+
+    /// This node's index of the journals.
+    fn journal_indexes(&self) -> Result<Arc<TermIndexes>> {
+        Err(Error::unsupported("provenance events without a node"))
+    }
 
     /// This node's setting `provenance_bytes_max`.
     fn journal_bytes_max(&self) -> Result<u64> {

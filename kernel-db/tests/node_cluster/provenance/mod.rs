@@ -1,5 +1,6 @@
 //! Provenance events on every execution path, through crashes, and at their limits.
 
+mod accesses;
 mod durability;
 mod limits;
 mod reads;

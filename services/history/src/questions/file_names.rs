@@ -1,4 +1,4 @@
-//! Translates between the inodes and the paths of files, as `provenance.file_names` does.
+//! Translates between the inodes and the paths of files, as `provenance.shown_names` does.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,11 +11,11 @@ use datafusion::common::HashMap;
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::logical_expr::ScalarUDF;
 use futures::TryStreamExt;
+use lineage_rules::is_hidden;
 
 use super::cache::{Index, indexes};
 use super::scope::Scope;
 use crate::archive::columns::{Text, numbers, text_function, texts};
-use crate::archive::derive::is_hidden;
 use crate::archive::segment::Table;
 use crate::archive::sql;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::common::{HashMap, HashSet};
+use lineage_rules::Action;
 
 use super::cache::Index;
 use super::subject::{Part, Subject};
@@ -12,23 +13,6 @@ use crate::archive::segment::Table;
 
 /// About what a name takes in memory, apart from its text.
 const NAME_BYTES: usize = 80;
-
-#[derive(Clone, Copy, PartialEq)]
-pub enum Action {
-    Read,
-    Write,
-    Delete,
-}
-
-impl Action {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::Delete => "delete",
-        }
-    }
-}
 
 /// The number of a name within one graph. NULL is the empty name.
 type Id = u32;
@@ -162,7 +146,7 @@ impl Index for Graph {
         let (names, actions) = (names.map(|c| Text::of(rows, c)), Text::of(rows, "action"));
         let mut graph = Self::default();
         for row in 0..rows.num_rows() {
-            let mut flows = [Action::Read, Action::Write, Action::Delete].into_iter();
+            let mut flows = Action::EDGES.into_iter();
             let Some(action) = flows.find(|action| action.name() == actions.value(row)) else {
                 continue;
             };

@@ -1,8 +1,5 @@
 //! The breadth-first search of `provenance.trace`. Its memory grows with the edges that it reaches,
 //! not with the period.
-//!
-//! The levels alternate between edges that leave objects and edges that leave actors. A **clock** is
-//! a time, negated in a search backwards, so that both directions follow the same rule.
 
 use std::sync::Arc;
 
@@ -11,12 +8,14 @@ use datafusion::common::{HashMap, HashSet};
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::prelude::DataFrame;
 use futures::TryStreamExt;
+pub use lineage_rules::Direction;
+use lineage_rules::{Action, Arrivals, Level};
 
 use super::arguments::FOREVER;
 use super::cache::indexes;
 use super::catalog::EDGES;
 use super::file_names::{FileNames, is_file};
-use super::graph::{Action, Edge, Graph};
+use super::graph::{Edge, Graph};
 use super::scope::Scope;
 use super::subject::Subject;
 use crate::archive::columns::{SECOND, int4s, texts, times};
@@ -25,12 +24,6 @@ use crate::error::{SqlError, SqlState};
 
 /// About what a step takes in memory, with its arrival and its row of the result.
 const STEP_BYTES: usize = 256;
-
-#[derive(Clone, Copy, PartialEq)]
-pub enum Direction {
-    Forwards = 1,
-    Backwards = -1,
-}
 
 /// An edge that the search has reached.
 struct Step {
@@ -45,9 +38,6 @@ struct Step {
     is_goal: bool,
 }
 
-/// The clock and the transaction of each arrival at a node, in order.
-type Arrivals = Vec<(i64, i64)>;
-
 /// A node of the frontier.
 struct Node<'a> {
     name: &'a str,
@@ -60,12 +50,10 @@ struct Node<'a> {
 
 struct Search<'a> {
     scope: &'a Scope,
-    direction: Direction,
+    level: Level,
     /// The window of an actor that is not a job.
     usual_window: i64,
     goal: Option<Subject>,
-    /// Whether the edges of the current level leave objects.
-    leaves_objects: bool,
     /// The numbers of the edges, by segment.
     visited: HashMap<usize, HashSet<u32>>,
     steps: Vec<Step>,
@@ -83,10 +71,12 @@ impl<'a> Search<'a> {
         let start = Subject::resolve(scope, "node").await?;
         let mut search = Self {
             scope,
-            direction,
+            level: Level {
+                direction,
+                leaves_objects: start.is_object(),
+            },
             usual_window,
             goal,
-            leaves_objects: start.is_object(),
             visited: HashMap::new(),
             steps: Vec::new(),
             memory: scope.reserve("lineage search"),
@@ -97,7 +87,7 @@ impl<'a> Search<'a> {
                 1,
                 segment,
                 &graph,
-                graph.edges_of_subject(&start, search.reads()),
+                graph.edges_of_subject(&start, search.level.reads()),
             )?;
         }
         let mut done = 0;
@@ -108,29 +98,19 @@ impl<'a> Search<'a> {
             }
             let frontier = search.frontier(level);
             done = search.steps.len();
-            search.leaves_objects ^= true;
+            search.level.leaves_objects ^= true;
             search.expand(depth, &frontier).await?;
         }
         Ok(search)
     }
 
-    fn clock(&self, at: i64) -> i64 {
-        at * self.direction as i64
-    }
-
-    /// Whether the edges of the current level are reads.
-    fn reads(&self) -> bool {
-        self.leaves_objects == (self.direction == Direction::Forwards)
-    }
-
     fn frontier(&self, level: &[Step]) -> HashMap<Arc<str>, Arrivals> {
         let mut frontier = HashMap::<_, Arrivals>::new();
-        // No data flows out of a deleted object.
         for step in level
             .iter()
-            .filter(|step| self.leaves_objects || step.action != Action::Delete)
+            .filter(|step| self.level.continues(step.action))
         {
-            let node = if self.leaves_objects {
+            let node = if self.level.leaves_objects {
                 &step.actor
             } else {
                 &step.identity
@@ -138,7 +118,7 @@ impl<'a> Search<'a> {
             frontier
                 .entry(node.clone())
                 .or_default()
-                .push((self.clock(step.at), step.transaction_id));
+                .push((self.level.clock(step.at), step.transaction_id));
         }
         frontier
             .values_mut()
@@ -148,7 +128,7 @@ impl<'a> Search<'a> {
 
     fn window(&self, node: &str) -> i64 {
         match self.scope.args.within {
-            _ if self.leaves_objects => FOREVER,
+            _ if self.level.leaves_objects => FOREVER,
             Some(window) => window,
             None if node.starts_with("job:") => FOREVER,
             None => self.usual_window,
@@ -162,14 +142,13 @@ impl<'a> Search<'a> {
         for (node, arrivals) in frontier {
             let (name, window) = (&rest[..node.len()], self.window(node));
             rest = &rest[node.len()..];
-            let [a, b] =
-                [arrivals[0].0, arrivals[arrivals.len() - 1].0 + window].map(|c| self.clock(c));
+            let (from, to) = self.level.period(arrivals, window);
             nodes.push(Node {
                 name,
                 arrivals,
                 window,
-                from: a.min(b),
-                to: a.max(b),
+                from,
+                to,
             });
         }
         let overlaps = |s: &Segment| {
@@ -198,7 +177,7 @@ impl<'a> Search<'a> {
             .collect();
         let lists = ids
             .iter()
-            .map(|&(n, id)| (n, graph.edges_of(id, self.reads())));
+            .map(|&(n, id)| (n, graph.edges_of(id, self.level.reads())));
         let lists: Vec<_> = lists.collect();
         let (edge, mut candidates) = (|number: u32| &graph.edges[number as usize], Vec::new());
         for (node, mut list) in lists {
@@ -212,20 +191,16 @@ impl<'a> Search<'a> {
         }
         // The edges are then read in the order in which they are stored.
         candidates.sort_unstable_by_key(|(number, _)| *number);
-        candidates.retain(|(number, node)| self.follows(edge(*number), node.arrivals, node.window));
+        candidates.retain(|(number, node)| {
+            let Edge {
+                at,
+                transaction_id,
+                action,
+                ..
+            } = *edge(*number);
+            (self.level).follows((at, transaction_id, action), node.arrivals, node.window)
+        });
         candidates.into_iter().map(|(number, _)| number).collect()
-    }
-
-    fn follows(&self, edge: &Edge, arrivals: &Arrivals, window: i64) -> bool {
-        let leaves = self.clock(edge.at);
-        let earlier = &arrivals[..arrivals.partition_point(|(arrives, _)| *arrives <= leaves)];
-        if !self.leaves_objects {
-            return earlier
-                .last()
-                .is_some_and(|(arrives, _)| leaves - arrives <= window);
-        }
-        // A deletion explains only its own object. An UPDATE reads the row before its own write.
-        edge.action != Action::Delete && earlier.iter().any(|(_, id)| *id != edge.transaction_id)
     }
 
     /// Adds those of the edges that are new, and that the caller may see.
@@ -239,9 +214,9 @@ impl<'a> Search<'a> {
         let goal = self
             .goal
             .as_ref()
-            .filter(|goal| goal.is_object() != self.leaves_objects);
+            .filter(|goal| goal.is_object() != self.level.leaves_objects);
         let goals = goal
-            .map(|goal| graph.edges_of_subject(goal, self.reads()))
+            .map(|goal| graph.edges_of_subject(goal, self.level.reads()))
             .unwrap_or_default();
         let visited = self.visited.entry(segment).or_default();
         for number in numbers {

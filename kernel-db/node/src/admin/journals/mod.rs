@@ -1,4 +1,5 @@
-//! Background work on the journals: the events of reads that ran at this gateway, and retention.
+//! Background work on the journals: the events of reads that ran at this gateway, the index, and
+//! retention.
 
 mod backlog;
 
@@ -19,7 +20,7 @@ use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
 use kernel_replication::partition::AppliedRows;
 use kernel_replication::txn_manager::gone;
-use kernel_sql::provenance::writers_up_to;
+use kernel_sql::provenance::{index_pages, writers_up_to};
 
 const PAGE_BYTES: usize = 512 << 10;
 const QUEUED_PAGES_MAX: usize = 64;
@@ -28,6 +29,7 @@ const GATHER_PAUSE: Duration = Duration::from_millis(20);
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
 /// The journal of a partition without new entries is checked only for expired events.
 const IDLE_TRIM_INTERVAL_MAX: Duration = Duration::from_secs(60);
+const INDEX_INTERVAL: Duration = Duration::from_millis(500);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Events of reads on their way to a partition. The queue outlasts a time without a leader, but not
@@ -113,6 +115,30 @@ impl Journals {
                 {
                     tracing::debug!("cannot record the events of reads yet: {error}");
                     sleep(TRIM_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Keeps the index up to date from the local replicas, once a query has used it.
+    pub async fn follow_indexes(self: Rc<Self>) {
+        let event_loop = &self.cluster.event_loop;
+        loop {
+            crate::event_loop::pause(INDEX_INTERVAL).await;
+            for partition in event_loop.loops().journal_indexes.partitions() {
+                let Some(state) = event_loop.store(partition + 1) else {
+                    continue;
+                };
+                let indexes = Arc::clone(&event_loop.loops().journal_indexes);
+                let extend = move || -> Result<()> {
+                    let store = &mut AppliedRows(&*state);
+                    let mut reader = Reader { store, partition };
+                    while index_pages(&mut reader, &indexes)? > 0 {}
+                    Ok(())
+                };
+                // The next round or the next query continues.
+                if let Ok(Err(error)) = tokio::task::spawn_blocking(extend).await {
+                    tracing::debug!(partition, "cannot index provenance events: {error}");
                 }
             }
         }

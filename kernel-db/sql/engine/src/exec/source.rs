@@ -39,6 +39,7 @@ pub(super) fn rows(
             }
         },
         Source::System { table } => {
+            table.require_populated()?;
             ctx.check_system_relation(table)?;
             let rows = crate::extensions::system()?.rows(table, ctx)?;
             streamed(rows, ctx, f)

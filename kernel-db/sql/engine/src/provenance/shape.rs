@@ -190,6 +190,27 @@ impl Decoder {
         Ok(table.columns.iter().map(value).collect())
     }
 
+    pub fn is_key(&self, field: usize) -> bool {
+        self.key.contains(&field)
+    }
+
+    /// As [`Decoder::values`], for an image without data. Only the fields of the key are set.
+    pub fn key_values(&self, image: &Bytes) -> Result<Vec<Value>> {
+        let mut values = vec![Value::Null; self.types.len()];
+        for (at, value) in self
+            .key
+            .iter()
+            .zip(codec::row::decode(image, &self.key_types)?)
+        {
+            values[*at] = value;
+        }
+        Ok(values)
+    }
+
+    pub fn key_of(&self, values: &[Value]) -> Result<Value> {
+        self.key_of_row.object(values)
+    }
+
     /// The key of an image without data.
     pub fn key(&self, image: &Bytes) -> Result<Value> {
         (self.key_alone).object(&codec::row::decode(image, &self.key_types)?)

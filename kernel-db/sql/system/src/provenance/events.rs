@@ -57,7 +57,7 @@ pub(super) fn may_see(catalog: &Catalog, table: &Table) -> bool {
         && !catalog.is_restricted(catalog.current_role(), table)
 }
 
-fn text(text: &str) -> Value {
+pub(super) fn text(text: &str) -> Value {
     match text {
         "" => Value::Null,
         text => Value::text(text),
@@ -167,8 +167,7 @@ impl Events {
             .ok_or_else(damaged)?;
         self.report_expired(after, position);
         for record in &page.records {
-            let ts = Some(record.ts).filter(|ts| (1..mark.ts).contains(ts));
-            let (at, first) = (ts.unwrap_or(mark.ts).cast_signed(), position + 1);
+            let (at, first) = (record.time_in(mark), position + 1);
             position += u64::from(record.events);
             match record.lost() {
                 _ if position <= after || !self.period.contains(&at) => {}
@@ -255,7 +254,7 @@ impl Events {
 }
 
 /// The columns `key`, `old_row` and `new_row`.
-fn images(event: &Event, decoder: &Decoder) -> Result<[Value; 3]> {
+pub(super) fn images(event: &Event, decoder: &Decoder) -> Result<[Value; 3]> {
     let mut key = event.key.as_ref().map(|key| decoder.key(key)).transpose()?;
     let mut row = |image: &Option<Bytes>| match image {
         Some(image) => decoder.row(image).map(|(own, row)| {

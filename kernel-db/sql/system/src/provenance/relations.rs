@@ -23,7 +23,10 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
         kernel_sql_engine::provenance::ERASE_EVENTS,
         super::erase::function,
     ),
+    ("dbos_provenance_accesses", super::accesses::accesses),
     ("dbos_provenance_between", between),
+    ("dbos_provenance_classified", super::accesses::classified),
+    ("dbos_provenance_trace", super::accesses::trace),
     ("dbos_provenance_feed", feed),
 ];
 
@@ -60,13 +63,16 @@ pub(crate) fn snapshot(ctx: &ExecCtx<'_>) -> Result<Box<dyn Store + Send>> {
 fn events(partitions: Range<u32>, start: Start, ctx: &ExecCtx<'_>) -> Result<Events> {
     let (store, catalog) = (snapshot(ctx)?, ctx.acting_catalog());
     let mut events = Events::new(store, catalog, partitions, start);
-    let setting = ctx
-        .env
-        .context
-        .as_ref()
-        .and_then(|own| own.setting(PURPOSE));
-    events.has_purpose = setting.and_then(purpose).is_some();
+    events.has_purpose = has_purpose(ctx);
     Ok(events)
+}
+
+pub(super) fn has_purpose(ctx: &ExecCtx<'_>) -> bool {
+    let context = ctx.env.context.as_ref();
+    context
+        .and_then(|own| own.setting(PURPOSE))
+        .and_then(purpose)
+        .is_some()
 }
 
 fn tables(catalog: &Catalog) -> Result<Vec<Vec<Value>>> {

@@ -1,27 +1,14 @@
-//! An event with its actor and with what its row is a part of, as `provenance.classified` has it.
+//! An event of a batch, with its actor and with what its row is a part of.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
 
 use datafusion::arrow::array::RecordBatch;
+use lineage_rules::{Classified, Image, Images, actor, classify};
 
-use super::is_hidden;
 use crate::archive::columns::{Text, numbers};
 use crate::archive::json::Fields;
 
-#[derive(Clone, Copy, Default, PartialEq)]
-pub enum Class {
-    #[default]
-    Row,
-    Block(Option<i64>),
-    /// A row of `directory`. `is_visible`: the event changes a name that users see.
-    Entry {
-        is_file: bool,
-        is_visible: bool,
-    },
-    Mail,
-    Message,
-    Job,
-}
-
-#[derive(Default)]
 pub struct Event<'a> {
     /// The index in the batch.
     pub row: u32,
@@ -31,17 +18,11 @@ pub struct Event<'a> {
     /// Empty for a gap or a call.
     pub table: &'a str,
     pub table_oid: i64,
-    pub key: Option<&'a str>,
     pub old_row: Option<&'a str>,
     pub new_row: Option<&'a str>,
     pub procedure: &'a str,
-    pub class: Class,
     pub actor: Option<String>,
-    /// Stays the same when a file is renamed, and when a subscription copies a publication.
-    pub identity: Option<String>,
-    /// The subjects `queue:NAME` and `message:NAME/ID`.
-    pub queue: Option<String>,
-    pub message: Option<String>,
+    pub classified: Classified,
 }
 
 impl<'a> Event<'a> {
@@ -53,25 +34,20 @@ impl<'a> Event<'a> {
         let [key, old, new] = ["key", "old_row", "new_row"].map(text);
         let agents = ["job", "workflow", "mount", "user_name"].map(text);
         let event = |row: usize| {
-            let mut agents = ["job:", "workflow:", "mount:", "user:"]
-                .into_iter()
-                .zip(agents);
-            let mut event = Self {
+            let images = JsonImages([key, old, new].map(|own| (own.get(row), OnceCell::new())));
+            Self {
                 row: row as u32,
                 at: at[row],
                 transaction_id: transaction[row],
                 kind: kind.value(row),
                 table: table.value(row),
                 table_oid: oid[row],
-                key: key.get(row),
                 old_row: old.get(row),
                 new_row: new.get(row),
                 procedure: procedure.value(row),
-                actor: agents.find_map(|(prefix, name)| Some([prefix, name.get(row)?].concat())),
-                ..Self::default()
-            };
-            event.identity = event.classify();
-            event
+                actor: actor(agents.map(|name| name.get(row))),
+                classified: classify(table.value(row), kind.value(row), &images),
+            }
         };
         (0..feed.num_rows()).map(event).collect()
     }
@@ -79,58 +55,50 @@ impl<'a> Event<'a> {
     pub fn content(&self) -> Fields<'a> {
         Fields::parse(self.new_row.or(self.old_row))
     }
+}
 
-    /// Sets the class, the queue and the message. Returns the identity.
-    fn classify(&mut self) -> Option<String> {
-        let text = self.key;
-        let key = std::cell::LazyCell::new(|| Fields::parse(text));
-        match self.table {
-            "" => None,
-            "public.localized_file" | "public.parallel_file" if key.has("block_no") => {
-                self.class = Class::Block(key.number("block_no"));
-                Some(format!("inode:{}", key.get("file_id")?))
-            }
-            "public.directory" if key.has("home") => {
-                let content = self.content();
-                self.class = Class::Entry {
-                    is_file: content.get("kind").is_some_and(|kind| kind != "0"),
-                    is_visible: self.kind != "read"
-                        && !is_hidden(&key.get("parent")?, &key.get("name")?),
-                };
-                Some(format!("inode:{}", content.get("file_id")?))
-            }
-            "public.message" if key.has("receiver_id") => {
-                let receiver = key.get("receiver_id")?;
-                self.class = Class::Mail;
-                self.queue = Some(format!("queue:mailbox:{receiver}"));
-                Some(format!(
-                    "message:mailbox:{receiver}/{}",
-                    key.get("message_id")?
-                ))
-            }
-            "mq.message" | "mq.dead_letter" | "mq.publication" => self.classify_message(&key),
-            "sched.job" | "sched.attempt" | "sched.running" | "sched.expired" => {
-                self.class = Class::Job;
-                Some(format!("job:{}/{}", key.get("pool")?, key.get("job_id")?))
-            }
-            table if self.kind == "truncate" => Some(format!("row:{table}:*")),
-            table => Some(["row:", table, ":", text?].concat()),
-        }
+impl lineage_rules::Event for Event<'_> {
+    fn at(&self) -> i64 {
+        self.at
     }
 
-    fn classify_message(&mut self, key: &Fields<'a>) -> Option<String> {
-        let queue = match key.get("topic").or_else(|| self.content().get("topic")) {
-            Some(topic) => format!("topic:{topic}"),
-            None => key.get("shard")?.split('/').next()?.to_owned(),
-        };
-        let id = key.get("id")?;
-        self.class = Class::Message;
-        self.queue = Some(format!("queue:{queue}"));
-        self.message = Some(format!("message:{queue}/{id}"));
-        let home = key.get("home").unwrap_or_default();
-        match (home == "sub" || home.starts_with("sub#")) && queue.contains(':') {
-            true => Some(format!("offset:{id}")),
-            false => self.message.clone(),
-        }
+    fn kind(&self) -> &str {
+        self.kind
+    }
+
+    fn procedure(&self) -> &str {
+        self.procedure
+    }
+
+    fn classified(&self) -> &Classified {
+        &self.classified
+    }
+}
+
+/// The text of each [`Image`], and its fields once they are needed.
+struct JsonImages<'a>([(Option<&'a str>, OnceCell<Fields<'a>>); 3]);
+
+impl<'a> JsonImages<'a> {
+    fn fields(&self, image: Image) -> &Fields<'a> {
+        let (text, fields) = &self.0[image as usize];
+        fields.get_or_init(|| Fields::parse(*text))
+    }
+}
+
+impl Images for JsonImages<'_> {
+    fn key(&self) -> Option<String> {
+        self.0[Image::Key as usize].0.map(String::from)
+    }
+
+    fn is_key_field(&self, name: &str) -> bool {
+        self.fields(Image::Key).has(name)
+    }
+
+    fn has_new_row(&self) -> bool {
+        self.0[Image::New as usize].0.is_some()
+    }
+
+    fn field(&self, image: Image, name: &str) -> Option<Cow<'_, str>> {
+        self.fields(image).get(name)
     }
 }

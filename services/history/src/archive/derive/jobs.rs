@@ -24,7 +24,7 @@ pub fn derive(events: &[Event], table: Table, source: &str) -> Result<RecordBatc
     {
         let record = event.content();
         if record.is("source", source) {
-            handed_over.insert((event.transaction_id, &event.identity));
+            handed_over.insert((event.transaction_id, &event.classified.identity));
             rows.extend(record.get("content").map(|row| (event.at, row)));
         }
     }
@@ -32,7 +32,7 @@ pub fn derive(events: &[Event], table: Table, source: &str) -> Result<RecordBatc
         .iter()
         .filter(|e| (e.table, e.kind) == (source, "delete"))
     {
-        if !handed_over.contains(&(event.transaction_id, &event.identity)) {
+        if !handed_over.contains(&(event.transaction_id, &event.classified.identity)) {
             rows.extend(event.old_row.map(|row| (event.at, Cow::from(row))));
         }
     }

@@ -1,8 +1,6 @@
 //! Computes a segment's tables from its events.
 //!
-//! The kernel turns events into accesses for each question, with the SQL of
-//! `services/provenance/sql/0001_accesses.sql`. The archive applies the same rules once, when it
-//! writes a segment. A test compares the two.
+//! The archive applies the rules of `lineage_rules` once, when it writes a segment.
 
 mod accesses;
 mod event;
@@ -16,7 +14,6 @@ use datafusion::arrow::compute::take_record_batch;
 use super::columns::texts;
 use super::segment::Table;
 use event::Event;
-pub use names::is_hidden;
 
 pub fn derive(feed: &RecordBatch) -> Result<[(Table, RecordBatch); 5]> {
     let events = Event::all(feed);
@@ -40,9 +37,13 @@ fn extended(feed: &RecordBatch, events: &[Event]) -> Result<RecordBatch> {
     let mut columns = feed.columns().to_vec();
     columns.extend([
         texts(events.iter().map(|event| event.actor.as_ref())),
-        texts(events.iter().map(|event| event.identity.as_ref())),
-        texts(events.iter().map(|event| event.queue.as_ref())),
-        texts(events.iter().map(|event| event.message.as_ref())),
+        texts(
+            events
+                .iter()
+                .map(|event| event.classified.identity.as_ref()),
+        ),
+        texts(events.iter().map(|event| event.classified.queue.as_ref())),
+        texts(events.iter().map(|event| event.classified.message.as_ref())),
     ]);
     let keys = events
         .iter()

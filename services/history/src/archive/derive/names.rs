@@ -1,27 +1,14 @@
-//! The names that files have in a segment's events, as in `provenance.file_names`.
+//! The names that files have in a segment's events.
 
 use std::collections::BTreeMap;
 
 use anyhow::Result;
 use datafusion::arrow::array::RecordBatch;
+use lineage_rules::Class;
 
-use super::event::{Class, Event};
+use super::event::Event;
 use crate::archive::columns::{bools, int8s, texts, times};
 use crate::archive::segment::Table;
-
-/// True for a detached file, and for the temporary names of `dbos fs put` and `dbos fs rm`.
-pub fn is_hidden(parent: &str, name: &str) -> bool {
-    let inner = name
-        .strip_prefix('.')
-        .and_then(|name| name.strip_suffix(".part"));
-    let token = inner
-        .and_then(|inner| inner.rsplit_once('.'))
-        .map_or("", |(_, token)| token);
-    let is_hex = token
-        .bytes()
-        .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    parent.starts_with('~') || (token.len() == 32 && is_hex)
-}
 
 #[derive(Default)]
 struct Usage {
@@ -33,7 +20,8 @@ struct Usage {
 pub fn derive(events: &[Event]) -> Result<RecordBatch> {
     let mut names = BTreeMap::<_, Usage>::new();
     for event in events {
-        if let (Class::Entry { is_file: true, .. }, Some(identity)) = (event.class, &event.identity)
+        if let (Class::Entry { is_file: true, .. }, Some(identity)) =
+            (event.classified.class, &event.classified.identity)
         {
             let entry = event.content();
             let path = ["user_name", "parent", "name"].map(|field| entry.get(field));

@@ -3,6 +3,7 @@
 //! The scan that gathers them fills the column cache for the query. They are gathered again when a fifth of
 //! the rows have changed, or when a plan needs a column that they lack.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,14 +17,16 @@ use kernel_base::error::Result;
 
 const STALE_SHARE: f64 = 0.2;
 
+type Versions = BTreeMap<u32, TableVersion>;
+
 pub struct Statistics {
     /// Of all partitions. Those on other nodes are taken to be like the others.
     pub rows: f64,
     /// The rows of the sample.
     pub sampled: usize,
     columns: Vec<ColumnStatistics>,
-    /// Of each replica that was read.
-    versions: Vec<TableVersion>,
+    /// Of each replica that was read, by its group.
+    versions: Versions,
 }
 
 pub struct ColumnStatistics {
@@ -43,10 +46,15 @@ impl Statistics {
         self.columns.iter().find(|own| own.column.is_same(column))
     }
 
-    fn is_fresh(&self, now: &[TableVersion]) -> bool {
-        let pairs = || self.versions.iter().zip(now);
+    /// A follower that lags is missing from `now`, which is no reason to gather again.
+    fn is_fresh(&self, now: &Versions) -> bool {
+        let pairs = || {
+            now.iter()
+                .filter_map(|(group, now)| Some((self.versions.get(group)?, now)))
+        };
         let changes = || pairs().map(|(then, now)| now.changes.saturating_sub(then.changes));
-        pairs().all(|(then, now)| then.epoch == now.epoch)
+        pairs().next().is_some()
+            && pairs().all(|(then, now)| then.epoch == now.epoch)
             && changes().sum::<u64>() as f64 <= self.rows * STALE_SHARE
     }
 
@@ -59,19 +67,25 @@ impl Statistics {
         let all = ctx.store.pushdown().map(|own| own.replicas(None));
         let all = all.unwrap_or_default();
         let replicas = Vec::from_iter(all.iter().filter_map(|(_, own)| own.clone()));
-        let mut caches = Vec::new();
-        for replica in &replicas {
-            caches.extend(replica.cache(table.id)?);
+        let (mut caches, mut versions) = (Vec::new(), Versions::new());
+        for (group, replica) in all
+            .iter()
+            .filter_map(|(group, own)| Some((*group, own.as_ref()?)))
+        {
+            if let Some(cache) = replica.cache(table.id)? {
+                versions.insert(group, cache.version());
+                caches.push(cache);
+            }
         }
-        let Some(keeper) = caches.first() else {
+        if caches.is_empty() {
             return Ok(None);
-        };
-        let versions = Vec::from_iter(caches.iter().map(|cache| cache.version()));
-        let kept = keeper
-            .statistics()
-            .and_then(|own| own.downcast::<Self>().ok());
+        }
+        let kept = caches
+            .iter()
+            .filter_map(|cache| cache.statistics()?.downcast::<Self>().ok());
+        let fresh = kept.filter(|kept| kept.is_fresh(&versions));
         let mut columns = columns.to_vec();
-        if let Some(kept) = kept.filter(|kept| kept.is_fresh(&versions)) {
+        if let Some(kept) = fresh.max_by_key(|kept| kept.columns.len()) {
             if columns.iter().all(|column| kept.of(column).is_some()) {
                 return Ok(Some(kept));
             }
@@ -91,7 +105,9 @@ impl Statistics {
             quota: None,
         };
         let made = Arc::new(Self::gather(scan, share, versions, ctx)?);
-        keeper.keep_statistics(Arc::<Self>::clone(&made));
+        for cache in &caches {
+            cache.keep_statistics(Arc::<Self>::clone(&made));
+        }
         Ok(Some(made))
     }
 
@@ -99,7 +115,7 @@ impl Statistics {
     fn gather(
         scan: LocalScan,
         share: f64,
-        versions: Vec<TableVersion>,
+        versions: Versions,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Self> {
         let columns = scan.columns.clone();

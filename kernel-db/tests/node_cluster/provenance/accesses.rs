@@ -1,0 +1,52 @@
+//! Accesses and lineage through the index of the journals.
+
+use super::started;
+use crate::cluster::query;
+
+/// The accesses of the subjects, which are the items of an SQL array.
+fn accesses(subjects: &str) -> String {
+    format!(
+        "SELECT coalesce(string_agg(action || ' ' || object, '; ' ORDER BY at, object), '') \
+         FROM dbos_provenance_accesses('-infinity', 'infinity', ARRAY[{subjects}])"
+    )
+}
+
+#[tokio::test]
+async fn the_index_finds_what_the_events_hold_as_the_journal_grows() {
+    let (_cluster, client) = started("write_data", |_| {}).await;
+    let row = r#"'row:public.t:{"k": 7}'"#;
+    assert_eq!(query(&client, &accesses(row)).await, "");
+    for round in 0..40 {
+        let rows = format!("generate_series({}, {})", round * 500, round * 500 + 499);
+        query(
+            &client,
+            &format!("INSERT INTO t SELECT g, repeat('x', 500) FROM {rows} g"),
+        )
+        .await;
+    }
+    query(&client, "DELETE FROM t WHERE k = 7").await;
+    let expected = r#"write row:public.t:{"k": 7}; delete row:public.t:{"k": 7}"#;
+    assert_eq!(query(&client, &accesses(row)).await, expected);
+    query(&client, "BEGIN").await;
+    assert_eq!(query(&client, &accesses(row)).await, expected);
+    query(&client, "COMMIT").await;
+    for subjects in [
+        "NULL",
+        "ARRAY['table:public.t']",
+        "ARRAY['user:' || current_user]",
+    ] {
+        let count = format!(
+            "SELECT count(*) FROM dbos_provenance_accesses('-infinity', 'infinity', {subjects})"
+        );
+        assert_eq!(query(&client, &count).await, "20001", "{subjects}");
+    }
+    // Another role uses the same index, and sees only the events of its tables.
+    query(&client, "CREATE ROLE guest; SET ROLE guest").await;
+    assert_eq!(query(&client, &accesses(row)).await, "");
+    query(
+        &client,
+        "RESET ROLE; GRANT SELECT ON t TO guest; SET ROLE guest",
+    )
+    .await;
+    assert_eq!(query(&client, &accesses(row)).await, expected);
+}

@@ -1,0 +1,1 @@
+-- This migration renews the procedures, which search through the index of the journals.
