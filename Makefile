@@ -91,10 +91,12 @@ setup-check:
 setup-test:
 	@scripts/build/setup.sh test
 	@scripts/build/clients.sh test "$(CLIENTS)"
+	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
 
 setup-long:
 	@scripts/build/setup.sh long
 	@scripts/build/clients.sh long "$(CLIENTS)"
+	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
 	@scripts/build/mount-tools.sh tests "$(MOUNT_TOOLS)"
 	$(CARGO) build $(TRANSACT_CRATE)
 
@@ -245,9 +247,9 @@ repro-publish:
 check: setup-check
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/build/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/mount scripts/build/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs

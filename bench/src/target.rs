@@ -8,6 +8,7 @@ use dbos_client::{Connected, Transport};
 
 use crate::messages::{Office, Requests};
 use crate::peers::bindfs::Bindfs;
+use crate::peers::duckdb::Duckdb;
 use crate::peers::etcd::Etcd;
 use crate::peers::ext4::Folder;
 use crate::peers::nats::Nats;
@@ -49,6 +50,7 @@ pub(crate) enum Peer {
     Slurm(Box<Slurm>),
     Ext4(Folder),
     Bindfs(Bindfs),
+    Duckdb(Duckdb),
 }
 
 impl Peer {
@@ -92,14 +94,15 @@ impl Peer {
             Self::Slurm(slurm) => slurm.version.clone(),
             Self::Ext4(_) => "system calls".into(),
             Self::Bindfs(bindfs) => bindfs.version.clone(),
+            Self::Duckdb(_) => "DuckDB".into(),
         }
     }
 
-    /// `None` for a file system and for Slurm.
+    /// `None` for a file system, Slurm and DuckDB.
     fn transport(&self) -> Option<Transport> {
         match self {
             Self::Requests(Requests::Grpc(transport, _)) => Some(*transport),
-            Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) => None,
+            Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) | Self::Duckdb(_) => None,
             _ => Some(Transport::Tcp),
         }
     }
@@ -110,7 +113,7 @@ impl Peer {
             return (None, Some(if folder.fsync { "fsync" } else { "none" }));
         }
         match self {
-            Self::Requests(_) | Self::Ext4(_) | Self::Bindfs(_) => (None, None),
+            Self::Requests(_) | Self::Ext4(_) | Self::Bindfs(_) | Self::Duckdb(_) => (None, None),
             Self::Redis(_) | Self::Nats(_) => (Some(1), Some("none")),
             Self::JetStream { syncs, .. } => (Some(1), Some(if *syncs { "fsync" } else { "none" })),
             Self::Etcd(etcd) => (u32::try_from(etcd.servers.len()).ok(), Some("fsync")),
@@ -122,6 +125,7 @@ impl Peer {
         match self {
             Self::Ext4(folder) => Some(folder.path.clone()),
             Self::Bindfs(bindfs) => Some(bindfs.own()),
+            Self::Duckdb(duckdb) => Some(duckdb.folder().to_path_buf()),
             Self::Redis(redis) => Some(redis.server.folder().to_path_buf()),
             Self::Nats(nats) | Self::JetStream { nats, .. } => {
                 Some(nats.server.folder().to_path_buf())
@@ -206,6 +210,15 @@ impl Target {
             replicas: Some(1),
             durability: Some("fsync".into()),
             private: Some(server),
+            ..Self::default()
+        })
+    }
+
+    /// A private DuckDB for [`crate::analytics`]. It runs in the interpreter `python`.
+    pub fn duckdb(python: &Path) -> anyhow::Result<Self> {
+        Ok(Self {
+            name: "duckdb".into(),
+            peer: Some(Peer::Duckdb(Duckdb::new(python)?)),
             ..Self::default()
         })
     }

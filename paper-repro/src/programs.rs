@@ -42,6 +42,11 @@ impl Programs {
             repository: repository.into(),
         })
     }
+
+    /// The Python that has DuckDB. `make repro` installs one.
+    pub fn duckdb(&self) -> PathBuf {
+        bench::peers::duckdb::python_or(self.built.join("../clients/duckdb/bin/python"))
+    }
 }
 
 /// Identifies a program by its content.

@@ -76,6 +76,7 @@ pub enum System {
     /// System calls with fsync, on the mounted file system.
     Mount(Mount),
     Postgres,
+    Duckdb,
     /// By its name in [`bench::PEERS`].
     Peer(&'static str),
     /// The same over TCP. A peer keeps the transport that was selected when it started.
@@ -476,6 +477,7 @@ impl Systems {
                 local_postgres::find_bin().map_err(|e| NotInstalled(e.to_string()))?;
                 Target::local_postgres()?
             }
+            System::Duckdb => Target::duckdb(&self.programs.duckdb())?,
             System::Peer(name) => peer(name)?,
             System::TcpPeer(name) => {
                 let before = Transport::selected()?;

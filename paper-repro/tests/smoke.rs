@@ -128,9 +128,31 @@ fn a_figure_of_the_paper_gets_a_verdict() {
     );
     let readme = read("headlines.md");
     assert!(
-        readme.contains("1 fully") || readme.contains("1 partly"),
+        readme.contains("1 fully") || readme.contains("1 not at all"),
         "{readme}"
     );
+}
+
+#[test]
+fn the_analytics_figure_has_both_workloads_on_three_systems() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path();
+    let flags = ["--scale", "smoke", "--only", "analytics", "--port", "26800"];
+    let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
+    assert!(ran.status.success(), "{}", text(&ran));
+    check(out, "analytics");
+    let summary = std::fs::read_to_string(out.join("summary.md")).unwrap();
+    for row in [
+        "| Q22 |",
+        "| TPC-H, geometric mean |",
+        "| Cookbook, geometric mean |",
+    ] {
+        let row = summary.lines().find(|line| line.starts_with(row));
+        assert!(
+            row.is_some_and(|row| row.matches('×').count() == 2),
+            "{summary}"
+        );
+    }
 }
 
 #[test]

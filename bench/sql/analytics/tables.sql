@@ -1,10 +1,7 @@
--- The tables of `dbos bench analytics`. `expected.rs` computes the same rows.
-DROP SCHEMA IF EXISTS bench_analytics CASCADE;
-CREATE SCHEMA bench_analytics;
+-- The tables of the shape `orders`. `expected.rs` computes the same rows.
+CREATE TABLE customers (id int4 PRIMARY KEY, region text NOT NULL);
 
-CREATE TABLE bench_analytics.customers (id int4 PRIMARY KEY, region text NOT NULL);
-
-CREATE TABLE bench_analytics.orders (
+CREATE TABLE orders (
     id int8 PRIMARY KEY,
     customer int4 NOT NULL,
     product int4 NOT NULL,
@@ -12,8 +9,5 @@ CREATE TABLE bench_analytics.orders (
     status text NOT NULL
 );
 
--- Gets the number of orders when all of them are stored.
-CREATE TABLE bench_analytics.loaded (orders int8 PRIMARY KEY);
-
-INSERT INTO bench_analytics.customers
-SELECT id, 'region ' || 10 + id % 20 FROM generate_series(0, 9999) id;
+INSERT INTO customers
+SELECT id, 'region ' || 10 + id % 20 FROM generate_series(0, 9999) series(id);

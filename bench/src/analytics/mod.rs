@@ -1,187 +1,151 @@
-//! Five analytical queries over one large table, one at a time on one connection.
+//! Analytical queries, one at a time on one connection to each system.
 //!
-//! The tables stay in the schema `bench_analytics`, and a later run with the same number of rows
-//! reuses them. Every result is compared with the one that `expected.rs` computes.
+//! A [`Workload`] has the data, the queries and their expected answers: five simple queries
+//! ([`orders`]), TPC-H ([`tpch`]) or the cookbook's questions ([`cookbook`]). [`run`] loads it into a
+//! target and its peers, and times each query on them in turn. Every result is checked. The tables
+//! stay in a schema of their own, and a later run of the same size reuses them.
 
+mod answers;
+mod cookbook;
 mod expected;
+mod generated;
+mod orders;
+mod report;
+mod session;
+mod tpch;
+mod workload;
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
-use serde::Serialize;
-use tokio_postgres::{Client, SimpleQueryMessage};
+use anyhow::{Context, anyhow};
 
+pub use self::cookbook::QUESTIONS;
+use self::report::geometric_mean;
+pub use self::report::{Load, Report, Timing};
+use self::session::Session;
+pub use self::tpch::SCALES;
+use self::workload::Query;
+pub use self::workload::{Shape, Workload};
 use crate::{Progress, Target};
 
 /// The join must stay within a node's default `read_rows_max`.
 pub const ROWS_MAX: u32 = 50_000_000;
-/// Orders that one transaction stores.
-const BATCH_ROWS: u32 = 20_000;
-const RUNS_MIN: usize = 3;
 
-const TABLES: &str = include_str!("../../sql/analytics/tables.sql");
-const ORDERS: &str = include_str!("../../sql/analytics/orders.sql");
-const QUERIES: &str = include_str!("../../sql/analytics/queries.sql");
-
-/// The result of a run, as `--json` prints it.
-#[derive(Clone, Debug, Serialize)]
-pub struct Report {
-    pub bench: &'static str,
-    pub target: String,
-    pub target_version: String,
-    pub rows: u32,
-    /// 0 if the tables of an earlier run were reused.
-    pub load_s: f64,
-    pub queries: Vec<Timing>,
-    /// Of the queries' medians.
-    pub geometric_mean_ms: f64,
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The time for all queries together, unless `runs_min` takes longer.
+    pub duration: Duration,
+    /// Runs of each query after its first. 0 counts as 1.
+    pub runs_min: usize,
+    /// Loads the tables even if an earlier run has left them.
+    pub reload: bool,
 }
 
-/// The latencies of one query, from sending its text to receiving its last row.
-#[derive(Clone, Debug, Serialize)]
-pub struct Timing {
-    pub name: &'static str,
-    pub runs: usize,
-    pub median_ms: f64,
-    pub min_ms: f64,
-    pub max_ms: f64,
+/// One of the systems of a run.
+struct System<'a> {
+    target: &'a Target,
+    session: Session,
+    load: Load,
+    timings: Vec<Timing>,
 }
 
-/// Loads `rows` orders unless they are there. Runs each query for a fifth of `duration`, and at
-/// least three times. A wrong result is an error.
+/// Measures `workload` on `target` and on its `peers`. A wrong result is an error.
 pub async fn run(
     target: &Target,
-    rows: u32,
-    duration: Duration,
+    peers: &[Target],
+    workload: &Workload,
+    options: Options,
     progress: Progress<'_>,
 ) -> anyhow::Result<Report> {
-    ensure!(target.peer.is_none(), "analytics needs a database");
-    ensure!(
-        (1..=ROWS_MAX).contains(&rows),
-        "the number of rows must be from 1 to {ROWS_MAX}"
-    );
-    let client = target.connect().await?.client;
-    let mut load_s = 0.0;
-    if !is_loaded(&client, rows).await? {
-        let start = Instant::now();
-        let loaded = load(&client, rows, progress).await;
-        loaded.context("cannot load the tables")?;
-        load_s = start.elapsed().as_secs_f64();
+    // Connect to all first, so that a missing peer is reported before a long load.
+    let mut systems = Vec::new();
+    for target in [target].into_iter().chain(peers) {
+        systems.push(System {
+            target,
+            session: Session::open(target).await?,
+            load: Load::default(),
+            timings: Vec::new(),
+        });
     }
-    let search_path = "SET search_path = bench_analytics";
-    client.batch_execute(search_path).await?;
-    progress("computing the expected results".into());
-    let expected = tokio::task::spawn_blocking(move || expected::results(rows)).await?;
-    let share = duration / expected.len() as u32;
-    let mut queries = Vec::new();
-    let sections = QUERIES.split("-- name: ");
-    for (name, sql) in sections.filter_map(|section| section.split_once('\n')) {
-        let timing = time(&client, (name, sql), &expected[name], share, progress).await;
-        queries.push(timing.with_context(|| format!("query {name}"))?);
+    for system in &mut systems {
+        let name = &system.target.name;
+        let show = |line| progress(format!("{name}: {line}"));
+        let load = workload.prepare(&mut system.session, options.reload, &show);
+        system.load = (load.await).with_context(|| format!("cannot load the tables on {name}"))?;
     }
-    let logarithms: f64 = queries.iter().map(|query| query.median_ms.ln()).sum();
+    for query in &workload.queries {
+        time(&mut systems, workload, query, options, progress).await?;
+    }
+    let mut reports = Vec::new();
+    for system in systems {
+        reports.push(system.finish(workload).await?);
+    }
     Ok(Report {
-        bench: "analytics",
-        target: target.name.clone(),
-        target_version: target.version().await?,
-        rows,
-        load_s,
-        geometric_mean_ms: (logarithms / queries.len() as f64).exp(),
-        queries,
+        peers: reports.split_off(1),
+        ..reports.remove(0)
     })
 }
 
-async fn is_loaded(client: &Client, rows: u32) -> anyhow::Result<bool> {
-    let exists = "SELECT to_regclass('bench_analytics.loaded') IS NOT NULL";
-    let loaded = "SELECT orders FROM bench_analytics.loaded";
-    Ok(texts(&client.simple_query(exists).await?) == ["t"]
-        && texts(&client.simple_query(loaded).await?) == [rows.to_string()])
-}
-
-async fn load(client: &Client, rows: u32, progress: Progress<'_>) -> anyhow::Result<()> {
-    client.batch_execute(TABLES).await?;
-    let insert = client.prepare(ORDERS).await?;
-    for first in (1..=rows).step_by(BATCH_ROWS as usize) {
-        progress(format!("loading row {first} of {rows}"));
-        let last = rows.min(first + BATCH_ROWS - 1);
-        let (first, last) = (i64::from(first), i64::from(last));
-        client.execute(&insert, &[&first, &last]).await?;
+/// Runs one query in rounds over all systems. Every other round reverses their order.
+async fn time(
+    systems: &mut [System<'_>],
+    workload: &Workload,
+    query: &Query,
+    options: Options,
+    progress: Progress<'_>,
+) -> anyhow::Result<()> {
+    let end = Instant::now() + options.duration / workload.queries.len() as u32;
+    let mut times_ms = vec![Vec::new(); systems.len()];
+    let mut order = Vec::from_iter(0..systems.len());
+    let mut round = 0;
+    while round <= options.runs_min.max(1) || Instant::now() < end {
+        round += 1;
+        for &at in &order {
+            let (system, name) = (&mut systems[at], &query.name);
+            let doing = format!("{}: query {name}", system.target.name);
+            progress(format!("{doing}, run {round}"));
+            times_ms[at].push(system.run(workload, query).await.context(doing)?);
+        }
+        order.reverse();
     }
-    progress("analysing the tables".into());
-    let vacuum = "VACUUM (ANALYZE) bench_analytics.orders, bench_analytics.customers";
-    client.batch_execute(vacuum).await?;
-    let mark = "INSERT INTO bench_analytics.loaded VALUES ($1)";
-    client.execute(mark, &[&i64::from(rows)]).await?;
+    for (system, times_ms) in systems.iter_mut().zip(times_ms) {
+        system.timings.push(Timing::new(&query.name, times_ms));
+    }
     Ok(())
 }
 
-async fn time(
-    client: &Client,
-    (name, sql): (&'static str, &str),
-    expected: &[String],
-    duration: Duration,
-    progress: Progress<'_>,
-) -> anyhow::Result<Timing> {
-    let (end, mut times_ms) = (Instant::now() + duration, Vec::new());
-    while times_ms.len() < RUNS_MIN || Instant::now() < end {
-        progress(format!("query {name}, run {}", times_ms.len() + 1));
-        let start = Instant::now();
-        let messages = client.simple_query(sql).await?;
-        times_ms.push(start.elapsed().as_secs_f64() * 1000.0);
-        check(&texts(&messages), expected)?;
+impl System<'_> {
+    /// Checks the query's result, and returns its milliseconds.
+    async fn run(&mut self, workload: &Workload, query: &Query) -> anyhow::Result<f64> {
+        let sql = if self.session.is_duckdb() {
+            &query.duckdb_sql
+        } else {
+            &query.sql
+        };
+        let answer = self.session.run(sql).await?;
+        answers::check(&query.normalized(answer.rows), &query.expected).map_err(|error| {
+            let schema = workload.shape.schema();
+            anyhow!("{error}. If the tables were changed, drop the schema {schema}")
+        })?;
+        Ok(answer.ms)
     }
-    times_ms.sort_by(f64::total_cmp);
-    let runs = times_ms.len();
-    Ok(Timing {
-        name,
-        runs,
-        median_ms: f64::midpoint(times_ms[(runs - 1) / 2], times_ms[runs / 2]),
-        min_ms: times_ms[0],
-        max_ms: times_ms[runs - 1],
-    })
-}
 
-fn check(found: &[String], expected: &[String]) -> anyhow::Result<()> {
-    let mut indexes = 0..found.len().max(expected.len());
-    let Some(at) = indexes.find(|at| found.get(*at) != expected.get(*at)) else {
-        return Ok(());
-    };
-    let [found, expected] =
-        [found, expected].map(|rows| rows.get(at).map_or("no row", String::as_str));
-    bail!(
-        "wrong result in row {}: got {found}, expected {expected}. If the tables were changed, \
-         drop the schema bench_analytics",
-        at + 1
-    )
-}
-
-/// The values of each row, joined by `|`.
-fn texts(messages: &[SimpleQueryMessage]) -> Vec<String> {
-    let rows = messages.iter().filter_map(|message| match message {
-        SimpleQueryMessage::Row(row) => Some(row),
-        _ => None,
-    });
-    let values = rows.map(|row| (0..row.len()).map(|at| row.get(at).unwrap_or("NULL")));
-    values.map(|row| Vec::from_iter(row).join("|")).collect()
-}
-
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (target, version) = (&self.target, &self.target_version);
-        writeln!(f, "analytics on {target} ({version})")?;
-        match self.load_s > 0.0 {
-            true => writeln!(f, "{} rows, loaded in {:.1} s", self.rows, self.load_s)?,
-            false => writeln!(f, "{} rows, reused from an earlier run", self.rows)?,
-        }
-        writeln!(f, "query       runs   median ms      min ms      max ms")?;
-        for query in &self.queries {
-            writeln!(
-                f,
-                "{:<10}{:>6}{:>12.1}{:>12.1}{:>12.1}",
-                query.name, query.runs, query.median_ms, query.min_ms, query.max_ms
-            )?;
-        }
-        write!(f, "geometric mean  {:>12.1}", self.geometric_mean_ms)
+    async fn finish(self, workload: &Workload) -> anyhow::Result<Report> {
+        let report = Report {
+            bench: "analytics",
+            shape: workload.shape.name(),
+            target: self.target.name.clone(),
+            target_version: self.session.version().into(),
+            rows: workload.rows,
+            scale: workload.scale,
+            credit: (workload.shape == Shape::Tpch).then_some(tpch::CREDIT),
+            load: self.load,
+            geometric_mean_ms: geometric_mean(&self.timings, |query| query.median_ms),
+            first_geometric_mean_ms: geometric_mean(&self.timings, |query| query.first_ms),
+            queries: self.timings,
+            peers: Vec::new(),
+        };
+        self.session.close().await?;
+        Ok(report)
     }
 }

@@ -7,6 +7,7 @@
 //! gRPC and TCP responders run on a thread of their own in this process.
 
 pub(crate) mod bindfs;
+pub mod duckdb;
 pub(crate) mod etcd;
 pub(crate) mod ext4;
 pub(crate) mod jetstream;

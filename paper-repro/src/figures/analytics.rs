@@ -1,152 +1,376 @@
-//! Five everyday queries over a large table, against PostgreSQL and against a larger table.
+//! TPC-H and the cookbook's questions, against PostgreSQL and DuckDB.
+//!
+//! A run executes all queries of one workload on one system, and gives a row for each query and
+//! one for their geometric mean. The systems share the workload's files and expected answers.
 
+use std::cell::OnceCell;
+use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
-use anyhow::Context;
+use bench::analytics::{Options, QUESTIONS, Report, Workload};
 
-use super::data::{Data, bars};
-use super::view::{Topic, times};
-use super::{BEYOND, Comparison, Figure, Part, Plan, View, number, runs};
-use crate::action::{Action, block_on};
+use super::data::{Data, bars, lowest};
+use super::view::{Paired, Topic, cell, times};
+use super::{BEYOND, Comparison, Figure, Part, Plan, Table, View, number, ranged, runs};
+use crate::action::{Outcome, block_on};
 use crate::plan::Point;
 use crate::plot::Panel;
+use crate::record::{Metric, Spread};
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
-use crate::systems::System;
+use crate::systems::{System, Systems};
 
-const DBOS: &str = "DBOS";
-const POSTGRES: &str = "PostgreSQL";
-const SMALL: &str = "DBOS, base table";
-const LARGE: &str = "DBOS, ten times the rows";
-/// A query's index is the x of its row. The geometric mean follows them.
-const QUERIES: [&str; 5] = ["count", "group-by", "join", "top-10", "window"];
-const MEAN: f64 = QUERIES.len() as f64;
+pub const DBOS: &str = "DBOS";
+pub const POSTGRES: &str = "PostgreSQL";
+pub const DUCKDB: &str = "DuckDB";
+const PEERS: [&str; 2] = [POSTGRES, DUCKDB];
+const TPCH_QUERIES: usize = 22;
+/// Categories of one panel, at most.
+const PANEL_SIZE: usize = 12;
+/// The rows of a run of [`LOAD`].
+const STEPS: [&str; 4] = ["COPY", "CREATE\nINDEX", "first\npass", "next\npass"];
+const CREDIT: &str = "The workload is derived from TPC-H, a benchmark of the Transaction \
+    Processing Performance Council. Its data and queries come from DuckDB's extension tpch, and its \
+    times are not comparable with published TPC-H results.";
+const SETUP: &str = "One durable node and PostgreSQL have the same primary keys and indexes, and \
+    PostgreSQL is analyzed. Every answer is compared with DuckDB's.";
 
 pub const FIGURE: Figure = Figure {
     name: "analytics",
     title: "Analytics",
-    differ: "One client runs one query at a time, and both servers may use every core.",
-    unit: "million rows/s",
+    differ: "One client runs one query at a time, and each system may use every core. DuckDB runs \
+             inside its client, and has no indexes.",
+    unit: "ms",
     plan,
-    view,
+    view: |data| view(data, &[Suite::Tpch(0.1), Suite::Cookbook]),
     ..BEYOND
 };
 
-pub const GROWTH: Figure = Figure {
-    name: "analytics-growth",
-    part: Part::Speed,
-    title: "Analytics on ten times the rows",
-    differ: "Loading the larger table takes minutes, so this is one pair of runs, not five.",
-    plan: plan_growth,
-    view: view_growth,
+pub const SCALE_1: Figure = Figure {
+    name: "analytics-scale-1",
+    part: Part::Further,
+    title: "TPC-H at scale 1",
+    plan: plan_scale_1,
+    view: |data| view(data, &[Suite::Tpch(1.0)]),
     ..FIGURE
 };
 
-fn rows(scale: Scale) -> u32 {
-    match scale {
-        Scale::Smoke => 2000,
-        Scale::Default | Scale::Full => 1_000_000,
+pub const LOAD: Figure = Figure {
+    name: "analytics-load",
+    part: Part::Further,
+    title: "Loading TPC-H, and its first queries",
+    differ: "The first pass finds the tables in Linux's page cache, but not in the column cache.",
+    unit: "s",
+    plan: plan_load,
+    view: view_load,
+    ..FIGURE
+};
+
+#[derive(Clone, Copy)]
+enum Suite {
+    /// At this scale factor.
+    Tpch(f64),
+    Cookbook,
+}
+
+impl Suite {
+    /// The x of its first query.
+    fn x(self) -> f64 {
+        match self {
+            Self::Tpch(_) => 0.0,
+            Self::Cookbook => 2.0 * PANEL_SIZE as f64,
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Tpch(_) => "TPC-H",
+            Self::Cookbook => "Cookbook",
+        }
+    }
+
+    fn title(self) -> String {
+        match self {
+            Self::Tpch(scale) => format!("TPC-H at scale {scale}"),
+            Self::Cookbook => "The cookbook's questions over a million jobs and files".into(),
+        }
+    }
+
+    fn queries(self) -> Vec<String> {
+        match self {
+            Self::Tpch(_) => (1..=TPCH_QUERIES).map(|at| format!("Q{at}")).collect(),
+            Self::Cookbook => QUESTIONS.map(|(_, name, _)| name.into()).into(),
+        }
+    }
+
+    /// The x of its geometric mean.
+    fn mean(self) -> f64 {
+        self.x() + self.queries().len() as f64
     }
 }
 
-/// Runs all queries. The first run loads the tables.
-fn queries(system: System, rows: u32, duration: Duration) -> Action {
-    Box::new(move |systems| {
-        let target = systems.target(&system)?;
-        let report = block_on(bench::analytics::run(target, rows, duration, &|_| ()))??;
-        let mut times_ms = Vec::new();
-        for name in QUERIES {
-            let query = report.queries.iter().find(|query| query.name == name);
-            times_ms.push(query.with_context(|| format!("no query {name}"))?.median_ms);
+fn jobs(scale: Scale) -> u32 {
+    scale.one_of(2000, 1_000_000)
+}
+
+/// A suite's workload, which the first run that needs it generates.
+struct Shared {
+    suite: Suite,
+    scale: Scale,
+    workload: OnceCell<Workload>,
+}
+
+impl Shared {
+    fn new(suite: Suite, scale: Scale) -> Rc<Self> {
+        Rc::new(Self {
+            suite,
+            scale,
+            workload: OnceCell::new(),
+        })
+    }
+
+    fn workload(&self, python: PathBuf) -> anyhow::Result<&Workload> {
+        if let Some(workload) = self.workload.get() {
+            return Ok(workload);
         }
-        times_ms.push(report.geometric_mean_ms);
-        let rates = times_ms.iter().map(|ms| f64::from(rows) / ms / 1e3);
-        let values = (0..).map(f64::from).zip(rates);
-        Ok(runs::outcome(rows.into(), values, &report.target_version))
-    })
+        let workload = match self.suite {
+            Suite::Tpch(factor) => {
+                let factor = self.scale.one_of(0.01, factor);
+                block_on(Workload::tpch(factor, &python, &|_| ()))??
+            }
+            Suite::Cookbook => block_on(Workload::cookbook(jobs(self.scale), &python, &|_| ()))??,
+        };
+        Ok(self.workload.get_or_init(|| workload))
+    }
+
+    /// Runs each query twice, and fast ones more often. The system's first run loads the tables.
+    fn run(&self, systems: &mut Systems, system: &System, reload: bool) -> anyhow::Result<Report> {
+        let workload = self.workload(systems.programs().duckdb())?;
+        let options = Options {
+            duration: runs::duration(self.scale, 1000),
+            runs_min: 1,
+            reload,
+        };
+        let target = systems.target(system)?;
+        block_on(bench::analytics::run(
+            target,
+            &[],
+            workload,
+            options,
+            &|_| (),
+        ))?
+    }
+
+    fn queries(&self, systems: &mut Systems, system: &System) -> anyhow::Result<Outcome> {
+        let report = self.run(systems, system, false)?;
+        if report.load.load_s > 0.0 {
+            // The next system must not share the processors with this one's compactions.
+            runs::settle(self.scale, systems, runs::SETTLE_LOADED)?;
+        }
+        let medians = report.queries.iter().map(|query| query.median_ms);
+        let xs = (0..).map(|at| self.suite.x() + f64::from(at));
+        let values = xs.zip(medians.chain([report.geometric_mean_ms]));
+        Ok(runs::outcome(
+            report.rows.into(),
+            values,
+            &report.target_version,
+        ))
+    }
+
+    fn load(&self, systems: &mut Systems, system: &System) -> anyhow::Result<Outcome> {
+        let report = self.run(systems, system, true);
+        // Each load gets a new system, and leaves no background work to the next.
+        systems.stop(system);
+        let report = report?;
+        let queries = || report.queries.iter();
+        let seconds = [
+            report.load.copy_s,
+            report.load.index_s,
+            Some(queries().map(|query| query.first_ms / 1e3).sum()),
+            Some(queries().map(|query| query.median_ms / 1e3).sum()),
+        ];
+        let values = (0..).map(f64::from).zip(seconds);
+        let values = values.filter_map(|(x, seconds)| Some((x, seconds?)));
+        Ok(runs::outcome(
+            report.rows.into(),
+            values,
+            &report.target_version,
+        ))
+    }
+}
+
+/// A point for each system. `seconds` has the planned time of a run on each.
+fn points(suite: Suite, scale: Scale, seconds: [u64; 3]) -> Vec<Point> {
+    let shared = Shared::new(suite, scale);
+    let systems = [
+        (DBOS, System::one(Fsync)),
+        (POSTGRES, System::Postgres),
+        (DUCKDB, System::Duckdb),
+    ];
+    let point = |((series, system), seconds)| {
+        let shared = shared.clone();
+        let action = move |systems: &mut Systems| shared.queries(systems, &system);
+        let point = Point::new(series, suite.x(), Box::new(action)).labelled(suite.label());
+        runs::planned(point, Duration::from_secs(seconds), 0)
+    };
+    systems.into_iter().zip(seconds).map(point).collect()
 }
 
 fn plan(scale: Scale) -> Plan {
-    let point = |(series, system)| {
-        let action = queries(system, rows(scale), runs::duration(scale, 1000));
-        runs::planned(Point::new(series, 0.0, action), Duration::from_secs(4), 0)
-    };
     let ours = format!(
-        "The queries of `dbos bench analytics` over {} rows, on one node and on PostgreSQL. A \
-         run takes the median of at least three executions of each, and checks every answer.",
-        number(rows(scale).into())
+        "The 22 queries of TPC-H at scale {}, and {} questions of the cookbook over {} jobs and as \
+         many files. {SETUP} A run executes each query once to warm the caches, and takes the \
+         median of the later executions. {CREDIT}",
+        scale.one_of(0.01, 0.1),
+        QUESTIONS.len(),
+        number(jobs(scale).into())
     );
-    let points = [(DBOS, System::one(Fsync)), (POSTGRES, System::Postgres)].map(point);
-    Plan::new(ours, points.into(), 20)
+    let mut all = points(Suite::Tpch(0.1), scale, [2, 5, 2]);
+    all.extend(points(Suite::Cookbook, scale, [8, 7, 2]));
+    Plan::new(ours, all, 150)
 }
 
-fn panel(data: &Data<'_>) -> Panel {
-    let names = [&QUERIES[..], &["geometric\nmean"]].concat();
-    bars(&names, "million rows/s", data.values())
+fn plan_scale_1(scale: Scale) -> Plan {
+    let ours = format!(
+        "The 22 queries of TPC-H at scale {}, as in the figure `analytics`. {SETUP} {CREDIT}",
+        scale.one_of(0.01, 1.0)
+    );
+    Plan::new(ours, points(Suite::Tpch(1.0), scale, [12, 50, 5]), 360)
 }
 
-fn view(data: &Data<'_>) -> View {
-    let ratios = (0..).map(f64::from).zip(QUERIES).map(|(x, name)| {
-        let ratio = times(data.ratio((DBOS, x), (POSTGRES, x)))?;
-        Some(format!("{name} {ratio}"))
-    });
-    let ratios: Option<Vec<String>> = ratios.collect();
-    let mean = times(data.ratio((DBOS, MEAN), (POSTGRES, MEAN)));
+fn plan_load(scale: Scale) -> Plan {
+    let shared = Shared::new(Suite::Tpch(0.1), scale);
+    let point = |(series, system, seconds)| {
+        let shared = shared.clone();
+        let action = move |systems: &mut Systems| shared.load(systems, &system);
+        Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(seconds))
+    };
+    let systems = [
+        (DBOS, System::one(Fsync), 25),
+        (POSTGRES, System::Postgres, 12),
+    ];
+    let ours = format!(
+        "Each run starts a new server. It loads the eight tables of TPC-H at scale {} from CSV \
+         files, with their primary keys, and creates seven indexes. It then executes each of the 22 \
+         queries at least twice. A pass is the sum of their times. {CREDIT}",
+        scale.one_of(0.01, 0.1)
+    );
+    Plan::new(ours, systems.map(point).into(), 5)
+}
+
+/// The peer's time divided by that of DBOS.
+fn speed(data: &Data<'_>, peer: &str, x: f64) -> Option<Spread> {
+    data.ratio((peer, x), (DBOS, x))
+}
+
+fn panels(data: &Data<'_>, suite: Suite) -> Vec<Panel> {
+    let mut names = Vec::from_iter(
+        suite
+            .queries()
+            .iter()
+            .map(|name| name.replacen('-', "\n", 1)),
+    );
+    names.push("geom.\nmean".into());
+    let mut series = data.all(Metric::Value, |_| 1.0);
+    for series in &mut series {
+        series
+            .points
+            .retain(|(x, _)| (suite.x()..=suite.mean()).contains(x));
+        series.points.iter_mut().for_each(|(x, _)| *x -= suite.x());
+    }
+    let panel = Panel {
+        title: suite.label(),
+        log_y: true,
+        ..bars(
+            &Vec::from_iter(names.iter().map(String::as_str)),
+            "ms",
+            series,
+        )
+    };
+    panel.split(PANEL_SIZE)
+}
+
+fn table(data: &Data<'_>, suites: &[Suite]) -> Table {
+    let mut rows = Vec::new();
+    for suite in suites {
+        let mean = format!("{}, geometric mean", suite.label());
+        for (at, name) in suite.queries().into_iter().chain([mean]).enumerate() {
+            let x = suite.x() + at as f64;
+            let mut row = vec![name];
+            row.extend([DBOS, POSTGRES, DUCKDB].map(|series| cell(data.value((series, x)))));
+            row.extend(
+                PEERS.map(|peer| {
+                    speed(data, peer, x).map_or("–".into(), |ratio| ranged(ratio, "×"))
+                }),
+            );
+            rows.push(row);
+        }
+    }
+    let head = vec![
+        "Query",
+        "DBOS, ms",
+        "PostgreSQL, ms",
+        "DuckDB, ms",
+        "Speed against PostgreSQL",
+        "Speed against DuckDB",
+    ];
+    Table { head, rows }
+}
+
+fn sentence(data: &Data<'_>, suite: Suite) -> Option<String> {
+    let queries = (0..suite.queries().len()).map(|at| suite.x() + at as f64);
+    Some(format!(
+        "{}: {} PostgreSQL's speed and {} DuckDB's. The worst query runs at {} PostgreSQL's.",
+        suite.title(),
+        times(speed(data, POSTGRES, suite.mean()))?,
+        times(speed(data, DUCKDB, suite.mean()))?,
+        times(lowest(queries.map(|x| speed(data, POSTGRES, x))))?,
+    ))
+}
+
+fn comparison(data: &Data<'_>, suite: Suite, peer: &str) -> Comparison {
+    let x = suite.mean();
+    let paired = data.paired((DBOS, x), (peer, x)).zip(speed(data, peer, x));
+    Comparison {
+        topic: Topic::Analytics,
+        load: format!("{}, geometric mean", suite.title()),
+        against: peer.into(),
+        unit: "ms a query",
+        paired: paired.map(|(paired, ratio)| Paired { ratio, ..paired }),
+    }
+}
+
+/// The first suite gives the headline.
+fn view(data: &Data<'_>, suites: &[Suite]) -> View {
+    let sentences: Option<Vec<String>> =
+        suites.iter().map(|suite| sentence(data, *suite)).collect();
+    let [postgres, duckdb] = PEERS.map(|peer| times(speed(data, peer, suites[0].mean())));
+    let comparisons = |suite: &Suite| PEERS.map(|peer| comparison(data, *suite, peer));
     View {
-        headline: mean.as_ref().map(|mean| {
-            format!("Analytical queries over a million rows run at {mean} PostgreSQL's speed.")
+        summary: sentences.map(|sentences| sentences.join(" ")),
+        headline: postgres.zip(duckdb).map(|(postgres, duckdb)| {
+            format!("TPC-H's queries run at {postgres} PostgreSQL's speed and {duckdb} DuckDB's.")
         }),
-        summary: mean.zip(ratios).map(|(mean, ratios)| {
-            format!(
-                "Queries run at {mean} PostgreSQL's speed: {}.",
-                ratios.join(", ")
-            )
-        }),
-        panels: vec![panel(data)],
-        comparisons: vec![Comparison {
-            topic: Topic::Analytics,
-            load: "Five queries over a million rows, geometric mean".into(),
-            against: POSTGRES.into(),
-            unit: FIGURE.unit,
-            paired: data.paired((DBOS, MEAN), (POSTGRES, MEAN)),
-        }],
+        panels: suites
+            .iter()
+            .flat_map(|suite| panels(data, *suite))
+            .collect(),
+        table: Some(table(data, suites)),
+        comparisons: suites.iter().flat_map(comparisons).collect(),
         ..View::default()
     }
 }
 
-fn plan_growth(scale: Scale) -> Plan {
-    let point = |(series, rows, seconds)| {
-        let action = queries(System::one(Fsync), rows, runs::duration(scale, 1000));
-        runs::planned(
-            Point::new(series, 0.0, action).once(),
-            Duration::from_secs(seconds),
-            0,
-        )
+fn view_load(data: &Data<'_>) -> View {
+    let step = |(x, name): (f64, &str)| {
+        let ratio = ranged(speed(data, POSTGRES, x)?, "×");
+        Some(format!("{} {ratio}", name.replace('\n', " ")))
     };
-    let (small, large) = (rows(scale), rows(scale) * 10);
-    let ours = format!(
-        "The same queries on one node, over {} rows and then over {}. Equal rates per row mean \
-         linear growth.",
-        number(small.into()),
-        number(large.into())
-    );
-    let points = [(SMALL, small, 14), (LARGE, large, 130)].map(point);
-    Plan::new(ours, points.into(), 3)
-}
-
-fn view_growth(data: &Data<'_>) -> View {
-    let paired = data.paired((LARGE, MEAN), (SMALL, MEAN));
+    let steps: Option<Vec<String>> = (0..).map(f64::from).zip(STEPS).map(step).collect();
     View {
-        summary: times(paired.map(|paired| paired.ratio))
-            .map(|ratio| format!("Ten times the rows are scanned at {ratio} the rate per row.")),
-        panels: vec![panel(data)],
-        comparisons: vec![Comparison {
-            topic: Topic::Analytics,
-            load: "The same over ten million rows (one pair)".into(),
-            against: "DBOS on a million rows, per row".into(),
-            unit: FIGURE.unit,
-            paired,
-        }],
+        summary: steps.map(|steps| format!("Speed against PostgreSQL: {}.", steps.join(", "))),
+        panels: vec![bars(&STEPS, "s", data.values())],
         ..View::default()
     }
 }

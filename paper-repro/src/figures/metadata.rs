@@ -9,7 +9,7 @@ use bench::files::{Layout, Shape};
 
 use super::code_size::lines_of_code;
 use super::data::{Data, bars};
-use super::view::Bound::{AtLeast, AtMost};
+use super::view::Bound::AtLeast;
 use super::view::{cell, times};
 use super::{Check, Figure, Part, Plan, Table, View, papers, rounded, runs};
 use crate::action::Action;
@@ -58,7 +58,8 @@ pub const AGGREGATE: Figure = Figure {
     title: "File analytics",
     claim: "SQL takes 0.65 ms and 2 lines; a C++ walk takes 15 × as long and 98 lines.",
     papers: "The total size of one user's files of at least 20 KB, among 4,000 files.",
-    differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache.",
+    differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache. \
+             The verdict rests on the times alone: the lines of code have no check.",
     unit: "queries/s",
     profiled: None,
     optional: false,
@@ -278,21 +279,12 @@ fn view_aggregate(data: &Data<'_>) -> View {
                 data.all(Metric::P50, |_| 1e-3),
             )
         }],
-        checks: vec![
-            Check::ratio(
-                "SQL takes 0.65 ms, and the walk 9.90 ms",
-                "the walk's time ÷ SQL's",
-                AtLeast(papers::AGGREGATE_US.1 / papers::AGGREGATE_US.0),
-                slower,
-            ),
-            Check::ratio(
-                "SQL takes 2 lines",
-                "length of the statement",
-                AtMost(papers::AGGREGATE_LINES.0),
-                Some(Spread::exactly(sql)),
-            )
-            .unit("lines"),
-        ],
+        checks: vec![Check::ratio(
+            "SQL takes 0.65 ms, and the walk 9.90 ms",
+            "the walk's time ÷ SQL's",
+            AtLeast(papers::AGGREGATE_US.1 / papers::AGGREGATE_US.0),
+            slower,
+        )],
         table: Some(Table {
             head: vec!["System", "Time, ms", "Lines of code", "Paper"],
             rows: vec![

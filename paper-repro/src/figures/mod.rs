@@ -31,6 +31,7 @@ mod metadata;
 mod model;
 mod mount;
 mod mount_peers;
+mod orders;
 mod papers;
 mod parallel_files;
 mod pgbench;
@@ -137,7 +138,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 52] = [
+pub const ALL: [&Figure; 55] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -159,7 +160,10 @@ pub const ALL: [&Figure; 52] = [
     &cores::FIGURE,
     &disk_share::FIGURE,
     &model::FIGURE,
-    &analytics::GROWTH,
+    &analytics::SCALE_1,
+    &analytics::LOAD,
+    &orders::FIGURE,
+    &orders::GROWTH,
     &engine::FIGURE,
     &scheduler::OFFERED_LOAD,
     &scheduler::SCHEDULERS,

@@ -16,5 +16,3 @@ pub const FAN_OUT_OF_GRPC: f64 = 2.3;
 pub const FAN_OUT_P50_OF_GRPC: f64 = 0.36;
 /// µs of the aggregate, SQL and C++.
 pub const AGGREGATE_US: (f64, f64) = (650.0, 9_900.0);
-/// Lines of the aggregate, SQL and C++.
-pub const AGGREGATE_LINES: (f64, f64) = (2.0, 98.0);

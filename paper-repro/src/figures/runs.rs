@@ -28,7 +28,7 @@ pub const CONNECTIONS: u32 = 4;
 /// What every run takes beside its load: the wait for a quiet machine and two probes of the disk.
 const OVERHEAD: Duration = Duration::from_millis(300);
 /// The longest waits for background work: after a system's data is loaded, and before a run.
-const SETTLE_LOADED: Duration = Duration::from_secs(15);
+pub const SETTLE_LOADED: Duration = Duration::from_secs(15);
 const SETTLE_RUN: Duration = Duration::from_secs(3);
 
 /// The measured time of a run that takes `default_ms` at the default scale.
@@ -110,7 +110,7 @@ pub fn alone(point: Point) -> Point {
 }
 
 /// A smoke test measures nothing, so it does not wait.
-fn settle(scale: Scale, systems: &Systems, longest: Duration) -> anyhow::Result<()> {
+pub fn settle(scale: Scale, systems: &Systems, longest: Duration) -> anyhow::Result<()> {
     if scale != Scale::Smoke {
         quiet::settle(systems.folder(), longest)?;
     }

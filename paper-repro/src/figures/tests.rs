@@ -18,7 +18,10 @@ fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<R
             let mut run = record(&point.series, point.x, repeat, 0.0, 100);
             // One run of these figures gives a row for each query or cost.
             let rows = match figure.name {
-                "analytics" | "analytics-growth" | "model" | "failover" => 6,
+                "analytics" | "analytics-scale-1" if point.x == 0.0 => 23,
+                "analytics" => 9,
+                "analytics-load" => 4,
+                "analytics-orders" | "analytics-growth" | "model" | "failover" => 6,
                 "history-queries" => 55,
                 "mount-peers" => 12,
                 _ => 1,
@@ -315,6 +318,36 @@ fn creating_files_is_judged_by_touch_and_the_rate_per_core() {
     assert_eq!(checks(15_200.0, 1500.0), [true; 4]);
     assert_eq!(checks(15_000.0, 1500.0), [true, false, true, false]);
     assert_eq!(checks(15_200.0, 1600.0), [false, true, false, true]);
+}
+
+#[test]
+fn file_analytics_are_judged_by_speed_alone() {
+    let verdict = |walk_us| {
+        let us = |series: &str| {
+            if series == metadata::DBOS {
+                1000
+            } else {
+                walk_us
+            }
+        };
+        view(&metadata::AGGREGATE, |series, _| (1.0, us(series))).verdict()
+    };
+    assert_eq!(verdict(15_300), Verdict::Reproduced);
+    assert_eq!(verdict(15_100), Verdict::Not);
+}
+
+#[test]
+fn analytical_speed_is_the_peers_time_divided_by_ours() {
+    let view = view(&analytics::FIGURE, |series, x| match series {
+        analytics::POSTGRES if x == 3.0 => (5.0, 1),
+        analytics::POSTGRES => (40.0, 1),
+        analytics::DUCKDB => (8.0, 1),
+        _ => (10.0, 1),
+    });
+    let tpch = "4 × PostgreSQL's speed and 0.80 × DuckDB's. The worst query runs at 0.50 ×";
+    assert!(view.summary().contains(tpch), "{}", view.summary());
+    assert!(view.summary().ends_with("runs at 4 × PostgreSQL's."));
+    assert_eq!(view.comparisons[0].ratio(), "4 × [4–4]");
 }
 
 #[test]

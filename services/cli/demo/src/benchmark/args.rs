@@ -22,7 +22,7 @@ pub enum BenchKind {
     Queue,
     /// Computation; an operation is one procedure call that runs a loop and updates one row
     Compute,
-    /// Queries over a large table: a count, a grouping, a join, a top 10 and a window function
+    /// Analytical queries, one at a time; --shape chooses the tables and the queries
     Analytics,
 }
 
@@ -37,6 +37,8 @@ pub struct BenchArgs {
     /// Measure another system instead of a local cluster; --help lists them
     ///
     /// For every benchmark: a postgres:// URL, or local-postgres for a temporary PostgreSQL server.
+    ///
+    /// For analytics: duckdb.
     ///
     /// For ipc: grpc, grpc-stream, grpc-stream-unbatched (one write per message), tcp, redis, nats.
     ///
@@ -63,7 +65,7 @@ pub struct BenchArgs {
     /// For sched with --provenance: also record the scheduler's calls for `dbos replay`
     #[arg(long, requires = "provenance")]
     pub record_calls: bool,
-    /// For ipc, fs, workflow and queue, the access pattern; --help lists them
+    /// For ipc, fs, workflow, queue and analytics, the access pattern; --help lists them
     ///
     /// For ipc: ping-pong (default), batch, fan-out, fan-out-shared (a cluster's receivers share
     /// one connection), all-to-all, send-receive.
@@ -76,6 +78,9 @@ pub struct BenchArgs {
     ///
     /// For queue: batch (default); packed (on a packed queue); delayed (the stored messages are
     /// delayed); idle (one message to waiting consumers).
+    ///
+    /// For analytics: orders (default; five queries over one large table); tpch (22 queries derived
+    /// from TPC-H); cookbook (questions about jobs and files). The last two need DuckDB.
     #[arg(long)]
     pub shape: Option<String>,
     /// The message size in bytes [default: 64 for ipc, 256 for queue]. For fs shapes that read or
@@ -117,12 +122,26 @@ pub struct BenchArgs {
     /// them. A million take a few gigabytes.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=100_000_000))]
     pub stored: Option<u32>,
-    /// For analytics: the rows of the large table [default: 1000000]
+    /// For analytics, except tpch: the rows of each large table [default: 1000000]
     ///
-    /// The tables stay in the schema bench_analytics, and a later run with the same number reuses them.
+    /// The tables stay in the schema bench_analytics or bench_cookbook, and a later run with the
+    /// same number reuses them.
     #[arg(long, value_name = "N",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(bench::analytics::ROWS_MAX)))]
     pub rows: Option<u32>,
+    /// For the analytics shape tpch: the scale factor, from 0.01 to 10 [default: 0.1]
+    ///
+    /// Scale 1 is about a gigabyte of text. The tables stay in the schema bench_tpch.
+    #[arg(long, value_name = "FACTOR")]
+    pub scale: Option<f64>,
+    /// For analytics: also run each query on these systems in turn, and print the ratios
+    ///
+    /// A list of local-postgres, duckdb and postgres:// URLs, separated by commas.
+    #[arg(long, value_name = "SYSTEMS", value_delimiter = ',')]
+    pub against: Vec<String>,
+    /// For analytics: load the tables even if an earlier run has left them
+    #[arg(long)]
+    pub reload: bool,
     /// Connections per node of a database or of etcd [default: 4]
     ///
     /// The workflow benchmark opens one connection per concurrent operation instead, up to 256.

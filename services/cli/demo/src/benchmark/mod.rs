@@ -230,6 +230,7 @@ fn refuse_other_peer(args: &BenchArgs) -> Result<()> {
         "jetstream" | "jetstream-nosync" => (BenchKind::Queue, "queue"),
         "etcd" | "etcd-one" | "slurm" => (BenchKind::Sched, "sched"),
         "ext4" | "ext4-fsync" | "bindfs" | "bindfs-fsync" => (BenchKind::Fs, "fs"),
+        "duckdb" => (BenchKind::Analytics, "analytics"),
         _ => return Ok(()),
     };
     if args.kind != does {
@@ -259,6 +260,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
     let txn = args.kind == BenchKind::Txn;
     let workflow = args.kind == BenchKind::Workflow;
     let queue = args.kind == BenchKind::Queue;
+    let analytics = args.kind == BenchKind::Analytics;
     let idle = matches!(kind, Some(Kind::Queue(spec)) if spec.shape == queues::Shape::Idle);
     let peer = args.target.as_deref().filter(|name| !is_database(name));
     let database = peer.is_none();
@@ -266,9 +268,9 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         "policy" | "workers" | "keep-rows" => args.kind == BenchKind::Sched && database,
         "record-calls" => args.kind == BenchKind::Sched,
         "provenance" => (args.kind == BenchKind::Sched || ipc || fs) && database,
-        "shape" => ipc || fs || workflow || queue,
+        "shape" => ipc || fs || workflow || queue || analytics,
         "stored" => workflow || (queue && !idle),
-        "rows" => args.kind == BenchKind::Analytics,
+        "rows" | "scale" | "against" | "reload" => analytics,
         "size" => ipc || blocks || queue,
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
@@ -288,6 +290,9 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         ("record-calls", args.record_calls),
         ("shape", args.shape.is_some()),
         ("rows", args.rows.is_some()),
+        ("scale", args.scale.is_some()),
+        ("against", !args.against.is_empty()),
+        ("reload", args.reload),
         ("size", args.size.is_some()),
         ("cache", args.cache.is_some()),
         ("outstanding", args.outstanding.is_some()),
@@ -366,6 +371,14 @@ pub fn is_database(target: &str) -> bool {
 }
 
 pub fn target(args: &BenchArgs) -> Result<Target> {
+    match args.target.as_deref() {
+        Some(name) => named(name),
+        None => Ok(of_cluster(&ClusterSpec::existing(&args.name)?)),
+    }
+}
+
+/// A target that is no local cluster.
+fn named(name: &str) -> Result<Target> {
     let failed = |e: anyhow::Error| {
         match e.downcast_ref::<NotInstalled>() {
         Some(missing) => Failure::new(missing)
@@ -373,20 +386,19 @@ pub fn target(args: &BenchArgs) -> Result<Target> {
         None => Failure::new(format!("{e:#}")),
     }
     };
-    match args.target.as_deref() {
-        Some("local-postgres") => {
+    match name {
+        "local-postgres" => {
             warn_of_another_file_system();
             Target::local_postgres().map_err(failed)
         }
-        Some(url) if is_database(url) => Ok(Target::url(url)),
-        Some(other) => Target::peer(other).map_err(failed)?.ok_or_else(|| {
+        url if is_database(url) => Ok(Target::url(url)),
+        other => Target::peer(other).map_err(failed)?.ok_or_else(|| {
             let other = dbos_client::without_password(other);
             Failure::usage(format!(
                 "--target {other:?}: use postgres://..., local-postgres, {}",
                 bench::PEERS.join(", ")
             ))
         }),
-        None => Ok(of_cluster(&ClusterSpec::existing(&args.name)?)),
     }
 }
 

@@ -21,6 +21,7 @@ pub struct TraceArgs {
     ///
     /// --policy is then fifo (default), shortest-first, last-two, learned or any other job policy.
     #[arg(long, value_name = "FILE.swf", conflicts_with_all = [
+        "scale", "against", "reload",
         "workers", "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
         "multi_partition", "accounts", "hot", "stored", "connections", "in_flight", "rate",
         "duration", "provenance"])]
