@@ -6,6 +6,8 @@
 //! | `syntax` | the parsers | `types` |
 //! | `functions` | built-in functions and operators | `types` |
 //! | `engine` | the catalogue, binder, planner, executor and PL/pgSQL | the three above |
+//! | `columns` | vectors, their kernels, and the reader of the column cache | `types` |
+//! | `batch` | batch plans, statistics and pushdown | `engine`, `columns` |
 //! | `ddl` | schema changes and backups | `engine` |
 //! | `system` | system relations, provenance and replay | `engine` |
 //!
@@ -13,6 +15,7 @@
 
 pub mod testing;
 
+pub use kernel_sql_batch::pushdown;
 pub use kernel_sql_ddl::{backup, schema};
 pub use kernel_sql_engine::{
     audit, catalog, cluster, exec, fingerprint, functions, literals, plan, prepare, subject,
@@ -22,12 +25,12 @@ pub use kernel_sql_syntax as syntax;
 pub use kernel_sql_system::provenance;
 pub use kernel_sql_types::*;
 
-/// Gives the engine DDL and the system relations. A process calls this before it prepares a
-/// statement. Further calls have no effect.
+/// Gives the engine DDL, the system relations and batch plans. A process calls this before it
+/// prepares a statement. Further calls have no effect.
 pub fn install() {
     let (ddl, system) = (
         &kernel_sql_ddl::DdlExecutor,
         &kernel_sql_system::SystemCatalog,
     );
-    kernel_sql_engine::extensions::install(ddl, system);
+    kernel_sql_engine::extensions::install(ddl, system, &kernel_sql_batch::BatchExecutor);
 }

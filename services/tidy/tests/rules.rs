@@ -445,14 +445,16 @@ fn the_api_crate_does_not_depend_on_the_node() {
 #[test]
 fn the_sql_crates_keep_their_layers() {
     let graph = dependency_graph(&metadata());
-    let below_engine = ["columns", "functions", "syntax", "types"];
-    let with_engine = ["columns", "engine", "functions", "syntax", "types"];
+    let below_engine = ["functions", "syntax", "types"];
+    let with_engine = ["engine", "functions", "syntax", "types"];
+    let with_columns = ["columns", "engine", "functions", "syntax", "types"];
     for (layer, allowed) in [
         ("kernel-sql-types", &[][..]),
         ("kernel-sql-syntax", &["types"]),
         ("kernel-sql-functions", &["types"]),
         ("kernel-sql-columns", &["types"]),
         ("kernel-sql-engine", &below_engine),
+        ("kernel-sql-batch", &with_columns),
         ("kernel-sql-ddl", &with_engine),
         ("kernel-sql-system", &with_engine),
         ("kernel-pg-server", &["syntax", "types"]),

@@ -1,7 +1,7 @@
-//! What the crates above the engine add to it: DDL and the system relations.
+//! What the crates above the engine add to it: DDL, the system relations and batch plans.
 //!
-//! A process installs both once, before it prepares a statement: see `kernel_sql::install`. A call
-//! on plain tables reaches neither.
+//! A process installs them once, before it prepares a statement: see `kernel_sql::install`. A call
+//! on plain tables reaches none of them.
 
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
@@ -10,6 +10,7 @@ use sqlparser::ast::CreateFunction;
 
 use crate::catalog::{Catalog, NameScope, Table};
 use crate::exec::ExecCtx;
+use crate::exec::batches::BatchExtension;
 use crate::functions::overload::Overload;
 use crate::functions::set::{Resolver, Rows};
 use crate::functions::{self, Lookup};
@@ -76,15 +77,23 @@ pub trait SystemExtension: Sync {
     fn type_name(&self, catalog: &Catalog, data_type: DataType) -> String;
 }
 
-type Extensions = (&'static dyn DdlExtension, &'static dyn SystemExtension);
+type Extensions = (
+    &'static dyn DdlExtension,
+    &'static dyn SystemExtension,
+    &'static dyn BatchExtension,
+);
 
 static INSTALLED: OnceLock<Extensions> = OnceLock::new();
 
 /// Only the first call has an effect.
-pub fn install(ddl: &'static dyn DdlExtension, system: &'static dyn SystemExtension) {
+pub fn install(
+    ddl: &'static dyn DdlExtension,
+    system: &'static dyn SystemExtension,
+    batches: &'static dyn BatchExtension,
+) {
     INSTALLED.get_or_init(|| {
         functions::register_with(system.functions());
-        (ddl, system)
+        (ddl, system, batches)
     });
 }
 
@@ -99,4 +108,8 @@ pub(crate) fn ddl() -> Result<&'static dyn DdlExtension> {
 
 pub(crate) fn system() -> Result<&'static dyn SystemExtension> {
     Ok(installed()?.1)
+}
+
+pub(crate) fn batches() -> Result<&'static dyn BatchExtension> {
+    Ok(installed()?.2)
 }

@@ -41,14 +41,15 @@
 //! * SET, BEGIN, COPY and cursors end at step 1: the connection runs them itself.
 //!
 //! The engine reads no clock and no random source, because a transaction may run twice. A plan
-//! does not depend on statistics. A query that reads many rows gets a second plan while it runs (`exec/batch/`).
+//! does not depend on statistics. A query that reads many rows gets a second plan while it runs
+//! (`kernel-sql-batch`).
 
 pub mod audit;
 pub mod bind;
 pub mod catalog;
 pub mod cluster;
 pub mod exec;
-mod explain;
+pub mod explain;
 pub mod extensions;
 pub mod fingerprint;
 pub mod functions;

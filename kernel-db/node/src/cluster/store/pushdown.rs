@@ -23,7 +23,7 @@ use kernel_base::pushdown::{Pace, Pushdown, Quota, Replica, Request, RowBatch, S
 use kernel_base::transaction::Slot;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
-use kernel_sql::exec::pushdown::{Input, Limits, run_slice};
+use kernel_sql::pushdown::{Input, Limits, run_slice};
 use kernel_storage::{Reading, StateSnapshot, StateStore};
 
 const SLICE_TIME: Duration = Duration::from_millis(100);

@@ -2,9 +2,10 @@
 
 use std::time::Instant;
 
-use super::{Done, EXPLAIN, ExecCtx, Frame, batch, query, run_statement};
+use super::{Done, EXPLAIN, ExecCtx, Frame, query, run_statement};
 use crate::Value;
 use crate::explain::{Actuals, Explain, Measured, Operator};
+use crate::extensions::batches;
 use crate::plan::Plan;
 use kernel_base::error::Result;
 
@@ -28,7 +29,7 @@ pub(super) fn run(explain: &Explain, ctx: &mut ExecCtx<'_>, params: &[Value]) ->
     }
     let mut expected = Actuals::default();
     if let (Plan::Query(query), None) = (&explain.plan, &measured) {
-        batch::expected_plans(query, &Frame::new(params), ctx, &mut expected);
+        batches()?.expected_plans(query, &Frame::new(params), ctx, &mut expected);
     }
     let rows = explain.rows(measured.as_ref(), &expected, &|table| {
         ctx.store.may_push_down(table)

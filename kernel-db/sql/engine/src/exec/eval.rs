@@ -44,7 +44,7 @@ macro_rules! value {
 
 pub(super) use value;
 
-pub(crate) fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+pub fn eval(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     match expr {
         Expr::Const(value) => Ok(value.clone()),
         Expr::Column(_) | Expr::Param(_) => {
@@ -258,7 +258,7 @@ pub(super) fn no_value(expr: &Expr) -> Error {
     }
 }
 
-pub(super) fn more_than_one_row() -> Error {
+pub fn more_than_one_row() -> Error {
     let message = "more than one row returned by a subquery used as an expression";
     Error::new(sqlstate::CARDINALITY_VIOLATION, message)
 }

@@ -11,11 +11,12 @@ use super::kept::Kept;
 use super::query::{Sink, compare_key};
 use super::spill::RowSorter;
 use super::truth::truth;
-use super::{ExecCtx, Frame, cost, pushdown, steps};
+use super::{ExecCtx, Frame, cost, steps};
 use crate::Value;
 use crate::aggregate::{AggregateKind, State};
 use crate::compare::GroupKey;
 use crate::explain::Operator;
+use crate::extensions::batches;
 use crate::plan::{AggregateCall, Grouping, GroupingSet, Step};
 use kernel_base::error::Result;
 
@@ -179,13 +180,13 @@ type Produce<'p> = dyn Fn(&mut ExecCtx<'_>, &mut steps::RowSink<'_>) -> Result<(
 
 /// The rows that are grouped.
 #[derive(Clone, Copy)]
-pub(super) enum Input<'i> {
+pub enum Input<'i> {
     Steps(&'i [Step]),
     Rows(&'i Produce<'i>),
 }
 
 /// Rows of the groups that HAVING lets through.
-pub(super) fn rows(
+pub fn rows(
     input: Input<'_>,
     grouping: &Grouping,
     frame: &Frame<'_>,
@@ -203,7 +204,7 @@ pub(super) fn rows(
         sink(ctx, row)
     };
     if let Input::Steps(steps) = input
-        && pushdown::groups(steps, grouping, frame, ctx, &mut |ctx, row| {
+        && batches()?.groups(steps, grouping, frame, ctx, &mut |ctx, row| {
             emit(ctx, &grouping.sets[0], row)
         })?
     {

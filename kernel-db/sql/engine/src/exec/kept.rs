@@ -8,7 +8,7 @@ use kernel_base::error::{Error, Result};
 const ROWS_MAX: usize = 2_000_000;
 
 /// Counts what one part of a query keeps: at most `ROWS_MAX` rows, and as many bytes as a result may have.
-pub(super) struct Kept {
+pub struct Kept {
     what: &'static str,
     rows: usize,
     bytes: u64,

@@ -26,7 +26,7 @@ pub fn start(table: u32, index: u16) -> Vec<u8> {
 
 /// As [`start`], in the arena.
 #[inline]
-pub(super) fn pooled(table: u32, index: u16) -> Pooled<u8> {
+pub fn pooled(table: u32, index: u16) -> Pooled<u8> {
     let ([a, b, c, d], [e, f]) = (table.to_be_bytes(), index.to_be_bytes());
     Pooled::copy_of(&[a, b, c, d, e, f])
 }
@@ -91,7 +91,7 @@ pub fn end_of(prefix: &[u8]) -> Vec<u8> {
 
 /// Replaces a prefix by [`end_of`] it.
 #[inline]
-pub(super) fn move_to_end(prefix: &mut Vec<u8>) {
+pub fn move_to_end(prefix: &mut Vec<u8>) {
     match prefix.iter().rposition(|byte| *byte != 0xff) {
         Some(last) => {
             prefix.truncate(last + 1);

@@ -8,7 +8,7 @@ use crate::explain::Operator;
 use crate::plan::{Expr, Query};
 use kernel_base::error::{Error, Result};
 
-pub(super) struct Limit<'q> {
+pub struct Limit<'q> {
     query: &'q Query,
     skip: u64,
     left: u64,

@@ -8,7 +8,7 @@ pub mod advisory;
 mod analyze;
 pub(super) mod arena;
 mod backfill;
-mod batch;
+pub mod batches;
 pub mod capture;
 pub(super) mod compiled;
 mod cost;
@@ -17,20 +17,19 @@ mod effects;
 pub mod entries;
 pub mod eval;
 mod foreign_keys;
-mod group;
+pub mod group;
 mod hashed;
 mod heads;
 mod in_query;
 mod insert;
-mod kept;
+pub mod kept;
 pub mod keys;
 mod late_checks;
-mod limit;
+pub mod limit;
 pub(super) mod notify;
 mod past;
 mod policies;
-pub mod pushdown;
-mod query;
+pub mod query;
 pub mod rebuild;
 mod recursive;
 pub mod replay;
@@ -38,17 +37,17 @@ pub(super) mod reply;
 mod routine;
 mod row_locks;
 mod rows_call;
-mod scan;
+pub mod scan;
 pub mod sequences;
 mod snapshot;
-mod source;
-mod spill;
+pub mod source;
+pub mod spill;
 mod spool;
 mod state;
-mod statement;
-mod steps;
+pub mod statement;
+pub mod steps;
 mod triggers;
-mod truth;
+pub mod truth;
 pub mod verify;
 mod violations;
 mod window;
@@ -121,9 +120,9 @@ pub struct ExecCtx<'a> {
     pub answers: advisory::Answers,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
     working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
-    statement: Option<Box<statement::StatementState>>,
+    pub statement: Option<Box<statement::StatementState>>,
     snapshots: snapshot::Snapshots,
-    batch: batch::State,
+    pub batch: batches::State,
     /// The `Meta::oid` of the outermost function being called, or 0.
     procedure: u32,
     /// A function is being called whose writes pass a full journal.
@@ -167,7 +166,7 @@ impl<'a> ExecCtx<'a> {
             working: Vec::new(),
             statement: None,
             snapshots: snapshot::Snapshots::default(),
-            batch: batch::State::default(),
+            batch: batches::State::default(),
             procedure: 0,
             is_essential: false,
             captured: None,
@@ -244,7 +243,7 @@ impl<'a> ExecCtx<'a> {
 
     /// Called before an access that the statement's route does not cover. A partition's leader
     /// returns the statement to the gateway, which can reach all partitions.
-    fn leave_partition(&mut self) -> Result<()> {
+    pub fn leave_partition(&mut self) -> Result<()> {
         if self.env.partitions > 1 && self.system.is_none() && !self.store.kind().takes_locks() {
             self.env.budget.leave_event_loop()?;
         }
@@ -278,14 +277,14 @@ impl<'a> ExecCtx<'a> {
 
 /// The rows that an expression can see.
 #[derive(Clone, Copy)]
-pub(super) struct Frame<'f> {
+pub struct Frame<'f> {
     params: &'f [Value],
     row: &'f [Value],
-    outer: Option<&'f Frame<'f>>,
+    pub outer: Option<&'f Frame<'f>>,
 }
 
 impl<'f> Frame<'f> {
-    fn new(params: &'f [Value]) -> Self {
+    pub fn new(params: &'f [Value]) -> Self {
         Self {
             params,
             row: &[],
@@ -294,7 +293,7 @@ impl<'f> Frame<'f> {
     }
 
     /// The frame of a subquery, for which this one is the outer row.
-    fn inner(&'f self) -> Self {
+    pub fn inner(&'f self) -> Self {
         Self {
             params: self.params,
             row: &[],
@@ -302,7 +301,7 @@ impl<'f> Frame<'f> {
         }
     }
 
-    fn with_row<'g>(&self, row: &'g [Value]) -> Frame<'g>
+    pub fn with_row<'g>(&self, row: &'g [Value]) -> Frame<'g>
     where
         'f: 'g,
     {

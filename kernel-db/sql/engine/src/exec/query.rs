@@ -9,10 +9,11 @@ use super::kept::Kept;
 use super::limit::Limit;
 use super::spill::{OrderBy, Windows};
 use super::truth::truth;
-use super::{ExecCtx, Frame, batch, group, pushdown, recursive, row_locks, steps};
+use super::{ExecCtx, Frame, group, recursive, row_locks, steps};
 use crate::Value;
 use crate::compare::{GroupKey, compare};
 use crate::explain::Operator;
+use crate::extensions::batches;
 use crate::plan::{Query, QueryBody, SetKind, SortKey};
 use kernel_base::error::{Error, Result};
 
@@ -54,7 +55,7 @@ fn run_own(
     let Some(mut limit) = Limit::new(query, frame, ctx)? else {
         return Ok(());
     };
-    let wanted = pushdown::is_top(query).then(|| limit.rows());
+    let wanted = query.is_top().then(|| limit.rows());
     let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::new);
     let mut firsts: HashSet<GroupKey> = HashSet::new();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
@@ -108,7 +109,7 @@ fn run_own(
         Ok(true)
     };
     match wanted.filter(|_| ctx.store.pushdown().is_some()) {
-        Some(count) if pushdown::top_rows(query, count, frame, ctx, &mut add)? => {}
+        Some(count) if batches()?.top_rows(query, count, frame, ctx, &mut add)? => {}
         _ => body(query, frame, ctx, &mut add)?,
     }
     sort.finish(ctx, &mut last)
@@ -145,7 +146,7 @@ pub(super) fn compare_key(a: &Value, b: &Value, desc: bool, nulls_first: bool) -
 
 /// The select list over a row of FROM, or of its groups, hidden sort keys included. If some columns come late, the row itself
 /// is behind it.
-pub(super) fn projected(
+pub fn projected(
     query: &Query,
     row: &[Value],
     frame: &Frame<'_>,
@@ -250,14 +251,15 @@ fn input_rows(
     ctx: &mut ExecCtx<'_>,
     sink: &mut steps::RowSink<'_>,
 ) -> Result<()> {
-    if batch::input_rows(query, frame, ctx, sink)? {
+    let may_batch = ctx.batch.trial.is_none() && !ctx.batch.may_stop && ctx.allows_batches();
+    if may_batch && batches()?.input_rows(query, frame, ctx, sink)? {
         return Ok(());
     }
     input_by_rows(query, frame, ctx, sink)
 }
 
 /// As `input_rows`, in the row executor.
-pub(super) fn input_by_rows(
+pub fn input_by_rows(
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,

@@ -196,7 +196,7 @@ fn fitted(value: &Value, to: DataType) -> Result<Result<Value, Fit>> {
 pub(super) type KeyRange = (Pooled<u8>, Pooled<u8>, Option<Slot>);
 
 /// Byte range of a range access, and the slot if the partition key is known; none if nothing can match.
-pub(super) fn bounds(
+pub fn bounds(
     table: &Table,
     range: &RangeAccess,
     frame: &Frame<'_>,

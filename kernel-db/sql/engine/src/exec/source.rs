@@ -7,8 +7,9 @@ use bytes::Bytes;
 
 use super::eval::{eval, eval_all, kept};
 use super::kept::Kept;
-use super::{ExecCtx, Frame, heads, policies, pushdown, query, recursive, rows_call, scan};
+use super::{ExecCtx, Frame, heads, policies, query, recursive, rows_call, scan};
 use crate::compare::compare;
+use crate::extensions::batches;
 use crate::plan::{Access, Each, Expr, Query, Source, Step};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
@@ -17,14 +18,13 @@ use kernel_base::error::{Error, Result};
 const KEYS_AT_ONCE: usize = 256;
 
 /// Appends a source row's columns to the row given to it.
-pub(super) type Fill<'f> = &'f dyn Fn(&mut Vec<Value>) -> Result<()>;
+pub type Fill<'f> = &'f dyn Fn(&mut Vec<Value>) -> Result<()>;
 
 /// Receives the rows of a source.
-pub(super) type Consumer<'c> =
-    dyn FnMut(&mut ExecCtx<'_>, Fill<'_>) -> Result<ControlFlow<()>> + 'c;
+pub type Consumer<'c> = dyn FnMut(&mut ExecCtx<'_>, Fill<'_>) -> Result<ControlFlow<()>> + 'c;
 
 /// Calls `f` for each row of the source.
-pub(super) fn rows(
+pub fn rows(
     step: &Step,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
@@ -71,7 +71,7 @@ pub(super) fn table_rows(
 }
 
 /// As `table_rows`, for a caller that bounds the cost of the scan by counting its rows.
-pub(super) fn unfiltered_rows(
+pub fn unfiltered_rows(
     step: &Step,
     access: &Access,
     frame: &Frame<'_>,
@@ -106,7 +106,7 @@ fn read_table(
     }
     if matches!(access, Access::Range(_))
         && ctx.store.pushdown().is_some()
-        && let Some(flow) = pushdown::table_rows((step, access), filters, frame, ctx, f)?
+        && let Some(flow) = batches()?.table_rows((step, access), filters, frame, ctx, f)?
     {
         return Ok(flow);
     }

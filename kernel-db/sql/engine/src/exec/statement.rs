@@ -11,27 +11,27 @@ use super::spill::DiskTable;
 use crate::explain::{Actuals, Operator};
 
 #[derive(Default)]
-pub(super) struct StatementState {
+pub struct StatementState {
     /// The rows of lasting steps, by the step's address.
-    pub steps: HashMap<usize, Cached>,
+    pub(super) steps: HashMap<usize, Cached>,
     /// The spilled rows of IN subqueries, by the query's address.
-    pub in_sets: HashMap<usize, Rc<DiskTable>>,
+    pub(super) in_sets: HashMap<usize, Rc<DiskTable>>,
     /// The addresses of the inner queries that have no batch plan.
     pub by_rows: HashSet<usize>,
     /// Present under EXPLAIN ANALYZE.
     pub actuals: Option<Actuals>,
-    pub present: PresentCaches,
+    pub(super) present: PresentCaches,
 }
 
 impl ExecCtx<'_> {
     /// Allocated at the first use: most statements need none.
-    pub(super) fn statement_state(&mut self) -> &mut StatementState {
+    pub fn statement_state(&mut self) -> &mut StatementState {
         self.statement.get_or_insert_default()
     }
 
     /// Counts runs and rows of an operator of the plan node `node` for EXPLAIN ANALYZE.
     #[inline]
-    pub(super) fn count<T>(&mut self, node: &T, operator: Operator, loops: u64, rows: u64) {
+    pub fn count<T>(&mut self, node: &T, operator: Operator, loops: u64, rows: u64) {
         if let Some(state) = &mut self.statement
             && let Some(actuals) = &mut state.actuals
         {

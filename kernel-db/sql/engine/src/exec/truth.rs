@@ -98,7 +98,7 @@ pub(super) fn is_null(value: &Value, negated: bool) -> bool {
 }
 
 #[inline]
-pub(super) fn holds(op: CompareOp, order: std::cmp::Ordering) -> bool {
+pub fn holds(op: CompareOp, order: std::cmp::Ordering) -> bool {
     match op {
         CompareOp::Eq => order.is_eq(),
         CompareOp::Ne => order.is_ne(),

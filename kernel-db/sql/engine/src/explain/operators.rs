@@ -2,7 +2,7 @@
 
 use super::access::{access_text, key_conditions};
 use super::{Actual, Actuals, BatchLine, Line, Operator};
-use crate::exec::pushdown;
+use crate::extensions::batches;
 use crate::plan::{Expr, InsertSource, JoinKind, Plan, Query, QueryBody, SetKind, Source, Step};
 
 pub(super) fn lines(
@@ -171,10 +171,10 @@ impl Writer<'_> {
             Some(g) if g.first_rows => steps
                 .chunks(1)
                 .for_each(|scan| self.steps(scan, &[], depth)),
-            _ if pushdown::tables_allow(steps, self.pushes_down) => {
-                self.steps(steps, &pushdown::describe(query), depth)
+            _ => {
+                let pushed = batches().map(|own| own.pushed_down(query, self.pushes_down));
+                self.steps(steps, &pushed.unwrap_or_default(), depth);
             }
-            _ => self.steps(steps, &[], depth),
         }
         self.batch_plan(batch_plan, top + 1);
         Some(depth)

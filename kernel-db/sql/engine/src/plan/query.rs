@@ -145,6 +145,12 @@ pub struct SortKey {
 }
 
 impl Query {
+    /// True if the rows after LIMIT and OFFSET are among the first so many of the sort.
+    pub fn is_top(&self) -> bool {
+        let is_plain = !self.with_ties && self.distinct_on.is_empty() && !self.expands_late;
+        is_plain && self.limit.is_some()
+    }
+
     /// The rows of `body` as they come.
     pub fn new(body: QueryBody, columns: Vec<Column>) -> Self {
         Self {

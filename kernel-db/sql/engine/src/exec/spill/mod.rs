@@ -14,11 +14,12 @@ mod sorter;
 mod table;
 mod windows;
 
-pub(super) use heap::Heap;
-pub(super) use key::{put_key, put_sort_key};
+pub use heap::Heap;
+pub use key::{put_key, put_sort_key};
 pub(super) use order::OrderBy;
-pub(super) use rows::{RowSorter, has_record};
-pub(super) use sorter::{Sorted, Sorter};
+pub(super) use rows::RowSorter;
+pub use rows::has_record;
+pub use sorter::{Sorted, Sorter};
 pub(super) use table::{DiskTable, DiskTableBuilder};
 pub(super) use windows::Windows;
 

@@ -1,0 +1,137 @@
+//! The rows of a batch plan, on their way back to the row executor.
+//!
+//! Threads finish in any order, so the rows are sorted: by the primary keys of the tables in their written
+//! order, or by the keys of the groups. The groups of a single table come in the order of their first rows.
+
+use std::cmp::Ordering;
+use std::ops::ControlFlow;
+
+use kernel_base::error::Result;
+use kernel_sql_columns::{Batch, Vector};
+use kernel_sql_engine::exec::group::{self, Input};
+use kernel_sql_engine::exec::limit::Limit;
+use kernel_sql_engine::exec::steps::RowSink;
+use kernel_sql_engine::exec::truth::truth;
+use kernel_sql_engine::exec::{ExecCtx, Frame};
+use kernel_sql_engine::plan::{Expr, Grouping, Query};
+use kernel_sql_types::Value;
+
+use super::evaluate::places_of;
+use super::execute::{Executor, Memory};
+use super::explain::describe;
+use super::plan::{BatchPlan, Planner};
+
+pub struct Output<'q> {
+    /// Its places are those of the row, from `base` on.
+    batch: Batch,
+    base: usize,
+    width: usize,
+    order: Vec<u32>,
+    conditions: Vec<&'q Expr>,
+    grouping: Option<&'q Grouping>,
+}
+
+/// Compares two rows by vectors, each with whether it descends and whether its NULLs come first.
+fn comparator(keys: &[(Vector, bool, bool)]) -> impl Fn(&u32, &u32) -> Ordering {
+    let all = Vec::from_iter(
+        keys.iter()
+            .map(|(own, desc, first)| own.comparator(*desc, *first)),
+    );
+    move |a, b| {
+        let mut orders = all.iter().map(|compare| compare(*a as usize, *b as usize));
+        orders
+            .find(|order| order.is_ne())
+            .unwrap_or(Ordering::Equal)
+    }
+}
+
+impl<'q> Output<'q> {
+    /// None if the query has no batch plan.
+    pub fn compute(
+        query: &'q Query,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Self>> {
+        let Some(plan) = Planner::new(frame, ctx, false).plan(query) else {
+            return Ok(None);
+        };
+        let limit = Limit::new(query, frame, ctx)?.filter(|_| query.is_top());
+        let memory = &Memory::new(ctx.env.budget.result_bytes_max());
+        let mut executor = Executor { frame, ctx, memory };
+        let mut needed = places_of(plan.sort.iter().map(|(key, ..)| key));
+        needed.extend(plan.needed.iter().chain(&plan.order));
+        let batch = executor.collect(&plan.root, &needed, Vec::new())?;
+        let order = order(&plan, &batch, limit.map(|own| own.rows()), &mut executor)?;
+        if let Some(actuals) = ctx.statement.as_mut().and_then(|own| own.actuals.as_mut()) {
+            actuals.set_batch_plan(query, describe(&plan.root, true));
+        }
+        Ok(Some(Self {
+            batch: batch.only(&plan.needed),
+            base: plan.base,
+            width: plan.width,
+            order,
+            conditions: plan.conditions,
+            grouping: plan.grouping,
+        }))
+    }
+
+    pub fn emit(
+        self,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut RowSink<'_>,
+    ) -> Result<()> {
+        let Some(grouping) = self.grouping else {
+            return self.rows(frame, ctx, sink);
+        };
+        let input = Input::Rows(&|ctx, add| self.rows(frame, ctx, add));
+        group::rows(input, grouping, frame, ctx, &mut |ctx, mut row| {
+            Ok(sink(ctx, &mut row)?.is_continue())
+        })
+    }
+
+    fn rows(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>, sink: &mut RowSink<'_>) -> Result<()> {
+        let mut row = Vec::new();
+        'rows: for at in &self.order {
+            ctx.step()?;
+            row.resize(self.width, Value::Null);
+            for (place, vector) in &self.batch.columns {
+                row[place - self.base] = vector.get(*at as usize);
+            }
+            for condition in &self.conditions {
+                if truth(condition, &frame.with_row(&row), ctx)? != Some(true) {
+                    continue 'rows;
+                }
+            }
+            if sink(ctx, &mut row)? == ControlFlow::Break(()) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The rows in the order of their output. With `wanted`, only so many of the first ones are needed.
+fn order(
+    plan: &BatchPlan<'_>,
+    batch: &Batch,
+    wanted: Option<usize>,
+    executor: &mut Executor<'_, '_>,
+) -> Result<Vec<u32>> {
+    let exprs = Vec::from_iter(plan.sort.iter().map(|(key, ..)| key.clone()));
+    let values = executor
+        .evaluate(&exprs, batch)?
+        .into_iter()
+        .zip(&plan.sort);
+    let mut keys = Vec::from_iter(values.map(|(own, (_, desc, first))| (own, *desc, *first)));
+    for place in &plan.order {
+        keys.push((batch.column(*place)?.clone(), false, false));
+    }
+    let (mut order, compare) = (Vec::from_iter(0..batch.rows as u32), comparator(&keys));
+    if let Some(wanted) = wanted.filter(|wanted| !exprs.is_empty() && *wanted < order.len()) {
+        order.select_nth_unstable_by(wanted, &compare);
+        order.truncate(wanted);
+    }
+    order.sort_by(compare);
+    Ok(order)
+}

@@ -1,0 +1,160 @@
+//! The operators of a batch plan.
+
+use std::sync::atomic::AtomicU64;
+
+use kernel_sql_columns::Places;
+use kernel_sql_engine::catalog::Table;
+use kernel_sql_engine::plan::{Access, Expr, Query, Source, Step};
+
+use crate::groups::Call;
+use crate::hash_join::JoinType;
+
+/// The share of rows that pass a condition of which nothing is known.
+pub const SELECTIVITY_GUESS: f64 = 0.25;
+
+pub struct Node<'q> {
+    pub operator: Operator<'q>,
+    /// The places that its rows can have.
+    pub places: Places,
+    /// An estimate.
+    pub rows: f64,
+    /// A condition removes rows in it, so its keys are worth a filter.
+    pub is_reduced: bool,
+    /// The rows that it has returned.
+    pub actual: AtomicU64,
+}
+
+pub enum Operator<'q> {
+    Scan(Box<Scan<'q>>),
+    /// Rows from the row executor, at the places from `base` on. The place before has their positions.
+    Rows {
+        source: RowSource<'q>,
+        base: usize,
+    },
+    Filter(Box<Node<'q>>, Vec<Expr>),
+    /// Adds places to the rows.
+    Project(Box<Node<'q>>, Vec<(usize, Expr)>),
+    Join(Box<Join<'q>>),
+    Group(Box<Group<'q>>),
+}
+
+#[derive(Clone, Copy)]
+pub enum RowSource<'q> {
+    Step(&'q Step),
+    Query(&'q Query),
+}
+
+pub struct Scan<'q> {
+    pub step: &'q Step,
+    pub table: &'q Table,
+    /// The place of the table's first column.
+    pub base: usize,
+    /// A range of the primary key that has all rows which meet the conditions.
+    pub access: &'q Access,
+    pub conditions: Vec<Expr>,
+    /// The row executor reads the range, because of a policy or because the store has no pushdown.
+    pub is_by_rows: bool,
+    /// The step's own access path is tried first, for up to so many rows.
+    pub lookups_max: Option<u64>,
+}
+
+impl Scan<'_> {
+    /// The step's source, with the columns of the places `read`. The row plan leaves out those that only
+    /// its access path needs.
+    pub fn step_reading(&self, read: &Places) -> Step {
+        let Step {
+            kind,
+            offset,
+            width,
+            ..
+        } = *self.step;
+        let mut step = Step::new(self.step.source.clone(), kind, offset, width);
+        (step.each, step.site) = (self.step.each.clone(), self.step.site.clone());
+        if let Source::Table { wanted, .. } = &mut step.source {
+            let types = (self.base..).zip(self.table.types());
+            *wanted = types
+                .map(|(place, own)| read.contains(&place).then_some(own))
+                .collect();
+        }
+        step
+    }
+
+    /// True if its batches have the keys of their rows, in their order.
+    pub fn has_keys(&self) -> bool {
+        !self.is_by_rows && self.lookups_max.is_none()
+    }
+}
+
+pub struct Join<'q> {
+    pub kind: JoinType,
+    pub probe: Node<'q>,
+    /// The side that is hashed.
+    pub build: Node<'q>,
+    pub probe_keys: Vec<Expr>,
+    pub build_keys: Vec<Expr>,
+    pub conditions: Vec<Expr>,
+}
+
+pub struct Group<'q> {
+    pub input: Node<'q>,
+    /// The keys and then the results have the places from here on.
+    pub base: usize,
+    pub keys: Vec<Expr>,
+    pub calls: Vec<Call>,
+}
+
+impl<'q> Node<'q> {
+    pub fn new(operator: Operator<'q>, places: Places, rows: f64, is_reduced: bool) -> Self {
+        Self {
+            operator,
+            places,
+            rows: rows.max(1.0),
+            is_reduced,
+            actual: AtomicU64::new(0),
+        }
+    }
+
+    pub fn filter(self, conditions: Vec<Expr>) -> Self {
+        if conditions.is_empty() {
+            return self;
+        }
+        let (places, rows) = (self.places.clone(), self.rows * SELECTIVITY_GUESS);
+        Self::new(
+            Operator::Filter(Box::new(self), conditions),
+            places,
+            rows,
+            true,
+        )
+    }
+
+    pub fn project(self, exprs: Vec<(usize, Expr)>) -> Self {
+        let (mut places, rows, is_reduced) = (self.places.clone(), self.rows, self.is_reduced);
+        places.extend(exprs.iter().map(|(place, _)| *place));
+        Self::new(
+            Operator::Project(Box::new(self), exprs),
+            places,
+            rows,
+            is_reduced,
+        )
+    }
+
+    /// `selectivity` is the share of all pairs of rows that match.
+    pub fn join(join: Join<'q>, selectivity: f64) -> Self {
+        let (probe, build) = (&join.probe, &join.build);
+        let (mut places, matches) = (probe.places.clone(), build.rows * selectivity);
+        let per_row = match join.kind {
+            JoinType::Inner => matches,
+            JoinType::Left => matches.max(1.0),
+            JoinType::Semi => matches.min(1.0),
+            JoinType::Single | JoinType::Exists(_) | JoinType::In(_) => 1.0,
+        };
+        match join.kind {
+            JoinType::Inner | JoinType::Left | JoinType::Single => places.extend(&build.places),
+            JoinType::Exists(place) | JoinType::In(place) => places.extend([place]),
+            JoinType::Semi => {}
+        }
+        let is_reduced = probe.is_reduced || build.is_reduced || per_row < 0.5;
+        let rows = probe.rows * per_row;
+        Self::new(Operator::Join(Box::new(join)), places, rows, is_reduced)
+    }
+}

@@ -1,0 +1,110 @@
+//! The row executor's side of batch plans and pushdown, which `kernel-sql-batch` implements.
+
+use std::ops::ControlFlow;
+
+use super::query::Sink;
+use super::source::Consumer;
+use super::steps::RowSink;
+use super::{ExecCtx, Frame};
+use crate::explain::Actuals;
+use crate::plan::{Access, Grouping, Query, Step};
+use crate::settings::BATCHES;
+use kernel_base::error::{Error, Result};
+
+/// The parts of a query that can run over batches. A method that returns false or None has passed
+/// on no row, and the row executor then runs that part.
+pub trait BatchExtension: Sync {
+    /// Passes the rows of the query's FROM, or of its groups, to `sink`.
+    fn input_rows(
+        &self,
+        query: &Query,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut RowSink<'_>,
+    ) -> Result<bool>;
+
+    /// Scans the step's table inside the partitions. With `filters`, the rows that fail the step's
+    /// conditions may be missing.
+    fn table_rows(
+        &self,
+        path: (&Step, &Access),
+        filters: bool,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        f: &mut Consumer<'_>,
+    ) -> Result<Option<ControlFlow<()>>>;
+
+    /// Passes projected rows of a sorted query to `sink`, among which are its first `count`.
+    fn top_rows(
+        &self,
+        query: &Query,
+        count: usize,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<bool>;
+
+    /// Aggregates the only step inside the partitions, and passes the groups to `sink`.
+    fn groups(
+        &self,
+        steps: &[Step],
+        grouping: &Grouping,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut Sink<'_>,
+    ) -> Result<bool>;
+
+    /// For EXPLAIN: adds the batch plans of a query that has not run.
+    fn expected_plans(
+        &self,
+        query: &Query,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        plans: &mut Actuals,
+    );
+
+    /// For EXPLAIN: what the partitions do for each step of the query. `allows` says of a table's
+    /// storage id whether a read can scan the table inside the partitions.
+    fn pushed_down(&self, query: &Query, allows: &dyn Fn(u32) -> bool) -> Vec<Option<String>>;
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct State {
+    /// The call depth of a trial, and the steps of the budget at which it ends.
+    pub trial: Option<(u32, u64)>,
+    /// The reader of the running query may want only its first rows.
+    pub may_stop: bool,
+}
+
+impl ExecCtx<'_> {
+    #[inline]
+    fn batches_setting(&self) -> Option<&str> {
+        self.env.context.as_ref()?.setting(BATCHES)
+    }
+
+    /// True if every query that can have a batch plan gets one.
+    pub fn forces_batches(&self) -> bool {
+        self.batches_setting() == Some("on")
+    }
+
+    /// True if the setting and the store permit batch plans.
+    #[inline]
+    pub fn allows_batches(&mut self) -> bool {
+        match self.batches_setting() {
+            Some("off") => false,
+            Some("on") => true,
+            _ => self.store.pushdown().is_some(),
+        }
+    }
+
+    /// Ends a trial that has used its steps. A function that it calls could catch the error, and so runs on.
+    #[inline]
+    pub fn check_trial(&self) -> Result<()> {
+        match self.batch.trial {
+            Some((depth, end)) if depth == self.depth && self.env.budget.used() > end => {
+                Err(Error::internal("the trial of a row plan has ended"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
