@@ -39,10 +39,13 @@ pub const QUESTIONS: [(u32, &str, Option<usize>); 8] = [
 
 /// What DuckDB spells differently.
 const DIALECT: [(&str, &str); 5] = [
-    ("percentile_cont(", "to_microseconds(percentile_cont("),
     (
-        "ORDER BY started_at - submitted_at)",
-        "ORDER BY epoch_us(started_at) - epoch_us(submitted_at))::int8)",
+        "waits[1] AS median, waits[2]",
+        "to_microseconds(waits[1]::int8) AS median, to_microseconds(waits[2]::int8)",
+    ),
+    (
+        "started_at - submitted_at)",
+        "epoch_us(started_at) - epoch_us(submitted_at))",
     ),
     (") AS bin\n", ") AS bins(bin)\n"),
     (
