@@ -34,9 +34,7 @@ mod tests {
             Value::Bytea(Bytes::from_static(b"\0\xff")),
             Value::Timestamptz(-1),
             Value::Uuid([9; 16]),
-            Value::Numeric(std::sync::Arc::new(
-                "-12345678901234567890.1200".parse().unwrap(),
-            )),
+            Value::Numeric(kernel_sql_types::numeric::parse("-12345678901234567890.1200").unwrap()),
             Value::Interval {
                 months: 1,
                 days: -2,

@@ -77,7 +77,7 @@ fn parameter_lists() -> Target {
     let values = [
         Value::Int8(-1),
         Value::Text("täst".into()),
-        Value::Numeric(std::sync::Arc::new("-123.4500".parse().unwrap())),
+        Value::Numeric(kernel_sql::numeric::parse("-123.4500").unwrap()),
         Value::Record(vec![Value::Uuid([9; 16]), Value::Null].into()),
     ];
     (

@@ -3,10 +3,10 @@
 //! Integers, and numerics of one scale, are counted, summed and compared in a *lane* of plain numbers. Any
 //! other value goes to the row executor's state. A group's result combines its lanes and that state.
 
-use bigdecimal::BigDecimal;
 use kernel_base::error::Result;
 use kernel_sql_columns::{Builder, Kind, Vector};
 use kernel_sql_engine::aggregate::{Aggregate, AggregateKind, State};
+use kernel_sql_types::numeric::Decimal;
 use kernel_sql_types::{DataType, Value};
 
 struct Lane {
@@ -194,9 +194,7 @@ impl<'p> Accumulator<'p> {
             let total = lane.totals[group];
             let total = match (&state, lane.kind) {
                 (State::Extreme(..), kind) => kind.value_of(total as i64),
-                (_, Kind::Decimal(scale)) => {
-                    Value::numeric(BigDecimal::new(total.into(), scale.into()))
-                }
+                (_, Kind::Decimal(scale)) => Value::numeric(Decimal::new(total, scale.into())),
                 _ => Value::Uuid(total.to_le_bytes()),
             };
             add_part(self.aggregate, &mut state, (&total, rows))?;

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use bigdecimal::BigDecimal;
+use kernel_sql_types::numeric::Decimal;
 
 use super::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
 use kernel_base::error::{Error, Result};
@@ -205,7 +205,7 @@ impl Aggregate {
                 State::Int { sum: 0, count: 0 }
             }
             _ => State::Numeric {
-                sum: BigDecimal::from(0),
+                sum: Decimal::from(0),
                 count: 0,
             },
         }
@@ -273,7 +273,7 @@ impl Aggregate {
                 })?;
                 Value::Int8(sum)
             }
-            State::Int { sum, count } => average_of(BigDecimal::from(sum), count, average)?,
+            State::Int { sum, count } => average_of(Decimal::from(sum), count, average)?,
             State::Numeric { sum, count } => average_of(sum, count, average)?,
             State::Float { sum, count } if average => Value::Float8(sum / count as f64),
             State::Float { sum, .. } => Value::Float8(sum),
@@ -290,11 +290,11 @@ impl Aggregate {
     }
 }
 
-fn average_of(sum: BigDecimal, count: i64, average: bool) -> Result<Value> {
+fn average_of(sum: Decimal, count: i64, average: bool) -> Result<Value> {
     if average {
         return Ok(Value::numeric(numeric::divide(
             &sum,
-            &BigDecimal::from(count),
+            &Decimal::from(count),
         )?));
     }
     Ok(Value::numeric(sum))
@@ -314,7 +314,7 @@ pub enum State {
         count: i64,
     },
     Numeric {
-        sum: BigDecimal,
+        sum: Decimal,
         count: i64,
     },
     Interval {

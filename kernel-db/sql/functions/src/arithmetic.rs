@@ -1,8 +1,6 @@
 //! Arithmetic on numbers: 22003 when a result does not fit, 22012 for a division by zero.
 
-use std::sync::Arc;
-
-use bigdecimal::BigDecimal;
+use kernel_sql_types::numeric::Decimal;
 
 use super::{FnCtx, mismatch};
 use kernel_base::error::{Error, Result};
@@ -151,7 +149,7 @@ fn check_divisor(dividend: Option<f64>, divisor: Option<f64>) -> Result<()> {
 pub(super) fn sign_or_special(value: &Value) -> Option<f64> {
     match value {
         Value::NonFinite(number) => Some(*number),
-        Value::Numeric(number) => Some(numeric::to_f64(&numeric::sign(number))),
+        Value::Numeric(number) => Some(number.signum().into()),
         _ => None,
     }
 }
@@ -159,7 +157,7 @@ pub(super) fn sign_or_special(value: &Value) -> Option<f64> {
 /// `special` computes the result if an operand is NaN or infinite.
 fn numeric_operation(
     args: &[Value],
-    exact: fn(&BigDecimal, &BigDecimal) -> Result<BigDecimal>,
+    exact: fn(&Decimal, &Decimal) -> Result<Decimal>,
     special: fn(f64, f64) -> Result<f64>,
 ) -> Result<Value> {
     if let [Value::Numeric(a), Value::Numeric(b)] = args {
@@ -216,7 +214,7 @@ pub(super) fn negate(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         [Value::Float4(a)] => Some(Value::Float4(-a)),
         [Value::Float8(a)] => Some(Value::Float8(-a)),
         [Value::NonFinite(a)] => Some(Value::NonFinite(-a)),
-        [Value::Numeric(a)] => Some(Value::Numeric(Arc::new(numeric::negate(a)))),
+        [Value::Numeric(a)] => Some(Value::Numeric(numeric::negate(a))),
         _ => return Err(mismatch(args)),
     };
     negated.ok_or_else(|| out_of_range(args[0].data_type()))

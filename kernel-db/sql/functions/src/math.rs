@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_traits::{One, Signed, Zero};
+use kernel_sql_types::numeric::Decimal;
 
 use super::arithmetic::{self, checked_float, out_of_range, sign_or_special};
 use super::overload::{ANY_COMPATIBLE, ANY_COMPATIBLE_ARRAY, Overload, f};
@@ -70,7 +70,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("lcm", &[Int8, Int8], Int8, |args, context| divisors(args, context, lcm)),
     f("lcm", &[Numeric, Numeric], Numeric, |args, context| divisors(args, context, lcm)),
     f("factorial", &[Int8], Numeric, factorial),
-    f("scale", &[Numeric], Int4, |args, _| Ok(scale(args, numeric::scale_of))),
+    f("scale", &[Numeric], Int4, |args, _| Ok(scale(args, Decimal::scale))),
     f("min_scale", &[Numeric], Int4, |args, _| Ok(scale(args, min_scale))),
     f("trim_scale", &[Numeric], Numeric, trim_scale),
     f("width_bucket", &[Float8, Float8, Float8, Int4], Int4, width_bucket),
@@ -89,7 +89,7 @@ const GCD_BITS_MAX: u64 = 40_000;
 fn unary(
     args: &[Value],
     float: impl Fn(f64) -> Result<Value>,
-    exact: impl Fn(&BigDecimal) -> Result<BigDecimal>,
+    exact: impl Fn(&Decimal) -> Result<Decimal>,
 ) -> Result<Value> {
     match args.first() {
         Some(Value::Float8(number)) => float(*number),
@@ -143,7 +143,7 @@ fn trunc(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn sign(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     match args {
         [Value::Float8(a)] if *a == 0.0 || a.is_nan() => Ok(Value::Float8(0.0)),
-        _ => unary(args, |a| Ok(a.signum().into()), |a| Ok(numeric::sign(a))),
+        _ => unary(args, |a| Ok(a.signum().into()), |a| Ok(a.signum().into())),
     }
 }
 
@@ -204,7 +204,7 @@ fn ln(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn log10(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let exact = |a: &BigDecimal| numeric::log(&BigDecimal::from(10), a);
+    let exact = |a: &Decimal| numeric::log(&Decimal::from(10), a);
     unary(args, |a| logarithm(a, f64::log10).map(Value::from), exact)
 }
 
@@ -278,14 +278,14 @@ fn factorial(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     }
 }
 
-fn scale(args: &[Value], of: fn(&BigDecimal) -> i64) -> Value {
+fn scale(args: &[Value], of: fn(&Decimal) -> i64) -> Value {
     match args {
         [Value::Numeric(number)] => Value::Int4(of(number) as i32),
         _ => Value::Null,
     }
 }
 
-fn min_scale(number: &BigDecimal) -> i64 {
+fn min_scale(number: &Decimal) -> i64 {
     numeric::canonical(number).1.max(0)
 }
 

@@ -224,7 +224,7 @@ fn digits(number: &Value, template: &mut Template) -> Result<String> {
         _ => match cast(number, Numeric, CastContext::Explicit)? {
             Value::Numeric(exact) => {
                 let shifted =
-                    numeric::multiply(&exact, &BigDecimal::new(1.into(), -(shift as i64)))?;
+                    numeric::multiply(&exact, &numeric::Decimal::new(1, -(shift as i64)))?;
                 Ok(numeric::format(&numeric::round(
                     &shifted,
                     template.after as i64,
@@ -239,14 +239,16 @@ fn scientific(number: &Value, template: &Template) -> Result<String> {
     let decimals = template.after;
     let shown = match (number, to_float(number).unwrap_or(f64::NAN)) {
         (Value::Numeric(exact), _) => {
-            let (digits, scale) = exact.as_bigint_and_exponent();
+            let (digits, scale) = exact.big().as_bigint_and_exponent();
             let exponent = if digits == 0.into() {
                 0
             } else {
-                exact.digits() as i64 - 1 - scale
+                exact.length() - 1 - scale
             };
-            let mantissa =
-                numeric::round(&BigDecimal::new(digits, scale + exponent), decimals as i64)?;
+            let mantissa = numeric::round(
+                &BigDecimal::new(digits, scale + exponent).into(),
+                decimals as i64,
+            )?;
             format!("{}e{exponent}", numeric::format(&mantissa))
         }
         (_, float) if float.is_finite() => format!("{float:.decimals$e}"),

@@ -1,6 +1,5 @@
 //! Byte counts with units: `pg_size_pretty` and `pg_size_bytes`.
 
-use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_traits::Signed;
 
@@ -29,11 +28,15 @@ fn pretty(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let Value::Numeric(number) = &size else {
         return shown(UNITS[UNITS.len() - 1]);
     };
-    if number.abs() < SHOWN_LIMIT {
+    if number.big().abs() < SHOWN_LIMIT {
         return shown(UNITS[0]);
     }
     // Counted in halves of the unit, so that the last bit rounds.
-    let mut halves = numeric::truncate(number, 0)?.into_bigint_and_exponent().0 / 512_u32;
+    let mut halves = numeric::truncate(number, 0)?
+        .big()
+        .as_bigint_and_exponent()
+        .0
+        / 512_u32;
     let mut unit = 1;
     while unit < UNITS.len() - 1 && halves.abs() >= BigInt::from(2 * SHOWN_LIMIT - 1) {
         halves /= 1024_u32;
@@ -59,6 +62,6 @@ fn bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
         .position(|known| unit.is_empty() || known.eq_ignore_ascii_case(unit));
     let hint = "Valid units are \"bytes\", \"kB\", \"MB\", \"GB\", \"TB\", and \"PB\".";
     let power = known.ok_or_else(|| invalid().hint(hint))?;
-    let size = numeric::multiply(&number, &BigDecimal::from(1_u64 << (10 * power)))?;
+    let size = numeric::multiply(&number, &(1_u64 << (10 * power)).into())?;
     cast(&size.into(), Int8, CastContext::Explicit)
 }

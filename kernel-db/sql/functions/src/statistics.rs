@@ -3,8 +3,7 @@
 //! Doubles are accumulated by the Youngs-Cramer algorithm, in the same order of operations as in
 //! PostgreSQL, so that the last digits agree. Integers and numerics are summed exactly.
 
-use bigdecimal::BigDecimal;
-use bigdecimal::num_traits::Signed;
+use kernel_sql_types::numeric::Decimal;
 
 use super::overload::{ANY_ARRAY, ANY_ELEMENT, Overload, collect, fold};
 use super::{Args, mismatch};
@@ -202,13 +201,13 @@ fn exact_spread(state: &[Value], is_sample: bool, is_root: bool) -> Result<Value
     };
     let scaled = numeric::multiply(&count.into(), squares)?;
     let numerator = numeric::subtract(&scaled, &numeric::multiply(sum, sum)?)?;
-    if !numerator.is_positive() {
+    if numerator.signum() <= 0 {
         return Ok(Value::numeric(0.into()));
     }
-    let denominator = BigDecimal::from(i128::from(count) * i128::from(divisor));
+    let denominator = Decimal::from(i128::from(count) * i128::from(divisor));
     let variance = numeric::divide(&numerator, &denominator)?;
     match is_root {
-        true => numeric::sqrt_to(&variance, numeric::scale_of(&variance)).map(Value::numeric),
+        true => numeric::sqrt_to(&variance, variance.scale()).map(Value::numeric),
         false => Ok(Value::numeric(variance)),
     }
 }

@@ -27,7 +27,7 @@ pub fn to_binary(value: &Value, out: &mut BytesMut) {
         Value::Int8(value) => out.put_i64(*value),
         Value::Float4(value) => out.put_f32(*value),
         Value::Float8(value) => out.put_f64(*value),
-        Value::Numeric(number) => put_numeric(number, out),
+        Value::Numeric(number) => put_numeric(&number.big(), out),
         Value::NonFinite(number) => {
             out.put_u32(0);
             out.put_u16(match *number {
@@ -218,7 +218,7 @@ pub(crate) fn decimal(bytes: &[u8], _: DataType) -> Result<Value> {
         digits = -digits;
     }
     let exact = BigDecimal::new(digits, (count as i64 - 1 - weight) * 4);
-    Ok(Value::numeric(numeric::truncate(&exact, scale)?))
+    Ok(Value::numeric(numeric::truncate(&exact.into(), scale)?))
 }
 
 #[cfg(test)]

@@ -7,8 +7,6 @@
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 
-use bigdecimal::BigDecimal;
-
 use super::cast::to_float;
 use super::codec::key;
 use super::types::{json, temporal};
@@ -108,10 +106,10 @@ fn compare_mixed(a: &Value, b: &Value) -> Ordering {
     a.data_type().oid().cmp(&b.data_type().oid())
 }
 
-fn as_numeric(value: &Value) -> Option<BigDecimal> {
+fn as_numeric(value: &Value) -> Option<numeric::Decimal> {
     match value {
-        Value::Numeric(number) => Some(BigDecimal::clone(number)),
-        other => other.as_int().map(BigDecimal::from),
+        Value::Numeric(number) => Some(number.clone()),
+        other => other.as_int().map(numeric::Decimal::from),
     }
 }
 

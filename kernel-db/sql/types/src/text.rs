@@ -50,7 +50,7 @@ pub fn write_text(value: &Value, out: &mut String) {
                 write_hex(&[*byte], out);
             }
         }
-        Value::Numeric(number) => out.push_str(&numeric::format(number)),
+        Value::Numeric(number) => number.with_text(|text| out.push_str(text)),
         Value::Record(fields) => write_record(fields, out),
         Value::Array { .. } => array::write_text(value, out),
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use bigdecimal::BigDecimal;
 use bytes::Bytes;
 
 use super::array::Shape;
+use super::numeric::Decimal;
 use super::record::Record;
 pub use super::types::DataType;
 
@@ -19,7 +19,7 @@ pub enum Value {
     Int8(i64),
     Float4(f32),
     Float8(f64),
-    Numeric(Arc<BigDecimal>),
+    Numeric(Decimal),
     /// A numeric that is NaN or infinite.
     NonFinite(f64),
     /// Also varchar, name and `"char"`.
@@ -88,10 +88,9 @@ impl Value {
             | Value::Reg { name: text, .. }
             | Value::Enum { label: text, .. } => text.len(),
             Value::Bytea(bytes) => bytes.len(),
-            Value::Numeric(number) => {
-                let (digits, scale) = number.as_bigint_and_scale();
-                (digits.bits() / 3).max(scale.unsigned_abs()).max(8) as usize
-            }
+            Value::Numeric(number) => (number.bits() / 3)
+                .max(number.scale().unsigned_abs())
+                .max(8) as usize,
             Value::Record(record) => list_bytes(record),
             Value::Array { items, .. } => list_bytes(items),
             Value::Null
@@ -170,8 +169,8 @@ impl Value {
         Value::Bytea(bytes.into())
     }
 
-    pub fn numeric(number: BigDecimal) -> Self {
-        Value::Numeric(Arc::new(number))
+    pub fn numeric(number: Decimal) -> Self {
+        Value::Numeric(number)
     }
 
     /// Any integer or oid, widened.
@@ -229,8 +228,7 @@ from! {
     Bytes => Bytea,
     Vec<u8> => Bytea,
     [u8; 16] => Uuid,
-    Arc<BigDecimal> => Numeric,
-    BigDecimal => Numeric,
+    Decimal => Numeric,
 }
 
 impl<T: Into<Value>> From<Option<T>> for Value {

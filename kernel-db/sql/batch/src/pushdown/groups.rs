@@ -31,7 +31,7 @@ pub fn groups(
     sink: &mut Sink<'_>,
 ) -> Result<bool> {
     // A trial must end after few rows, so it reads them in growing slices.
-    if ctx.store.pushdown().is_none() || ctx.batch.trial.is_some() {
+    if ctx.batch.trial.is_some() {
         return Ok(false);
     }
     let Some(range) =

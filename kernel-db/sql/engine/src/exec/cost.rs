@@ -30,9 +30,7 @@ pub(super) fn of_value(value: &Value) -> u64 {
     match value {
         Value::Text(text) => (text.len() / TEXT_BYTES_PER_STEP) as u64,
         Value::Bytea(bytes) => (bytes.len() / BYTES_PER_STEP) as u64,
-        Value::Numeric(number) => {
-            (number.as_bigint_and_scale().0.bits() / NUMERIC_BITS_PER_STEP).pow(2)
-        }
+        Value::Numeric(number) => (number.bits() / NUMERIC_BITS_PER_STEP).pow(2),
         Value::Json(text) | Value::Jsonb(text) => (text.len() / JSON_BYTES_PER_STEP) as u64,
         Value::Record(_) => (value.bytes() / BYTES_PER_STEP) as u64,
         Value::Array { items, .. } => {

@@ -204,6 +204,7 @@ pub fn rows(
         sink(ctx, row)
     };
     if let Input::Steps(steps) = input
+        && ctx.store.pushdown().is_some()
         && batches()?.groups(steps, grouping, frame, ctx, &mut |ctx, row| {
             emit(ctx, &grouping.sets[0], row)
         })?

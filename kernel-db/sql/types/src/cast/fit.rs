@@ -1,7 +1,5 @@
 //! Applies a type modifier to a value.
 
-use bigdecimal::num_traits::Zero;
-
 use super::CastContext;
 use crate::types::{interval_modifier, precision_and_scale, temporal};
 use crate::{DataType, Value, array, numeric};
@@ -23,8 +21,8 @@ pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
         Value::Numeric(number) => {
             let (precision, scale) = precision_and_scale(modifier);
             let rounded = numeric::round(number, scale)?;
-            let whole_digits = rounded.digits() as i64 - numeric::scale_of(&rounded);
-            if whole_digits > precision - scale && !rounded.is_zero() {
+            let whole_digits = rounded.length() - rounded.scale();
+            if whole_digits > precision - scale && rounded.signum() != 0 {
                 let limit = match precision - scale {
                     0 => "1".to_string(),
                     digits => format!("10^{digits}"),

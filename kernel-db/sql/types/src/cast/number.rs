@@ -1,7 +1,5 @@
 //! Casts among numbers, oids and booleans.
 
-use bigdecimal::BigDecimal;
-
 use super::cannot_cast;
 use crate::errors::{float_overflow, float_underflow};
 use crate::{DataType, Value, numeric, text};
@@ -26,7 +24,7 @@ pub(super) fn cast(value: &Value, to: DataType) -> Result<Value> {
         }
         // Through the digits, which rounds once and reports overflow and underflow.
         (Value::Numeric(number), DataType::Float4 | DataType::Float8) => {
-            to.parse(&numeric::format(number))?
+            number.with_text(|text| to.parse(text))?
         }
         (Value::Int8(int), DataType::Float4) => Value::Float4(*int as f32),
         (_, DataType::Float4) => to_float4(float(value, to)?)?,
@@ -39,7 +37,7 @@ pub(super) fn cast(value: &Value, to: DataType) -> Result<Value> {
             }
             number => Value::numeric(numeric::from_f64(number)?),
         },
-        (_, DataType::Numeric) => Value::numeric(BigDecimal::from(to_int(value, to)?)),
+        (_, DataType::Numeric) => Value::numeric(to_int(value, to)?.into()),
         _ => return Err(cannot_cast(value.data_type(), to)),
     })
 }

@@ -8,7 +8,6 @@
 //! Equal values have equal bytes. So a key loses the scale of a numeric, the padding of a
 //! `char(n)` and the like, and only the row has the value itself.
 
-use bigdecimal::num_bigint::Sign;
 use bytes::Bytes;
 
 use crate::compare::unpadded;
@@ -149,23 +148,20 @@ fn encode_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Sign, digits before the point, significant digits; all but the sign inverted if negative.
-fn encode_numeric(out: &mut Vec<u8>, number: &bigdecimal::BigDecimal) {
-    let (digits, scale) = numeric::canonical(number);
-    let sign = digits.sign();
-    out.push(match sign {
-        Sign::Minus => 1,
-        Sign::NoSign => 2,
-        Sign::Plus => 3,
-    });
-    if sign == Sign::NoSign {
+fn encode_numeric(out: &mut Vec<u8>, number: &numeric::Decimal) {
+    let sign = number.signum();
+    out.push((2 + sign) as u8);
+    if sign == 0 {
         return;
     }
     let start = out.len();
-    let text = digits.magnitude().to_string();
-    out.extend_from_slice(&flip(text.len() as i64 - scale));
-    out.extend_from_slice(text.as_bytes());
+    out.extend_from_slice(&flip(number.length() - number.scale()));
+    number.with_text(|text| {
+        let significant = text.trim_matches(['-', '0', '.']).bytes();
+        out.extend(significant.filter(|byte| *byte != b'.'));
+    });
     out.push(0);
-    if sign == Sign::Minus {
+    if sign < 0 {
         out[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
 }
@@ -381,8 +377,8 @@ mod tests {
 
         #[test]
         fn numerics_sort_as_values_do(a in -2000_i64..2000, b in -2000_i64..2000, s in 0_i64..4, t in 0_i64..4) {
-            let x = Value::numeric(bigdecimal::BigDecimal::new(a.into(), s));
-            let y = Value::numeric(bigdecimal::BigDecimal::new(b.into(), t));
+            let x = Value::numeric(numeric::Decimal::new(a.into(), s));
+            let y = Value::numeric(numeric::Decimal::new(b.into(), t));
             let order = crate::compare::compare(&x, &y);
             prop_assert_eq!(encode(&[x], &[]).cmp(&encode(&[y], &[])), order);
         }

@@ -106,7 +106,7 @@ pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
         Value::Int8(v) => put_fixed(out, tag::INT8, &v.to_le_bytes()),
         Value::Float4(v) => put_fixed(out, tag::FLOAT4, &v.to_le_bytes()),
         Value::Float8(v) => put_fixed(out, tag::FLOAT8, &v.to_le_bytes()),
-        Value::Numeric(v) => put_varying(out, tag::NUMERIC, v.to_plain_string().as_bytes()),
+        Value::Numeric(v) => v.with_text(|text| put_varying(out, tag::NUMERIC, text.as_bytes())),
         Value::NonFinite(v) => put_fixed(out, tag::NON_FINITE, &v.to_le_bytes()),
         Value::Text(v) => put_varying(out, tag::TEXT, v.as_bytes()),
         Value::Bpchar(v) => put_varying(out, tag::BPCHAR, v.as_bytes()),

@@ -1,7 +1,8 @@
-//! Numerics whose digits fit an `i64`. Most do, and they need no arithmetic on large integers.
+//! Numerics whose digits fit an `i64`. Most do, and a column keeps them as plain integers.
 
-use bigdecimal::BigDecimal;
 use bigdecimal::num_traits::ToPrimitive;
+
+use super::Decimal;
 
 /// A longer text of digits may not fit.
 const DIGITS_MAX: usize = 18;
@@ -37,23 +38,24 @@ impl Small {
         })
     }
 
-    pub fn of(number: &BigDecimal) -> Option<Self> {
-        let (digits, scale) = number.as_bigint_and_scale();
+    pub fn of(number: &Decimal) -> Option<Self> {
+        let scaled = number.scaled()?;
+        let scale = scaled.scale();
         Some(Self {
-            digits: digits.to_i64()?,
+            digits: scaled.digits().try_into().ok()?,
             scale: scale.try_into().ok().filter(|scale| *scale <= SCALE_MAX)?,
         })
     }
 
     /// As [`Small::of`] and [`Small::trimmed`], also for a number that fits only without its trailing zeros.
-    pub fn trimmed_of(number: &BigDecimal) -> Option<Self> {
+    pub fn trimmed_of(number: &Decimal) -> Option<Self> {
         if let Some(small) = Self::of(number) {
             return Some(small.trimmed());
         }
         let (digits, scale) = super::canonical(number);
         let shift = 10_i64.checked_pow((-scale).max(0).try_into().ok()?)?;
         let digits = digits.to_i64()?.checked_mul(shift)?;
-        Self::of(&BigDecimal::new(digits.into(), scale.max(0)))
+        Self::of(&Decimal::new(digits.into(), scale.max(0)))
     }
 
     /// Without zeros at the end of its fraction, so that equal numbers are the same.
@@ -64,12 +66,6 @@ impl Small {
             (self.digits, self.scale) = (self.digits / 10, self.scale - 1);
         }
         self
-    }
-}
-
-impl From<Small> for BigDecimal {
-    fn from(small: Small) -> Self {
-        Self::new(small.digits.into(), small.scale.into())
     }
 }
 
@@ -86,7 +82,7 @@ mod tests {
                 // The space takes the text past the short way.
                 let number = crate::numeric::parse(&format!(" {text}")).unwrap();
                 prop_assert_eq!(Small::of(&number), Some(small));
-                prop_assert_eq!(Small::trimmed_of(&number.with_scale(60)), Some(small.trimmed()));
+                prop_assert_eq!(Small::trimmed_of(&number.big().with_scale(60).into()), Some(small.trimmed()));
             }
         }
     }

@@ -7,7 +7,7 @@ use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::num_traits::{One, Signed, ToPrimitive, Zero};
 
-use super::{
+use super::big::{
     MAX_INTEGER_DIGITS, MAX_RESULT_SCALE, MIN_SIGNIFICANT, make, parts, round, rounded_quotient,
     scale_of, subtract, ten_to, to_f64, to_i64,
 };

@@ -1,8 +1,5 @@
 //! `extract` and `date_trunc`.
 
-use bigdecimal::BigDecimal;
-use bigdecimal::num_bigint::BigInt;
-
 use super::arithmetic::Span;
 use super::civil::clock;
 use super::{
@@ -144,7 +141,7 @@ impl Extracted {
     pub fn numeric(self) -> Result<Value> {
         Ok(match self {
             Self::Exact(digits, scale) => {
-                Value::numeric(BigDecimal::new(BigInt::from(digits), scale.into()))
+                Value::numeric(crate::numeric::Decimal::new(digits, scale.into()))
             }
             Self::JulianDay(day, time) => {
                 let part = crate::numeric::divide(&time.into(), &MICROS_PER_DAY.into())?;
