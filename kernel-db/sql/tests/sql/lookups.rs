@@ -33,6 +33,50 @@ fn check(steps: u64, cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn a_filtered_table_is_read_before_a_view_that_expands() {
+    let mut db = Database::with(
+        "CREATE TABLE job (pool int, id int, name text, PRIMARY KEY (pool, id));
+         CREATE TABLE span (pool int, job int, first int, last int, PRIMARY KEY (pool, job, first));
+         CREATE TABLE loose (n int PRIMARY KEY, job int, last int);
+         INSERT INTO job VALUES (0, 1, 'large'), (0, 2, 'small'), (0, 3, 'small'), (1, 2, 'far');
+         INSERT INTO span VALUES (0, 1, 1, 1000000), (0, 2, 1, 2), (0, 2, 8, 8), (1, 2, 5, 5);
+         INSERT INTO loose VALUES (1, 1, 1000000), (2, 2, 2);
+         CREATE VIEW task AS SELECT pool, job AS id, i FROM span, generate_series(first, last) i;
+         CREATE VIEW unindexed AS SELECT job AS id, i FROM loose, generate_series(1, last) i",
+    );
+    db.steps_max = 200;
+    for (from, rows) in [
+        (
+            "task JOIN job USING (pool, id) WHERE pool = 0 AND name = 'small'",
+            "1 2 8",
+        ),
+        (
+            "job JOIN task USING (pool, id) WHERE name <> 'large' AND i > 1",
+            "2 5 8",
+        ),
+        (
+            "task t, job j WHERE (t.pool, t.id) = (j.pool, j.id) AND name = 'far'",
+            "5",
+        ),
+        (
+            "task JOIN job USING (pool, id) JOIN loose ON n = id WHERE name = 'small'",
+            "1 2 8",
+        ),
+        (
+            "unindexed JOIN job USING (id) WHERE pool = 0 AND name = 'small'",
+            "1 2",
+        ),
+        (
+            "job LEFT JOIN task USING (pool, id) WHERE name = 'small'",
+            "0 1 2 8",
+        ),
+    ] {
+        let sql = format!("SELECT coalesce(i, 0) FROM {from} ORDER BY 1");
+        assert_eq!(db.show(&sql).join(" "), rows, "{sql}");
+    }
+}
+
+#[test]
 fn a_subquery_gives_the_keys() {
     let keys = "Index Cond: id IN (subquery)";
     let two = "SELECT size FROM step WHERE job = 3";

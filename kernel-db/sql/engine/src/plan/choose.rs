@@ -65,9 +65,7 @@ pub fn plan(
         give_place(steps, condition);
     }
     planned.filter = Expr::all(without_row);
-    for step in steps.iter_mut() {
-        super::pushdown::push_conditions(step, &planned.known);
-    }
+    push_into_views(steps, &planned.known);
     // Rows of a right join without a match come last, whatever the order of the others.
     let order = order.filter(|_| !steps.iter().any(|s| s.kind.keeps_right()));
     let mut joined = joined_keys(steps, &planned.known, limited, types);
@@ -98,6 +96,20 @@ pub fn plan(
         };
     }
     planned
+}
+
+fn push_into_views(steps: &mut [Step], known: &[(usize, Expr)]) {
+    let mut links = Vec::new();
+    if let [table, view, ..] = &*steps
+        && matches!(view.source, Source::Query(_))
+    {
+        let conditions = table.on.iter().chain(&view.on).cloned();
+        let conditions = Vec::from_iter(conditions.flat_map(Expr::conjuncts));
+        links = super::expansion::links(table, view, &conditions);
+    }
+    for (i, step) in steps.iter_mut().enumerate() {
+        super::pushdown::push_conditions(step, known, if i == 1 { &links } else { &[] });
+    }
 }
 
 /// Returns true if the first step delivers all rows in `order`. `is_sorted`: its own rows are.

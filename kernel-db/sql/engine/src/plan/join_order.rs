@@ -1,6 +1,8 @@
 //! The order of inner joins. Tables are joined as they are written, except that a table which no
-//! condition connects to the earlier ones waits for one that is connected.
+//! condition connects to the earlier ones waits for one that is connected. A view that expands
+//! waits for the table that can drive it (`expansion.rs`).
 
+use super::expansion;
 use super::expr::Expr;
 use super::join::{Reads, equality_sides};
 use super::{JoinKind, Source, Step};
@@ -36,7 +38,7 @@ impl Moves {
 /// all other expressions over the row. `steps` are not planned yet.
 pub fn reorder(steps: &mut Vec<Step>, conditions: &mut [Expr]) -> Option<Moves> {
     let movable = |s: &&Step| s.kind == JoinKind::Inner && !Reads::of_source(s).prefix;
-    if steps.len() < 3 || steps.iter().any(|step| step.kind.keeps_right()) {
+    if steps.len() < 2 || steps.iter().any(|step| step.kind.keeps_right()) {
         return None;
     }
     let count = steps.iter().take_while(movable).count();
@@ -78,7 +80,9 @@ fn connected_order(steps: &[Step], count: usize, conditions: &[Expr]) -> Vec<usi
     let sides = conditions.iter().flat_map(equality_sides);
     let equalities: Vec<(u128, u128)> = sides.map(|(a, b)| (read(a), read(b))).collect();
     let others: Vec<u128> = conditions.iter().map(read).collect();
-    let (mut order, mut joined) = (vec![0], 1_u128);
+    let drives = |i: &usize| !expansion::links(&steps[*i], &steps[0], conditions).is_empty();
+    let mut order = Vec::from_iter((1..count).find(drives).into_iter().chain([0]));
+    let mut joined: u128 = order.iter().map(|i| 1 << i).sum();
     while order.len() < count {
         let within = |bits: u128| bits != 0 && bits & !joined == 0;
         let equal = |i: &usize| equalities.iter().any(|(a, b)| *a == 1 << i && within(*b));

@@ -7,6 +7,7 @@ mod access;
 mod candidates;
 pub mod choose;
 mod computed;
+mod expansion;
 mod expr;
 mod factor;
 mod fold;

@@ -27,8 +27,9 @@ impl std::fmt::Debug for Unplanned {
     }
 }
 
-/// `step.on` holds the step's conditions. `known` are the places with a known value.
-pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)]) {
+/// `step.on` holds the step's conditions. `known` are the places with a known value. `links`
+/// pair places of the step with equal places of the prefix, for whose rows the query is to run.
+pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &[(usize, usize)]) {
     let Source::Query(query) = &mut step.source else {
         return;
     };
@@ -71,6 +72,17 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)]) {
             }
         }
     }
+    // A known value is the better condition, because it also gives the partition.
+    for &(place, column) in links
+        .iter()
+        .filter(|own| known.iter().all(|(at, _)| *at != own.0))
+    {
+        pushed.push(Expr::Compare {
+            op: CompareOp::Eq,
+            left: Box::new(project[place - own.start].clone()),
+            right: Box::new(Expr::Outer { depth: 1, column }),
+        });
+    }
     if pushed.is_empty() {
         return;
     }
@@ -87,7 +99,7 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)]) {
 }
 
 /// Some if a condition on the query's result may be applied to the rows of its FROM.
-fn unplanned_of(query: &Query) -> Option<Arc<Unplanned>> {
+pub(super) fn unplanned_of(query: &Query) -> Option<Arc<Unplanned>> {
     let is_whole = query.limit.is_none() && query.offset.is_none() && query.distinct_on.is_empty();
     let is_plain = query.sort.is_empty() && query.locks.is_empty() && query.shared.is_none();
     query.unplanned.clone().filter(|_| is_whole && is_plain)
