@@ -20,6 +20,9 @@ pub trait Pushdown {
     /// The group of each partition that may have rows of the slot, with its replica if this node can read
     /// the snapshot itself. A query must also pass its range to `start`, which records the read.
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)>;
+    /// Lets the followers on this node catch up with the snapshot before a scan of about `rows` rows.
+    /// It waits no longer than their leaders would take to send their shares.
+    fn await_replicas(&mut self, _rows: u64) {}
     fn quota(&mut self) -> Arc<Quota>;
 }
 

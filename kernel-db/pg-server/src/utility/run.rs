@@ -166,8 +166,8 @@ impl Reader {
         Ok(())
     }
 
-    /// VACUUM and ANALYZE only check their arguments. The state store removes old row versions by
-    /// itself, and the planner uses no statistics.
+    /// ANALYZE gathers statistics, outside an explicit transaction. VACUUM only checks its arguments,
+    /// because the state store removes old row versions by itself.
     async fn maintain(&mut self, maintenance: &Maintenance) -> Result<Outcome> {
         if maintenance.is_vacuum && self.in_transaction() {
             let message = "VACUUM cannot run inside a transaction block";
@@ -175,6 +175,19 @@ impl Reader {
         }
         for query in &maintenance.queries {
             self.plan_generated(query).await?;
+        }
+        if maintenance.analyzes && self.explicit.is_none() {
+            let named = maintenance.queries.iter();
+            let named = named.map(|query| format!("EXPLAIN (STATISTICS) {query}"));
+            let all = maintenance
+                .queries
+                .is_empty()
+                .then(|| "EXPLAIN (STATISTICS 'all') SELECT 1".to_string());
+            for sql in named.chain(all) {
+                let (statement, params) = (Rc::new(self.plan_generated(&sql).await?), Vec::new());
+                self.run_query(Bound { statement, params }, sql.into())
+                    .await?;
+            }
         }
         let tag = if maintenance.is_vacuum {
             "VACUUM"

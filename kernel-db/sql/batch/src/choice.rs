@@ -43,7 +43,7 @@ pub fn input_rows(
         return Ok(false);
     }
     let is_done = match tables_of(query, is_forced, ctx) {
-        Some(_) if is_forced => run_batches(query, frame, ctx, sink)?,
+        Some(tables) if is_forced => run_batches(query, &tables, frame, ctx, sink)?,
         Some(tables) => choose(query, &tables, frame, ctx, sink)?,
         None => false,
     };
@@ -173,7 +173,7 @@ fn choose(
         }
     }
     let Some(rows) = rows else {
-        return run_batches(query, frame, ctx, sink);
+        return run_batches(query, tables, frame, ctx, sink);
     };
     for mut row in rows {
         if sink(ctx, &mut row)?.is_break() {
@@ -226,10 +226,18 @@ fn trial(
 
 fn run_batches(
     query: &Query,
+    tables: &[Arc<Table>],
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
     sink: &mut RowSink<'_>,
 ) -> Result<bool> {
+    if replicas(ctx).iter().any(Option::is_none) {
+        let rows = tables.iter().map(|table| size(table, ctx).0).sum();
+        ctx.store
+            .pushdown()
+            .into_iter()
+            .for_each(|own| own.await_replicas(rows));
+    }
     match attempt(ctx, |ctx| Output::compute(query, frame, ctx))? {
         Some(output) => output.emit(frame, ctx, sink).map(|()| true),
         None => Ok(false),

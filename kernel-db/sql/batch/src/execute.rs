@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kernel_base::error::{Error, Result};
-use kernel_sql_columns::{Batch, KEY, KeyFilter, Places, Vector};
+use kernel_sql_columns::{Batch, KEY, KeyFilter, Places, ROW_GROUP_ROWS, Vector};
 use kernel_sql_engine::exec::{ExecCtx, Frame, source};
 use kernel_sql_engine::plan::Expr;
 
@@ -16,6 +16,7 @@ use super::groups::{self, Groups};
 use super::hash_join::{HashJoin, JoinType};
 use super::pipeline::{KeyFilters, Stage};
 use super::plan::{Group, Join, Node, Operator, Scan};
+use super::sort::sorted;
 use super::sources::{self, Collected};
 use super::threads::{self, Sink, Source, Surroundings};
 
@@ -269,11 +270,17 @@ impl Executor<'_, '_> {
         let mut read = groups::inputs(&group.keys, &group.calls);
         read.extend(needed.get(&KEY));
         let keys = renamed(keys, (group.base..).zip(&group.keys));
-        let Pipeline { source, stages } = self.pipeline(&group.input, &read, keys)?;
+        let memory = self.memory;
         let new_sink = || Grouper {
             groups: Groups::new(&group.keys, &group.calls),
-            memory: self.memory,
+            memory,
         };
+        if let Some(order) = &group.order {
+            let mut sink = new_sink();
+            self.in_order(&group.input, (&read, order), keys, &mut sink)?;
+            return sink.groups.finish(group.base, needed);
+        }
+        let Pipeline { source, stages } = self.pipeline(&group.input, &read, keys)?;
         let mut all: Option<Groups<'_>> = None;
         for sink in threads::run(source, &stages, &new_sink, self.ctx)? {
             match &mut all {
@@ -283,6 +290,29 @@ impl Executor<'_, '_> {
         }
         all.unwrap_or_else(|| new_sink().groups)
             .finish(group.base, needed)
+    }
+
+    /// Passes the places `read` of a node's rows to one sink, sorted by the places `order`. A sum of
+    /// floating-point numbers then has the same result in every run, and as in the row executor.
+    fn in_order(
+        &mut self,
+        node: &Node<'_>,
+        (read, order): (&Places, &[usize]),
+        keys: KeyFilters,
+        sink: &mut dyn Sink,
+    ) -> Result<()> {
+        let batch = self.collect(node, &union(read, &order.iter().copied().collect()), keys)?;
+        let by = order
+            .iter()
+            .map(|at| Ok((batch.column(*at)?.clone(), false, false)));
+        let rows = sorted(&by.collect::<Result<Vec<_>>>()?, batch.rows, None, self.ctx)?;
+        let batch = batch.only(read);
+        Surroundings::of(self.ctx).enter(|ctx| {
+            rows.chunks(ROW_GROUP_ROWS).try_for_each(|rows| {
+                ctx.steps(rows.len() as u64)?;
+                sink.add(batch.take(rows)?, ctx)
+            })
+        })
     }
 }
 

@@ -7,10 +7,10 @@ use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::plan::Expr;
 use kernel_sql_types::Value;
 
-use super::accumulator::Accumulator;
+use super::accumulator::{Accumulator, is_mergeable};
 use super::evaluate::{self, Part, all_values, is_too_large, places_of};
 
-/// A call of a mergeable aggregate.
+/// A call of a mergeable aggregate, or a sum or an average of floating-point numbers.
 pub struct Call {
     pub aggregate: Aggregate,
     /// None for `count(*)`.
@@ -222,6 +222,10 @@ fn arguments(call: &Call, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<Pa
     let any = Expr::TRUE;
     let arg = call.arg.as_ref().unwrap_or(&any);
     let Some(filter) = &call.filter else {
+        // Parts would change the order of the terms.
+        if !is_mergeable(&call.aggregate) {
+            return Ok(vec![(None, evaluate::values(arg, batch, ctx)?)]);
+        }
         return evaluate::parts(arg, batch, ctx);
     };
     let all = BooleanBuffer::new_set(batch.rows);

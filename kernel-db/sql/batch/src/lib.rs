@@ -23,6 +23,7 @@ mod output;
 mod pipeline;
 mod plan;
 pub mod pushdown;
+mod sort;
 mod sources;
 mod statistics;
 mod threads;
@@ -30,6 +31,7 @@ mod threads;
 use std::ops::ControlFlow;
 
 use kernel_base::error::Result;
+use kernel_sql_engine::catalog::Table;
 use kernel_sql_engine::exec::batches::BatchExtension;
 use kernel_sql_engine::exec::query::Sink;
 use kernel_sql_engine::exec::source::Consumer;
@@ -83,6 +85,10 @@ impl BatchExtension for BatchExecutor {
         sink: &mut Sink<'_>,
     ) -> Result<bool> {
         pushdown::groups(steps, grouping, frame, ctx, sink)
+    }
+
+    fn refresh_statistics(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        statistics::refresh(table, ctx)
     }
 
     fn expected_plans(

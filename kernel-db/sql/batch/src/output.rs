@@ -3,11 +3,10 @@
 //! Threads finish in any order, so the rows are sorted: by the primary keys of the tables in their written
 //! order, or by the keys of the groups. The groups of a single table come in the order of their first rows.
 
-use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use kernel_base::error::Result;
-use kernel_sql_columns::{Batch, Vector};
+use kernel_sql_columns::Batch;
 use kernel_sql_engine::exec::group::{self, Input};
 use kernel_sql_engine::exec::limit::Limit;
 use kernel_sql_engine::exec::steps::RowSink;
@@ -20,6 +19,7 @@ use super::evaluate::places_of;
 use super::execute::{Executor, Memory};
 use super::explain::describe;
 use super::plan::{BatchPlan, Planner};
+use super::sort::sorted;
 
 pub struct Output<'q> {
     /// Its places are those of the row, from `base` on.
@@ -29,20 +29,6 @@ pub struct Output<'q> {
     order: Vec<u32>,
     conditions: Vec<&'q Expr>,
     grouping: Option<&'q Grouping>,
-}
-
-/// Compares two rows by vectors, each with whether it descends and whether its NULLs come first.
-fn comparator(keys: &[(Vector, bool, bool)]) -> impl Fn(&u32, &u32) -> Ordering {
-    let all = Vec::from_iter(
-        keys.iter()
-            .map(|(own, desc, first)| own.comparator(*desc, *first)),
-    );
-    move |a, b| {
-        let mut orders = all.iter().map(|compare| compare(*a as usize, *b as usize));
-        orders
-            .find(|order| order.is_ne())
-            .unwrap_or(Ordering::Equal)
-    }
 }
 
 impl<'q> Output<'q> {
@@ -127,11 +113,6 @@ fn order(
     for place in &plan.order {
         keys.push((batch.column(*place)?.clone(), false, false));
     }
-    let (mut order, compare) = (Vec::from_iter(0..batch.rows as u32), comparator(&keys));
-    if let Some(wanted) = wanted.filter(|wanted| !exprs.is_empty() && *wanted < order.len()) {
-        order.select_nth_unstable_by(wanted, &compare);
-        order.truncate(wanted);
-    }
-    order.sort_by(compare);
-    Ok(order)
+    let wanted = wanted.filter(|_| !exprs.is_empty());
+    sorted(&keys, batch.rows, wanted, executor.ctx)
 }

@@ -1,6 +1,7 @@
 //! Batch plans and the column cache on real nodes.
 
 mod cache;
+mod planning;
 
 use kernel_db::node::{Durability, NodeConfig};
 use tokio_postgres::Client;
@@ -135,10 +136,83 @@ async fn a_policy_hides_rows_from_a_batch_plan_and_from_its_estimates() {
     query(&client, "SET ROLE clerk").await;
     query(&client, "SET dbos.batches = on").await;
     assert_eq!(query(&client, join).await, "0");
-    assert!(analysed(&client, join).await.contains("Row Scan on sale"));
+    assert!(
+        analysed(&client, join)
+            .await
+            .contains("Column Scan on sale")
+    );
     let explain = async |sql: String| rows(&client, &format!("EXPLAIN {sql}")).await.unwrap();
     assert_eq!(
         explain(join.into()).await,
         explain(join.replace("'P'", "'X'")).await
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn policies_give_the_same_rows_from_the_column_cache() {
+    for nodes in [1, 2] {
+        let (_cluster, client) = shop((nodes, 1), |_| {}).await;
+        let rules = "CREATE ROLE \"O\"; CREATE ROLE \"F\"; GRANT SELECT ON sale, item, land TO PUBLIC; \
+            ALTER TABLE sale ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON sale USING (false)";
+        client.batch_execute(rules).await.unwrap();
+        for (policy, scan) in [
+            ("state::text = current_user", "Column Scan on sale"),
+            (
+                "state <> 'P' AND buyer > current_setting('app.least')::int",
+                "Column Scan on sale",
+            ),
+            (
+                "state <> 'P' AND buyer IN (SELECT id FROM land)",
+                "Row Scan on sale",
+            ),
+        ] {
+            query(&client, "RESET ROLE").await;
+            query(
+                &client,
+                &format!("ALTER POLICY own ON sale USING ({policy})"),
+            )
+            .await;
+            for (role, least) in [("O", 100), ("F", 200)] {
+                query(&client, &format!("SET ROLE \"{role}\"")).await;
+                query(&client, &format!("SET app.least = {least}")).await;
+                for sql in [
+                    "SELECT count(*), sum(amount) FROM sale s JOIN item ON sale = s.id",
+                    "SELECT count(*), count(s.id) FROM item LEFT JOIN sale s ON sale = s.id",
+                    // Only a hidden row would divide by zero.
+                    "SELECT state, count(*) FROM sale WHERE 1 / (2 - id % 3) >= 0 GROUP BY 1",
+                ] {
+                    query(&client, "SET dbos.batches = off").await;
+                    let expected = result(&client, sql).await.unwrap();
+                    query(&client, "SET dbos.batches = on").await;
+                    assert_eq!(result(&client, sql).await, Ok(expected), "{policy}: {sql}");
+                    let plan = analysed(&client, sql).await;
+                    assert!(plan.contains(scan), "{policy}: {sql}\n{plan}");
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn sums_of_floats_add_their_terms_in_the_order_of_the_row_plan() {
+    let (_cluster, client) = shop((1, 1), |_| {}).await;
+    for sql in [
+        "SELECT sum(rate / id), avg(rate / 7), count(*) FROM sale",
+        "SELECT sum(rate), avg(rate) FROM sale WHERE id + 1 < 0",
+        "SELECT line, sum(CASE WHEN gift THEN 1e9 / sale::float8 ELSE 0.1 END) FROM item GROUP BY 1",
+        "SELECT state, avg(rate / good) FILTER (WHERE gift), sum(DISTINCT rate / 3) \
+         FROM sale s JOIN item ON sale = s.id GROUP BY 1",
+        "SELECT sum(part) FROM (SELECT sum(rate / id) FROM sale) t (part)",
+    ] {
+        query(&client, "SET dbos.batches = off").await;
+        let expected = result(&client, sql).await.unwrap();
+        query(&client, "SET dbos.batches = on").await;
+        assert_eq!(result(&client, sql).await, Ok(expected), "{sql}");
+        let plan = analysed(&client, sql).await;
+        let batches = plan.split_once("Batch Plan").map(|(_, rest)| rest);
+        assert!(
+            batches.is_some_and(|own| own.contains("Aggregate")),
+            "{sql}\n{plan}"
+        );
+    }
 }

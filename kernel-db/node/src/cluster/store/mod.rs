@@ -90,6 +90,8 @@ pub struct ClusterStore {
     quota: Arc<Quota>,
     /// The replicas on this node of the groups that other nodes serve.
     followers: BTreeMap<u32, Arc<State>>,
+    /// How long scans may still wait for them, in all.
+    follower_wait_left: Duration,
     scratch: Option<Scratch>,
     kept: VecDeque<Merge>,
     prefetched: BTreeMap<Request, Page>,
@@ -138,6 +140,7 @@ impl ClusterStore {
             cancel,
             quota: Arc::new(Quota::new(rows_max)),
             followers: BTreeMap::new(),
+            follower_wait_left: pushdown::FOLLOWER_WAIT_MAX,
             scratch: None,
             kept: VecDeque::new(),
             prefetched: BTreeMap::new(),

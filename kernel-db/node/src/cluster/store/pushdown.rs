@@ -36,6 +36,11 @@ const GROWTH: u32 = 8;
 const ROUND_BYTES: usize = 32 << 20;
 const OUTPUT_BYTES_MIN: usize = 64 << 10;
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
+/// About what a row costs when its leader sends it.
+const REMOTE_ROW_NANOS: u64 = 1000;
+/// A follower learns of the last commit with the next heartbeat, and applies it a round later.
+pub(super) const FOLLOWER_WAIT_MAX: Duration = Duration::from_millis(150);
+const FOLLOWER_POLL: Duration = Duration::from_millis(1);
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -258,6 +263,18 @@ impl Pushdown for ClusterStore {
         groups.map(|group| (group, replica(group))).collect()
     }
 
+    fn await_replicas(&mut self, rows: u64) {
+        let lagging = || {
+            let groups = self.followers.keys();
+            groups
+                .filter(|group| self.state_here(**group).is_none())
+                .count() as u64
+        };
+        let share = rows / self.sources.len().max(1) as u64;
+        let waited = wait_for_followers(share, self.follower_wait_left, &lagging);
+        self.follower_wait_left = self.follower_wait_left.saturating_sub(waited);
+    }
+
     fn quota(&mut self) -> Arc<Quota> {
         Arc::clone(&self.quota)
     }
@@ -281,5 +298,42 @@ impl ClusterStore {
                 has_snapshot.then(|| Arc::clone(follower) as _)
             }
         }
+    }
+}
+
+/// Waits until no follower lags, or for as long as it would take to fetch `rows` rows for each one
+/// that does. Returns the time that it has waited.
+fn wait_for_followers(rows: u64, most: Duration, lagging: &dyn Fn() -> u64) -> Duration {
+    let started = Instant::now();
+    let patience = || Duration::from_nanos(rows.saturating_mul(lagging() * REMOTE_ROW_NANOS));
+    while started.elapsed() + FOLLOWER_POLL < patience().min(most) {
+        std::thread::sleep(FOLLOWER_POLL);
+    }
+    started.elapsed()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// How often the followers are checked, if one lags for the first `lag` checks.
+    fn checks(rows: u64, most: Duration, lag: u32) -> u32 {
+        let count = Cell::new(0);
+        wait_for_followers(rows, most, &|| {
+            (count.replace(count.get() + 1) < lag).into()
+        });
+        count.get()
+    }
+
+    #[test]
+    fn a_scan_waits_for_a_follower_only_while_that_is_cheaper_than_fetching_its_rows() {
+        let (large, hour) = (1 << 40, Duration::from_secs(3600));
+        assert_eq!(checks(large, hour, 0), 1);
+        assert_eq!(checks(large, hour, 5), 6);
+        assert_eq!(checks(500, hour, u32::MAX), 1);
+        assert!(checks(10_000, hour, u32::MAX) <= 10);
+        assert!(checks(large, 10 * FOLLOWER_POLL, u32::MAX) <= 10);
     }
 }

@@ -131,14 +131,14 @@ impl<'p, 'c> Planner<'p, 'c> {
         Some(plan)
     }
 
-    /// Moves the grouping into the tree, if its aggregates can be merged.
+    /// Moves the grouping into the tree, if its aggregates have a batch form.
     fn grouped<'q>(
         &mut self,
         mut plan: BatchPlan<'q>,
         grouping: &'q Grouping,
         scope: Scope,
     ) -> BatchPlan<'q> {
-        let Some(aggregation) = self.aggregation(grouping, scope) else {
+        let Some(aggregation) = self.aggregation(grouping, &plan.order, scope) else {
             return plan;
         };
         let is_one_table = matches!(&plan.root.operator, Operator::Scan(scan) if scan.has_keys());

@@ -51,8 +51,9 @@ pub struct Scan<'q> {
     pub base: usize,
     /// A range of the primary key that has all rows which meet the conditions.
     pub access: &'q Access,
+    /// Each one sees only the rows that have passed the earlier ones.
     pub conditions: Vec<Expr>,
-    /// The row executor reads the range, because of a policy or because the store has no pushdown.
+    /// The row executor reads the range, because a policy reads tables or the store has no pushdown.
     pub is_by_rows: bool,
     /// The step's own access path is tried first, for up to so many rows.
     pub lookups_max: Option<u64>,
@@ -101,6 +102,8 @@ pub struct Group<'q> {
     pub base: usize,
     pub keys: Vec<Expr>,
     pub calls: Vec<Call>,
+    /// The places that order the input, if a result depends on that order.
+    pub order: Option<Vec<usize>>,
 }
 
 impl<'q> Node<'q> {

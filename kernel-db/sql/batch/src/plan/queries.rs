@@ -29,12 +29,19 @@ pub(super) struct Aggregation<'q> {
     keys: Vec<Expr>,
     calls: Vec<Call>,
     joins: Vec<Attached<'q>>,
+    /// See [`Group::order`].
+    order: Option<Vec<usize>>,
 }
 
 impl Aggregation<'_> {
     pub fn of_keys(keys: Vec<Expr>) -> Self {
-        let (calls, joins) = (Vec::new(), Vec::new());
-        Self { keys, calls, joins }
+        let (calls, joins, order) = (Vec::new(), Vec::new(), None);
+        Self {
+            keys,
+            calls,
+            joins,
+            order,
+        }
     }
 
     pub fn has_joins(&self) -> bool {
@@ -158,7 +165,7 @@ impl Planner<'_, '_> {
         grouping: &'q Grouping,
         scope: Scope,
     ) -> Option<(Selected<'q>, Scope)> {
-        let mut aggregation = self.aggregation(grouping, scope)?;
+        let mut aggregation = self.aggregation(grouping, &selected.order, scope)?;
         let joins = std::mem::take(&mut aggregation.joins);
         let attached = Condition {
             expr: Expr::Row(Vec::from_iter(
@@ -200,10 +207,12 @@ impl Planner<'_, '_> {
         Some((selected, scope))
     }
 
-    /// None for grouping sets, and for aggregates that depend on the order of their rows.
+    /// None for grouping sets, and for aggregates that collect their rows. `order` is that of
+    /// the rows, as in [`Ordered`].
     pub(super) fn aggregation<'q>(
         &mut self,
         grouping: &'q Grouping,
+        order: &[usize],
         scope: Scope,
     ) -> Option<Aggregation<'q>> {
         let [set] = &grouping.sets[..] else {
@@ -222,7 +231,8 @@ impl Planner<'_, '_> {
         };
         let (keys, mut calls) = (values(&grouping.keys)?, Vec::new());
         for call in &grouping.calls {
-            (is_mergeable(&call.aggregate) && call.order.is_empty()).then_some(())?;
+            let is_sum = matches!(call.aggregate.kind, AggregateKind::Sum | AggregateKind::Avg);
+            ((is_sum || is_mergeable(&call.aggregate)) && call.order.is_empty()).then_some(())?;
             calls.push(Call {
                 aggregate: call.aggregate.clone(),
                 arg: values(&call.args)?.pop(),
@@ -230,12 +240,24 @@ impl Planner<'_, '_> {
                 distinct: call.distinct,
             });
         }
-        Some(Aggregation { keys, calls, joins })
+        let is_ordered = calls.iter().any(|call| !is_mergeable(&call.aggregate));
+        let order = is_ordered.then(|| order.to_vec());
+        Some(Aggregation {
+            keys,
+            calls,
+            joins,
+            order,
+        })
     }
 
     /// Also returns the place of the first key.
     pub(super) fn group<'q>(&mut self, input: Node<'q>, by: Aggregation<'q>) -> (Node<'q>, usize) {
-        let Aggregation { keys, calls, joins } = by;
+        let Aggregation {
+            keys,
+            calls,
+            joins,
+            order,
+        } = by;
         let (input, width) = (self.attach(input, joins), keys.len() + calls.len());
         let base = self.allocate(width);
         let rows = self.spread(&keys, input.rows).distinct.min(input.rows);
@@ -252,6 +274,7 @@ impl Planner<'_, '_> {
             base,
             keys,
             calls,
+            order,
         });
         (
             Node::new(Operator::Group(group), places, rows, is_reduced),

@@ -7,7 +7,6 @@ use kernel_sql_engine::catalog::Table;
 use kernel_sql_engine::plan::{
     Access, AnyOf, CompareOp, Each, Expr, InList, KeyPart, Source, Step,
 };
-use kernel_sql_types::DataType;
 
 use super::node::SELECTIVITY_GUESS;
 use super::subqueries::Condition;
@@ -15,7 +14,7 @@ use super::{Node, Operator, Planner, RowSource, Scan, Scope, Spread};
 use crate::choice::size;
 use crate::evaluate::{passing, places_of};
 use crate::pushdown::{columns_of, is_constant_access};
-use crate::statistics::Statistics;
+use crate::statistics::{Statistics, is_small};
 use crate::threads::Surroundings;
 
 /// Of a function, a system table or a subquery that the row executor runs.
@@ -132,13 +131,14 @@ impl Planner<'_, '_> {
     fn scan<'q>(&mut self, step: &'q Step, table: &'q Table, base: usize) -> Ordered<'q> {
         let may_push_down = self.ctx.store.may_push_down(table.id);
         let has_pushdown = may_push_down && self.ctx.store.pushdown().is_some();
+        let guard = step.guard().map(|guard| self.guard(guard, base));
         let scan = Scan {
             step,
             table,
             base,
             access: constant_range(step),
-            conditions: Vec::new(),
-            is_by_rows: step.guard().is_some() || !has_pushdown,
+            is_by_rows: matches!(guard, Some(None)) || !has_pushdown,
+            conditions: guard.flatten().into_iter().collect(),
             lookups_max: None,
         };
         let order = table.primary_key.iter().map(|at| base + at);
@@ -148,6 +148,15 @@ impl Planner<'_, '_> {
         );
         let node = Node::new(Operator::Scan(Box::new(scan)), places, ROWS_GUESS, false);
         Ordered { node, order }
+    }
+
+    /// The policies as the scan's first condition, so that no other one sees a hidden row. None if
+    /// they read tables: a read of the past must then also check the present, as the row executor does.
+    fn guard(&mut self, guard: &Expr, base: usize) -> Option<Expr> {
+        let mut reads_tables = false;
+        guard.walk(&mut |e| reads_tables |= matches!(e, Expr::Subquery { .. } | Expr::Routine(_)));
+        (!reads_tables).then_some(())?;
+        self.plain(guard, Scope { base, outer: None })
     }
 
     fn path_conditions<'q>(
@@ -234,7 +243,15 @@ impl Planner<'_, '_> {
     /// The rows of the table, and the share of its sample that meets the conditions. A policy hides rows
     /// from the estimates too.
     fn sampled(&mut self, scan: &Scan<'_>) -> Option<(f64, f64)> {
-        let (Source::Table { wanted, .. }, false) = (&scan.step.source, scan.is_by_rows) else {
+        let (
+            Source::Table {
+                wanted,
+                guard: None,
+                ..
+            },
+            false,
+        ) = (&scan.step.source, scan.is_by_rows)
+        else {
             return None;
         };
         let read = places_of(&scan.conditions);
@@ -274,10 +291,4 @@ impl Planner<'_, '_> {
 fn is_indexed(table: &Table, column: usize) -> bool {
     let mut keys = table.indexes.iter().flat_map(|index| &index.columns);
     keys.any(|key| key.column == column)
-}
-
-/// False for the types whose values are often large, and seldom compared.
-fn is_small(data_type: DataType) -> bool {
-    use DataType::{Array, Bytea, Json, Jsonb};
-    !matches!(data_type, Bytea | Json | Jsonb | Array(_))
 }

@@ -3,7 +3,7 @@
 use sqlparser::ast::{self, Statement};
 
 use super::Binder;
-use crate::explain::{self, Explain, Options};
+use crate::explain::{self, Explain, Options, Refresh};
 use crate::plan::{Plan, Routing};
 use crate::prepare::{Column, Kind, Prepared};
 use crate::{DataType, Value, text};
@@ -56,6 +56,7 @@ impl Binder<'_> {
 
     fn explain_options(&self, analyze: bool, list: &[ast::UtilityOption]) -> Result<Options> {
         let (mut analyze, mut json, mut summary, mut needs_analyze) = (analyze, false, None, None);
+        let mut statistics = Refresh::None;
         for option in list {
             let name = ident(&option.name);
             let value = option.arg.as_ref().map(ToString::to_string);
@@ -68,6 +69,9 @@ impl Binder<'_> {
             match (name.as_str(), value.as_str()) {
                 ("analyze" | "analyse", _) => analyze = flag()?,
                 ("summary", _) => summary = Some(flag()?),
+                ("statistics", "all") => statistics = Refresh::All,
+                ("statistics", _) if flag()? => statistics = Refresh::Own,
+                ("statistics", _) => statistics = Refresh::None,
                 ("timing" | "wal", _) => needs_analyze = flag()?.then(|| name.to_uppercase()),
                 // The plan has none of the figures that these add.
                 ("verbose" | "costs" | "buffers" | "settings", _) => _ = flag()?,
@@ -94,6 +98,7 @@ impl Binder<'_> {
             analyze,
             summary: summary.unwrap_or(analyze),
             json,
+            statistics,
         })
     }
 }

@@ -6,6 +6,7 @@ use super::query::Sink;
 use super::source::Consumer;
 use super::steps::RowSink;
 use super::{ExecCtx, Frame};
+use crate::catalog::Table;
 use crate::explain::Actuals;
 use crate::plan::{Access, Grouping, Query, Step};
 use crate::settings::BATCHES;
@@ -53,6 +54,9 @@ pub trait BatchExtension: Sync {
         ctx: &mut ExecCtx<'_>,
         sink: &mut Sink<'_>,
     ) -> Result<bool>;
+
+    /// Gathers the statistics of a table from the replicas on this node.
+    fn refresh_statistics(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<()>;
 
     /// For EXPLAIN: adds the batch plans of a query that has not run.
     fn expected_plans(

@@ -31,6 +31,18 @@ pub struct Options {
     /// The execution time is shown.
     pub summary: bool,
     pub json: bool,
+    pub statistics: Refresh,
+}
+
+/// The tables whose statistics are gathered first. ANALYZE runs as such an EXPLAIN.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Refresh {
+    #[default]
+    None,
+    /// Those that the query reads.
+    Own,
+    /// All of the database that the role may read.
+    All,
 }
 
 /// What EXPLAIN ANALYZE has observed.
@@ -113,6 +125,9 @@ struct Line {
 
 impl Explain {
     pub fn needs_statistics(&self) -> bool {
+        if self.options.statistics != Refresh::None {
+            return true;
+        }
         let (Plan::Query(query), false, ALL) = (&self.plan, self.writes, &*self.partitions) else {
             return false;
         };
