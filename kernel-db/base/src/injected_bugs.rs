@@ -84,6 +84,8 @@ pub enum InjectedBug {
     LogHeadShared,
     /// A snapshot that is taken under a lock misses the commit of the lock's last holder.
     SnapshotBeforeLastHolder,
+    /// A snapshot that has passed a large transaction reads that transaction's tables.
+    BusyTableRead,
     /// A slot move misses what two-phase commits write to rows that it has copied already.
     ResolvedWritesNotCopied,
     /// A statement that waits at its leader keeps the writes of the run that met the lock.
@@ -127,7 +129,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 44] = [
+    pub const ALL: [(&'static str, InjectedBug); 45] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -173,6 +175,7 @@ impl InjectedBug {
             Self::SnapshotBeforeLastHolder,
         ),
         ("resolved-writes-not-copied", Self::ResolvedWritesNotCopied),
+        ("busy-table-read", Self::BusyTableRead),
         ("shipped-run-kept", Self::ShippedRunKept),
         ("relocked-unchecked", Self::RelockedUnchecked),
         ("forwarded-without-writes", Self::ForwardedWithoutWrites),

@@ -50,23 +50,29 @@ pub trait Replica: Send + Sync {
 /// The rows that a read has visited, and their bound.
 pub struct Quota {
     rows: AtomicU64,
-    rows_max: u64,
+    rows_max: AtomicU64,
 }
 
 impl Quota {
     pub fn new(rows_max: u64) -> Self {
-        let rows = AtomicU64::new(0);
+        let (rows, rows_max) = (AtomicU64::new(0), AtomicU64::new(rows_max));
         Self { rows, rows_max }
     }
 
     pub fn charge(&self, rows: u64) -> Result<()> {
         let before = self.rows.fetch_add(rows, Ordering::Relaxed);
-        if before.saturating_add(rows) <= self.rows_max {
+        let rows_max = self.rows_max.load(Ordering::Relaxed);
+        if before.saturating_add(rows) <= rows_max {
             return Ok(());
         }
-        let message = format!("the statement reads more than {} rows", self.rows_max);
+        let message = format!("the statement reads more than {rows_max} rows");
         Err(Error::limit_exceeded(message)
             .hint("narrow the WHERE clause, or raise read_rows_max in the node's configuration"))
+    }
+
+    /// Removes the limit.
+    pub fn lift(&self) {
+        self.rows_max.store(u64::MAX, Ordering::Relaxed);
     }
 
     pub fn used(&self) -> u64 {

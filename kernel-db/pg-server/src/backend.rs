@@ -24,11 +24,13 @@ use futures::future::LocalBoxFuture;
 use kernel_base::context::Context;
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::{self, Scratch};
 use kernel_sql_syntax::admin::Admin;
 pub use kernel_sql_syntax::transaction::Isolation;
 use kernel_sql_types::reply::Origin;
 use kernel_sql_types::scope::{Actor, NameScope};
 use kernel_sql_types::settings::name_scope;
+use kernel_sql_types::stream::RowStream;
 use kernel_sql_types::{DataType, Value};
 
 /// A result column.
@@ -264,7 +266,13 @@ pub trait ExplicitTxn {
     /// Runs a statement: its outcome, which nobody else sees yet. After an error the statement has
     /// no effect. The transaction must then end or return to a savepoint; before that, COPY may run
     /// statements to locate the bad row.
-    fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>>;
+    ///
+    /// A query may send its first rows to `stream`. The outcome then has the rest.
+    fn run(
+        &self,
+        statement: Bound,
+        stream: Option<Arc<dyn RowStream>>,
+    ) -> LocalBoxFuture<'static, Result<Outcome>>;
 
     /// A mark to return to.
     fn savepoint(&self) -> usize;
@@ -363,6 +371,11 @@ pub trait Backend {
     /// none is missed.
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
         Box::pin(std::future::ready(Err(Error::unsupported("LISTEN"))))
+    }
+
+    /// Temporary files for the results of large cursors.
+    fn scratch(&self) -> Scratch {
+        scratch::in_memory()
     }
 
     /// True for an INSERT that fires a trigger.

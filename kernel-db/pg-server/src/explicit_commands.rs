@@ -8,8 +8,10 @@ use pgwire::messages::response::TransactionStatus;
 use crate::backend::{Bound, Isolation, Outcome, TxnMode};
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::reader::{Reader, wait};
+use futures::future::LocalBoxFuture;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
+use kernel_sql_types::stream::RowStream;
 
 /// Replies kept while a client executes inside an explicit transaction without Sync; past it they
 /// are sent.
@@ -230,6 +232,17 @@ impl Reader {
         bound: Bound,
         text: Arc<str>,
     ) -> Result<Outcome> {
+        let outcome = self.start_in_explicit(bound, text, None).await?.await;
+        self.end_in_explicit(outcome)
+    }
+
+    /// The caller passes the result to [`Self::end_in_explicit`].
+    pub(super) async fn start_in_explicit(
+        &mut self,
+        bound: Bound,
+        text: Arc<str>,
+        stream: Option<Arc<dyn RowStream>>,
+    ) -> Result<LocalBoxFuture<'static, Result<Outcome>>> {
         if self.explicit_failed() {
             return Err(aborted());
         }
@@ -240,9 +253,12 @@ impl Reader {
         open.keep()?;
         open.started = true;
         open.numbered |= bound.statement.numbered;
-        let running = open.txn.run(bound);
+        let running = open.txn.run(bound, stream);
         self.busy(text);
-        let outcome = running.await;
+        Ok(running)
+    }
+
+    pub(super) fn end_in_explicit(&mut self, outcome: Result<Outcome>) -> Result<Outcome> {
         self.info.running.borrow_mut().pop_back();
         let mut outcome = outcome?;
         self.apply_setting_changes(&mut outcome)?;

@@ -8,10 +8,10 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures::future::LocalBoxFuture;
 use pgwire::messages::extendedquery::{
     BindComplete, CloseComplete, ParseComplete, PortalSuspended,
@@ -82,13 +82,14 @@ pub enum Reply {
         options: Rc<Options>,
         columns: usize,
     },
-    /// The data and completion of COPY TO.
+    /// The last rows and the completion of COPY TO.
     CopyOut {
         cursor: Rc<Cursor>,
-        columns: Rc<[Column]>,
-        options: Rc<Options>,
+        encoder: Arc<Mutex<copy::Encoder>>,
         context: Arc<kernel_base::context::Context>,
     },
+    /// Whole messages.
+    Encoded(Bytes),
     ParameterStatus {
         name: &'static str,
         value: String,
@@ -406,8 +407,7 @@ impl Queue {
             Reply::CopyIn { options, columns } => copy::response(out, b'G', &options, columns),
             Reply::CopyOut {
                 cursor,
-                columns,
-                options,
+                encoder,
                 context,
             } => {
                 let _style = style::enter(Some(&context));
@@ -415,9 +415,11 @@ impl Queue {
                     return Err(Error::internal("COPY TO has no result"));
                 };
                 notices.iter().try_for_each(|n| self.notice(n, out))?;
-                let tag = format!("COPY {}", rows.len());
-                copy::copy_out(out, &options, &columns, rows)?;
-                reply::complete(out, &tag)
+                copy::lock(&encoder).finish(out, rows)
+            }
+            Reply::Encoded(messages) => {
+                out.extend_from_slice(&messages);
+                Ok(())
             }
             Reply::ParameterStatus { name, value } => reply::parameter_status(out, name, &value),
             Reply::Error(error) => {

@@ -35,8 +35,8 @@ pub fn input(input: &Input) -> String {
         Input::ChangeMembers {
             version, change, ..
         } => format!("change for version {version} {change:?}"),
-        Input::SnapshotTs { id } => format!("snapshot-ts {id}"),
-        Input::SnapshotAt { id, ts } => format!("snapshot-at {id} {ts}"),
+        Input::SnapshotTs { id, .. } => format!("snapshot-ts {id}"),
+        Input::SnapshotAt { id, ts, .. } => format!("snapshot-at {id} {ts}"),
     }
 }
 
@@ -72,13 +72,13 @@ pub fn output(output: &Output) -> String {
             format!("reply {id} {}", outcome(result, |reply| hex(reply)))
         }
         Output::SnapshotTs { id, result } => {
-            format!("snapshot-ts {id} {}", outcome(result, u64::to_string))
+            format!(
+                "snapshot-ts {id} {}",
+                outcome(result, |(ts, _)| ts.to_string())
+            )
         }
         Output::SnapshotReady { id, result } => {
-            format!(
-                "snapshot-ready {id} {}",
-                outcome(result, |()| String::new())
-            )
+            format!("snapshot-ready {id} {}", outcome(result, |_| String::new()))
         }
         Output::Role(role) => format!(
             "role leader {} term {}{}{}",

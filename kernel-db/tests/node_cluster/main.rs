@@ -5,6 +5,7 @@ mod advisory;
 mod as_of;
 mod batches;
 mod blocks;
+mod bulk;
 mod cancel;
 mod clocks;
 mod cluster;

@@ -161,7 +161,10 @@ mod tests {
         frame::Body::Call(Call {
             id,
             seen: id,
-            body: Some(call::Body::SnapshotTs(SnapshotTs { group: 7 })),
+            body: Some(call::Body::SnapshotTs(SnapshotTs {
+                group: 7,
+                passes_large: false,
+            })),
         })
     }
 

@@ -39,6 +39,7 @@ pub use kept::{Kept, KeptList, Schedule};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Transaction, TxnEnv};
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::{Answer, Work};
 use kernel_replication::txn_manager::{Far, Source, gone, is_routing};
 pub use replicas::{CATCH_UP, LocalReplicas, failed, reply};
@@ -139,32 +140,59 @@ impl Cluster {
     }
 
     pub async fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Result<Source> {
-        let body = call::Body::SnapshotAt(SnapshotAt { group, ts });
+        let promise = self.promise_with(group, ts, LargeCommits::Await, deadline);
+        Ok(promise.await?.0)
+    }
+
+    async fn promise_with(
+        &self,
+        group: u32,
+        ts: u64,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<(Source, BusyTables)> {
+        let passes_large = large == LargeCommits::Pass;
+        let body = call::Body::SnapshotAt(SnapshotAt {
+            group,
+            ts,
+            passes_large,
+        });
         let (node, promise) = self.ask_leader(group, body, deadline).await?;
+        let (applied, busy) = match promise {
+            answer::Body::Reply(reply) => replicas::number_and_tables(&reply).unwrap_or_default(),
+            // A node of an earlier version.
+            _ => Default::default(),
+        };
         let here = (self.event_loop.store(group)).filter(|_| node == self.config.node_id);
-        Ok(match here {
-            Some(store) => Source::Here(store),
-            None => Source::Node(Far {
-                node,
-                applied: match promise {
-                    answer::Body::Reply(index) => {
-                        <[u8; 8]>::try_from(&index[..]).map_or(0, u64::from_be_bytes)
-                    }
-                    // A node of an earlier version.
-                    _ => 0,
-                },
-            }),
-        })
+        let far = Source::Node(Far { node, applied });
+        Ok((here.map_or(far, |store| Source::Here(store)), busy))
     }
 
     pub async fn newest(&self, group: u32, deadline: Instant) -> Result<u64> {
-        let body = call::Body::SnapshotTs(SnapshotTs { group });
-        match self.ask_leader(group, body, deadline).await? {
-            (_, answer::Body::Ts(ts)) => Ok(ts),
-            (node, _) => Err(Error::internal(format!(
-                "node {node} sent an unexpected response"
-            ))),
-        }
+        Ok(self
+            .newest_with(group, LargeCommits::Await, deadline)
+            .await?
+            .0)
+    }
+
+    async fn newest_with(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<(u64, BusyTables)> {
+        let passes_large = large == LargeCommits::Pass;
+        let body = call::Body::SnapshotTs(SnapshotTs {
+            group,
+            passes_large,
+        });
+        let (node, response) = self.ask_leader(group, body, deadline).await?;
+        let newest = match response {
+            answer::Body::Ts(ts) => Some((ts, BusyTables::default())),
+            answer::Body::Reply(reply) => replicas::number_and_tables(&reply),
+            _ => None,
+        };
+        newest.ok_or_else(|| Error::internal(format!("node {node} sent an unexpected response")))
     }
 
     /// Forgets the hints for groups that have a replica here, because they may predate a move.

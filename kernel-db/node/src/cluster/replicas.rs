@@ -14,12 +14,13 @@ use tokio::time::Instant;
 use super::schema::stored_version;
 use super::store::spawn_slice;
 use crate::event_loop::EventLoop;
-use crate::protocol::{Advance, Page, RunSlice, SnapshotScan, answer, call};
+use crate::protocol::{Advance, Page, RunSlice, SnapshotAt, SnapshotScan, answer, call};
 use crate::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::Input;
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn_manager::gone;
 use kernel_storage::{Reading, StateSnapshot, StateStore};
 
@@ -50,11 +51,18 @@ impl LocalReplicas {
         match body {
             call::Body::SnapshotTs(ask) => {
                 self.keep_for_reads(ask.group);
-                let ts = self.event_loop.snapshot_ts(ask.group);
-                async move { Ok(answer::Body::Ts(ts.await.unwrap_or_else(|_| Err(gone()))?)) }
-                    .boxed_local()
+                let latest = self
+                    .event_loop
+                    .snapshot_ts(ask.group, large_commits(ask.passes_large));
+                async move {
+                    Ok(match latest.await.unwrap_or_else(|_| Err(gone()))? {
+                        (ts, busy) if busy.is_empty() => answer::Body::Ts(ts),
+                        (ts, busy) => number_with_tables(ts, &busy),
+                    })
+                }
+                .boxed_local()
             }
-            call::Body::SnapshotAt(ask) => self.snapshot_at(ask.group, ask.ts),
+            call::Body::SnapshotAt(ask) => self.snapshot_at(ask),
             call::Body::SnapshotScan(scan) => self.scan(scan),
             call::Body::Advance(advance) => self.advance_members(advance),
             _ => failed(Error::internal("this call is not for a replica")),
@@ -62,16 +70,15 @@ impl LocalReplicas {
     }
 
     /// The response is the last entry that the replica had applied when it could promise.
-    fn snapshot_at(&self, group: u32, ts: u64) -> LocalBoxFuture<'static, Result<answer::Body>> {
+    fn snapshot_at(&self, ask: SnapshotAt) -> LocalBoxFuture<'static, Result<answer::Body>> {
+        let (group, large) = (ask.group, large_commits(ask.passes_large));
         self.keep_for_reads(group);
-        let ready = self.event_loop.snapshot_at(group, ts);
+        let ready = self.event_loop.snapshot_at(group, ask.ts, large);
         let store = self.event_loop.store(group);
         async move {
-            ready.await.unwrap_or_else(|_| Err(gone()))?;
+            let busy = ready.await.unwrap_or_else(|_| Err(gone()))?;
             let applied = store.map_or(0, |store| store.meta().applied_index);
-            Ok(answer::Body::Reply(Bytes::copy_from_slice(
-                &applied.to_be_bytes(),
-            )))
+            Ok(number_with_tables(applied, &busy))
         }
         .boxed_local()
     }
@@ -179,6 +186,26 @@ impl LocalReplicas {
         }
         .boxed_local()
     }
+}
+
+fn large_commits(passes: bool) -> LargeCommits {
+    if passes {
+        LargeCommits::Pass
+    } else {
+        LargeCommits::Await
+    }
+}
+
+fn number_with_tables(number: u64, busy: &BusyTables) -> answer::Body {
+    let tables = busy.ids().iter().flat_map(|id| id.to_be_bytes());
+    answer::Body::Reply(number.to_be_bytes().into_iter().chain(tables).collect())
+}
+
+/// Reverses [`number_with_tables`].
+pub(super) fn number_and_tables(reply: &[u8]) -> Option<(u64, BusyTables)> {
+    let (number, tables) = reply.split_first_chunk()?;
+    let tables = tables.as_chunks().0.iter().copied().map(u32::from_be_bytes);
+    Some((u64::from_be_bytes(*number), tables.collect()))
 }
 
 /// The group of a call that must run on the event loop of that group's replica.

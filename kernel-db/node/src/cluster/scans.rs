@@ -1,6 +1,5 @@
 //! Pushdown for the long reads of a transaction, at the transaction's own snapshot.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -9,7 +8,7 @@ use super::store::ClusterStore;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::transaction::Slot;
-use kernel_replication::txn_manager::{SnapshotScans, Source};
+use kernel_replication::txn_manager::{Fresh, SnapshotScans, Source};
 
 struct Scans {
     store: ClusterStore,
@@ -22,12 +21,11 @@ impl Cluster {
     /// None if this node has lost a replica that had promised the snapshot.
     pub(super) fn snapshot_scans(
         &self,
-        ts: u64,
-        mut sources: BTreeMap<u32, Source>,
+        mut snapshot: Fresh,
         cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
         let mut remote = Vec::new();
-        for (&group, source) in &mut sources {
+        for (&group, source) in &mut snapshot.sources {
             match *source {
                 // The event loop does not read an old snapshot itself, but a thread may.
                 Source::Node(far) if far.node == self.config.node_id => {
@@ -38,7 +36,7 @@ impl Cluster {
             }
         }
         Some(Box::new(Scans {
-            store: self.store_for_reads(ts, sources, cancel),
+            store: self.store_of(snapshot, cancel),
             remote,
             has_scanned: false,
         }))

@@ -1,6 +1,5 @@
 //! The node as the environment of its transactions.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -18,10 +17,12 @@ use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 use kernel_base::scratch::Scratch;
 use kernel_replication::partition;
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::{Answer, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
-    Config, Env, Far, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager, gone,
+    Config, Env, Far, Fresh, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager,
+    gone,
 };
 
 /// The protocol version from which a transaction's statement may run on another node.
@@ -119,14 +120,30 @@ impl Env for NodeEnv {
         topology.voters(group) == [node] && topology.is_settled(group, node)
     }
 
-    fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>> {
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(u64, BusyTables)>> {
         let cluster = Rc::clone(&self.cluster);
-        async move { cluster.newest(group, deadline.into()).await }.boxed_local()
+        async move { cluster.newest_with(group, large, deadline.into()).await }.boxed_local()
     }
 
-    fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>> {
+    fn promise(
+        &self,
+        group: u32,
+        ts: u64,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(Source, BusyTables)>> {
         let cluster = Rc::clone(&self.cluster);
-        async move { cluster.promise(group, ts, deadline.into()).await }.boxed_local()
+        async move {
+            cluster
+                .promise_with(group, ts, large, deadline.into())
+                .await
+        }
+        .boxed_local()
     }
 
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>> {
@@ -136,11 +153,10 @@ impl Env for NodeEnv {
 
     fn snapshot_scans(
         &self,
-        ts: u64,
-        sources: BTreeMap<u32, Source>,
+        snapshot: Fresh,
         cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
-        self.cluster.snapshot_scans(ts, sources, cancel)
+        self.cluster.snapshot_scans(snapshot, cancel)
     }
 
     fn now(&self) -> Instant {

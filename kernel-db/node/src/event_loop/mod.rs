@@ -56,6 +56,7 @@ use kernel_replication::partition::{
     Input, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction, Waited,
 };
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn_manager::RecoveryTask;
 use kernel_storage::LogStore;
@@ -309,15 +310,24 @@ impl EventLoop {
     }
 
     /// Latest committed timestamp of `group`, led from here.
-    pub fn snapshot_ts(&self, group: u32) -> oneshot::Receiver<Result<u64>> {
+    pub fn snapshot_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+    ) -> oneshot::Receiver<Result<(u64, BusyTables)>> {
         let (sender, receiver) = oneshot::channel();
         let id = self.wait_for(Waiter::Ts(sender));
-        self.send(group, Input::SnapshotTs { id });
+        self.send(group, Input::SnapshotTs { id, large });
         receiver
     }
 
     /// Resolves when everything at or below `ts` is applied here and later commits are above it.
-    pub fn snapshot_at(&self, group: u32, ts: u64) -> oneshot::Receiver<Result<()>> {
+    pub fn snapshot_at(
+        &self,
+        group: u32,
+        ts: u64,
+        large: LargeCommits,
+    ) -> oneshot::Receiver<Result<BusyTables>> {
         let (sender, receiver) = oneshot::channel();
         if let Err(error) = self.clock.observe(ts) {
             let _ = sender.send(Err(error));
@@ -326,7 +336,7 @@ impl EventLoop {
         let id = self.wait_for(Waiter::Ready(sender));
         self.snapshots.set(self.snapshots.get() + 1);
         self.threads.borrow().hurry();
-        self.send(group, Input::SnapshotAt { id, ts });
+        self.send(group, Input::SnapshotAt { id, ts, large });
         receiver
     }
 

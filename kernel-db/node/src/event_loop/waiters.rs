@@ -14,6 +14,7 @@ use super::{EventLoop, Siblings};
 use crate::monitor::metrics::Counters;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Input, Request};
+use kernel_replication::txn::busy::BusyTables;
 
 const SLOTS: usize = 4096;
 
@@ -26,8 +27,8 @@ pub trait ReplySink {
 pub(super) enum Waiter {
     Reply(oneshot::Sender<Result<Bytes>>),
     Sink(Rc<dyn ReplySink>, u64),
-    Ts(oneshot::Sender<Result<u64>>),
-    Ready(oneshot::Sender<Result<()>>),
+    Ts(oneshot::Sender<Result<(u64, BusyTables)>>),
+    Ready(oneshot::Sender<Result<BusyTables>>),
     Members(oneshot::Sender<Result<()>>),
 }
 
@@ -103,7 +104,7 @@ impl EventLoop {
     pub(super) fn refuse(&self, input: Input) {
         let id = match input {
             Input::Request(request) => request.id,
-            Input::SnapshotTs { id }
+            Input::SnapshotTs { id, .. }
             | Input::SnapshotAt { id, .. }
             | Input::ChangeMembers { id, .. } => id,
             _ => return,

@@ -21,6 +21,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Budget, TxnEnv};
 use kernel_replication::txn_manager::gone;
+use kernel_sql::exec::ExecCtx;
 use kernel_sql::prepare::Kind;
 use kernel_sql::settings::Moment;
 use kernel_sql::transaction::schema_changed;
@@ -50,7 +51,7 @@ impl Gateway {
         let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
         let planned_in = txn.work.catalog.clone();
         let mut catalog = planned_in.unwrap_or_else(|| self.schema.catalog());
-        let unsent = Arc::clone(&self.peers.unsent);
+        let (unsent, stream) = (Arc::clone(&self.peers.unsent), txn.stream.clone());
         let run = move || {
             let mut until_us = i64::MAX;
             for (plan, (statement, _)) in plans.iter().zip(&mut statements) {
@@ -66,6 +67,10 @@ impl Gateway {
                 mut store, groups, ..
             } = read;
             let outcomes = in_order(&statements, &unsent, |prepared, params| {
+                if let Some(stream) = &stream {
+                    let ctx = ExecCtx::new(&mut store, &mut env, &catalog, Some(&*system));
+                    return prepared.stream_past(ctx, params, stream);
+                }
                 prepared.execute_in_the_past(&mut store, &mut env, &catalog, params, Some(&*system))
             });
             // Dropped rows have no history, so the newest version counts, after the last read.

@@ -31,9 +31,11 @@ use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_pg_server::Outcome;
-use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG, TxnEnv};
+use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG};
+use kernel_replication::txn::busy::{LargeCommits, TABLE_BUSY};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
+use kernel_sql::exec::ExecCtx;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::settings::Moment;
 use kernel_sql::transaction::schema_changed;
@@ -72,64 +74,84 @@ impl Gateway {
         groups: Vec<u32>,
         txn: &Txn,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
-        let gateway = self.own();
-        let (mut statements, plans) = (txn.work.statements.clone(), txn.plans.clone());
-        let (system, context) = (system_tables(&txn.plans), txn.context());
+        let (gateway, txn) = (self.own(), txn.clone());
+        async move {
+            match gateway
+                .read_once(groups.clone(), &txn, LargeCommits::Pass)
+                .await
+            {
+                Err(error) if error.is_retry(TABLE_BUSY) => {
+                    gateway.read_once(groups, &txn, LargeCommits::Await).await
+                }
+                result => result,
+            }
+        }
+        .boxed_local()
+    }
+
+    async fn read_once(
+        &self,
+        groups: Vec<u32>,
+        txn: &Txn,
+        large: LargeCommits,
+    ) -> Result<Vec<Outcome>> {
+        let mut statements = txn.work.statements.clone();
         let planned_in = txn.work.catalog.clone();
         let mut catalog = planned_in.unwrap_or_else(|| self.schema.catalog());
         // Several attempts fit into the time in which a leader is looked for.
-        let patience = Duration::from_millis(gateway.config.leader_wait_ms) / 4;
+        let patience = Duration::from_millis(self.config.leader_wait_ms) / 4;
         let deadline = txn.deadline.min(Instant::now() + patience);
+        let system = self.status.view_with(&system_tables(&txn.plans)).await;
+        let mut env = self.cluster.txn_env(Some(txn.context()));
+        let past = self.past_of(&statements, env.wall_us)?;
         let cancel = Arc::clone(&txn.cancel);
-        async move {
-            let system = gateway.status.view_with(&system).await;
-            let mut env = gateway.cluster.txn_env(Some(context));
-            let past = gateway.past_of(&statements, env.wall_us)?;
-            let opened = gateway.open_for_reads(
-                past.as_ref(),
-                groups,
-                &mut env,
-                (Arc::clone(&cancel), deadline),
-            );
-            let mut read = opened.await?;
-            let (config, run_limit) = (&gateway.config, gateway.config.run_limit_steps);
-            let unsent = Arc::clone(&gateway.peers.unsent);
-            let timed = past.as_ref().and(plans.first().cloned());
-            let here = (timed.as_ref())
-                .and_then(|plan| read.read_row_here(plan, &statements, &env, (&unsent, &*system)));
-            // Off the event loop the bound is the statement timeout, not the run limit.
-            env.budget = Budget::until(cancel).with_results(config.result_bytes_max);
-            let run = move || {
-                let mut until_us = i64::MAX;
-                if let (Some(plan), Some((first, _))) = (timed, statements.first_mut())
-                    && let Some((then, until)) = read.go_back(&plan)?
-                {
-                    (catalog, until_us) = (Arc::clone(then.catalog()), until);
-                    *first = Arc::new(then);
+        let mut read = match &past {
+            Some(moment) => {
+                (self.open_earlier(moment, groups, &mut env, (cancel, deadline))).await?
+            }
+            None => self.open_present(groups, large, (cancel, deadline)).await?,
+        };
+        let (run_limit, stream) = (self.config.run_limit_steps, txn.stream.clone());
+        let unsent = Arc::clone(&self.peers.unsent);
+        let timed = past.as_ref().and(txn.plans.first().cloned());
+        let here = (timed.as_ref())
+            .and_then(|plan| read.read_row_here(plan, &statements, &env, (&unsent, &*system)));
+        // Off the event loop the bound is the statement timeout, not the run limit.
+        env.budget =
+            Budget::until(Arc::clone(&txn.cancel)).with_results(self.config.result_bytes_max);
+        let run = move || {
+            let mut until_us = i64::MAX;
+            if let (Some(plan), Some((first, _))) = (timed, statements.first_mut())
+                && let Some((then, until)) = read.go_back(&plan)?
+            {
+                (catalog, until_us) = (Arc::clone(then.catalog()), until);
+                *first = Arc::new(then);
+            }
+            let OpenMoment {
+                mut store, groups, ..
+            } = read;
+            let outcomes = in_order(&statements, &unsent, |prepared, params| {
+                if let Some(stream) = &stream {
+                    let ctx = ExecCtx::new(&mut store, &mut env, &catalog, Some(&*system));
+                    return prepared.stream_past(ctx, params, stream);
                 }
-                let OpenMoment {
-                    mut store, groups, ..
-                } = read;
-                let outcomes = in_order(&statements, &unsent, |prepared, params| {
-                    let before = env.budget.used();
-                    let outcome =
-                        prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&*system));
-                    let is_long = env.budget.used() - before > run_limit;
-                    prepared.is_long.store(is_long, Ordering::Relaxed);
-                    outcome
-                });
-                // Dropped rows have no history, so the newest version counts, after the last read.
-                store.read_newest();
-                let (_, version) = store.schemas(&groups)?;
-                Ok((check_retained(until_us).and(outcomes), version))
-            };
-            let done = gateway.finish_read(here, run, &plans).await;
-            done.map_err(|error| match past {
-                None => gateway.fresh_again(error),
-                Some(_) => error,
-            })
-        }
-        .boxed_local()
+                let before = env.budget.used();
+                let outcome =
+                    prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&*system));
+                let is_long = env.budget.used() - before > run_limit;
+                prepared.is_long.store(is_long, Ordering::Relaxed);
+                outcome
+            });
+            // Dropped rows have no history, so the newest version counts, after the last read.
+            store.read_newest();
+            let (_, version) = store.schemas(&groups)?;
+            Ok((check_retained(until_us).and(outcomes), version))
+        };
+        let done = self.finish_read(here, run, &txn.plans).await;
+        done.map_err(|error| match past {
+            None => self.fresh_again(error),
+            Some(_) => error,
+        })
     }
 
     /// Calls `run` on a thread unless the statements have run `here`, and then checks their plans.
@@ -146,21 +168,14 @@ impl Gateway {
         self.check_plans(plans, version).await.and(outcomes)
     }
 
-    async fn open_for_reads(
+    async fn open_present(
         &self,
-        past: Option<&Moment>,
         groups: Vec<u32>,
-        env: &mut TxnEnv,
+        large: LargeCommits,
         (cancel, deadline): (Arc<AtomicBool>, Instant),
     ) -> Result<OpenMoment> {
-        if let Some(moment) = past {
-            return self
-                .open_earlier(moment, groups, env, (cancel, deadline))
-                .await;
-        }
-        let ts = self.snapshots.newest_of(&groups, deadline).await?;
-        let sources = self.snapshots.promised(&groups, ts, deadline).await?;
-        let (store, then) = (self.cluster.store_for_reads(ts, sources, cancel), None);
+        let fresh = self.txns.fresh(&groups, large, deadline.into_std()).await?;
+        let (store, then) = (self.cluster.store_of(fresh, cancel), None);
         Ok(OpenMoment {
             store,
             groups,

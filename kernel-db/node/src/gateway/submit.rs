@@ -30,6 +30,7 @@ use kernel_sql::Value;
 use kernel_sql::exec;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::settings::Moment;
+use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::{Outcomes, SqlTransaction};
 
 /// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
@@ -60,6 +61,8 @@ pub(super) struct Txn {
     pub harmless: Rc<Cell<bool>>,
     /// Of a transaction of one statement.
     pub described: Described,
+    /// For the rows of a query of an earlier time.
+    pub stream: Option<Arc<dyn RowStream>>,
 }
 
 impl Gateway {
@@ -101,6 +104,7 @@ impl Gateway {
         let is_late = session.is_some() && connection.calls.late.admit(self.placement.partitions());
         let began = Instant::now();
         let txn = Rc::new(Txn {
+            stream: None,
             work: work_of(&plans, bound.into_iter().map(|b| b.params), info.context()),
             plans,
             session,

@@ -9,6 +9,7 @@ use super::Parts;
 use crate::admin::{repartition, steps};
 use crate::gateway;
 use kernel_base::error::{Error, Result};
+use kernel_base::scratch::Scratch;
 use kernel_pg_server::{
     self as pg, Backend, Bound, ConnInfo, ExplicitTxn, Failed, Lane, Outcome, TxnMode,
 };
@@ -107,6 +108,10 @@ impl Backend for Parts {
 
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
         Rc::clone(&self.listeners).start_listening().boxed_local()
+    }
+
+    fn scratch(&self) -> Scratch {
+        crate::disk::scratch::for_reads(&self.cluster.config)
     }
 
     fn inserts_with_triggers(&self, statement: &pg::Statement) -> bool {

@@ -27,6 +27,7 @@ use crate::protocol::{FetchPiece, SnapshotDone, answer, call};
 use kernel_base::error::{Class, Error, Result};
 use kernel_replication::partition::Input;
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::busy::LargeCommits;
 use kernel_storage::StateStore;
 use kernel_storage::transfer::{Incoming, Manifest, Missing};
 
@@ -169,7 +170,10 @@ impl Arrivals {
         let index = index_of(message);
         self.event_loop.send(group, Input::Message(message.clone()));
         // Answered behind the message, whatever the answer is: Raft has taken it by then, or never will.
-        let _ = self.event_loop.snapshot_ts(group).await;
+        let _ = self
+            .event_loop
+            .snapshot_ts(group, LargeCommits::Await)
+            .await;
         // What Raft takes is committed. It ends in the state, or with the process or the replica. Nothing else may arrive
         // before, since that would take the place of what is being installed.
         let taken = |group| {

@@ -38,7 +38,10 @@ fn frames() -> [frame::Body; 4] {
         frame::Body::Call(Call {
             id: 1,
             seen: u64::MAX,
-            body: Some(call::Body::SnapshotTs(SnapshotTs { group: 7 })),
+            body: Some(call::Body::SnapshotTs(SnapshotTs {
+                group: 7,
+                passes_large: false,
+            })),
         }),
         frame::Body::Answer(Answer {
             id: 1,

@@ -8,7 +8,7 @@ use super::SIGNATURE;
 use super::records::BYTE_ORDER_MARK;
 use crate::backend::Column;
 use crate::format;
-use crate::reply::patch;
+use crate::reply::{complete, patch};
 use kernel_sql_syntax::utility::copy::{Format, Header, Options};
 
 /// Appends CopyInResponse (`kind` G) or CopyOutResponse (`kind` H).
@@ -22,32 +22,72 @@ pub fn response(out: &mut BytesMut, kind: u8, options: &Options, columns: usize)
     })
 }
 
-/// Appends everything from CopyOutResponse to CopyDone, with one CopyData for each row.
-pub fn copy_out(
-    out: &mut BytesMut,
-    options: &Options,
-    columns: &[Column],
-    rows: impl Iterator<Item = Vec<Value>>,
-) -> Result<()> {
-    response(out, b'H', options, columns.len())?;
-    if options.format == Format::Binary {
-        binary(out, rows)?;
-        return message(out, b'c', |_| Ok(()));
-    }
-    let mut scratch = BytesMut::new();
-    if options.header != Header::Absent {
+/// Encodes the messages of one COPY TO, with one CopyData for each row.
+pub struct Encoder {
+    options: Options,
+    names: Vec<Value>,
+    /// For each column, whether FORCE_QUOTE applies.
+    forced: Vec<bool>,
+    /// Some once CopyOutResponse is encoded.
+    rows: Option<u64>,
+}
+
+impl Encoder {
+    pub fn new(options: &Options, columns: &[Column]) -> Self {
         let names = columns.iter().map(|c| Value::Text(c.name.as_str().into()));
-        let names: Vec<Value> = names.collect();
-        line(out, options, &names, &[], &mut scratch)?;
+        let forced = columns
+            .iter()
+            .map(|c| options.force_quote.contains(&c.name));
+        Self {
+            options: options.clone(),
+            names: names.collect(),
+            forced: forced.collect(),
+            rows: None,
+        }
     }
-    let forced = columns
-        .iter()
-        .map(|c| options.force_quote.contains(&c.name));
-    let forced: Vec<bool> = forced.collect();
-    for row in rows {
-        line(out, options, &row, &forced, &mut scratch)?;
+
+    pub fn has_begun(&self) -> bool {
+        self.rows.is_some()
     }
-    message(out, b'c', |_| Ok(()))
+
+    /// Appends rows, and before the first ones CopyOutResponse and the header.
+    pub fn put(
+        &mut self,
+        out: &mut BytesMut,
+        rows: impl Iterator<Item = Vec<Value>>,
+    ) -> Result<()> {
+        let (options, mut scratch) = (&self.options, BytesMut::new());
+        if self.rows.is_none() {
+            response(out, b'H', options, self.names.len())?;
+            if options.header != Header::Absent && options.format != Format::Binary {
+                line(out, options, &self.names, &[], &mut scratch)?;
+            }
+        }
+        let count = self.rows.get_or_insert(0);
+        for row in rows {
+            match options.format {
+                Format::Binary => tuple(out, Some(&row), *count == 0)?,
+                _ => line(out, options, &row, &self.forced, &mut scratch)?,
+            }
+            *count += 1;
+        }
+        Ok(())
+    }
+
+    /// Appends the last rows, CopyDone and CommandComplete.
+    pub fn finish(
+        &mut self,
+        out: &mut BytesMut,
+        rows: impl Iterator<Item = Vec<Value>>,
+    ) -> Result<()> {
+        self.put(out, rows)?;
+        let count = self.rows.unwrap_or(0);
+        if self.options.format == Format::Binary {
+            tuple(out, None, count == 0)?;
+        }
+        message(out, b'c', |_| Ok(()))?;
+        complete(out, &format!("COPY {count}"))
+    }
 }
 
 fn message(
@@ -62,27 +102,23 @@ fn message(
     patch(out, length_at, out.len() - length_at)
 }
 
-fn binary(out: &mut BytesMut, rows: impl Iterator<Item = Vec<Value>>) -> Result<()> {
-    // Drivers expect the file header in one message with the first tuple.
-    let mut header = [SIGNATURE, &[0; 8]].concat();
-    for row in rows {
-        message(out, b'd', |out| {
-            out.put_slice(&std::mem::take(&mut header));
-            out.put_u16(row.len() as u16);
-            for value in &row {
-                let length_at = out.len();
-                out.put_i32(-1);
-                if !matches!(value, Value::Null) {
-                    format::encode(out, value, true);
-                    patch(out, length_at, out.len() - length_at - 4)?;
-                }
-            }
-            Ok(())
-        })?;
-    }
+/// A row of the binary format, or without one the trailer.
+fn tuple(out: &mut BytesMut, row: Option<&[Value]>, is_first: bool) -> Result<()> {
     message(out, b'd', |out| {
-        out.put_slice(&header);
-        out.put_i16(-1);
+        // Drivers expect the file header in one message with the first tuple.
+        if is_first {
+            out.put_slice(SIGNATURE);
+            out.put_u64(0);
+        }
+        out.put_u16(row.map_or(u16::MAX, |row| row.len() as u16));
+        for value in row.unwrap_or_default() {
+            let length_at = out.len();
+            out.put_i32(-1);
+            if !matches!(value, Value::Null) {
+                format::encode(out, value, true);
+                patch(out, length_at, out.len() - length_at - 4)?;
+            }
+        }
         Ok(())
     })
 }

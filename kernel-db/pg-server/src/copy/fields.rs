@@ -1,21 +1,27 @@
 //! Splits one record of COPY FROM into fields, and removes quotes and escapes.
 
-use bytes::{Buf, Bytes};
+use std::borrow::Cow;
+
+use bytes::Buf;
 
 use kernel_sql_syntax::utility::copy::{Format, Options};
 
+/// The memory that a quoted field starts with.
+const QUOTED_BYTES_GUESS: usize = 128;
+
 #[derive(Debug, PartialEq, Eq)]
-pub struct Field {
-    pub bytes: Bytes,
+pub struct Field<'r> {
+    pub bytes: Cow<'r, [u8]>,
     /// The record has the NULL marker here, without quotes.
     pub is_null: bool,
 }
 
-/// Replaces the contents of `out` by the first `count_max` fields of a record from `Records`.
-pub fn split(record: &Bytes, options: &Options, count_max: usize, out: &mut Vec<Field>) {
-    out.clear();
+/// The first `count_max` fields of a record from `Records`.
+pub fn split<'r>(record: &'r [u8], options: &Options, count_max: usize) -> Vec<Field<'r>> {
+    let mut out = Vec::with_capacity(count_max);
     if options.format == Format::Binary {
-        return binary(record.clone(), count_max, out);
+        binary(record, count_max, &mut out);
+        return out;
     }
     let mut start = 0;
     while start <= record.len() && out.len() < count_max {
@@ -26,17 +32,20 @@ pub fn split(record: &Bytes, options: &Options, count_max: usize, out: &mut Vec<
         };
         out.push(Field {
             is_null: &rest[..length] == options.null.as_bytes(),
-            bytes: decoded.map_or_else(|| record.slice(start..start + length), Bytes::from),
+            bytes: decoded.map_or_else(|| Cow::Borrowed(&rest[..length]), Cow::Owned),
         });
         start += length + 1;
     }
+    out
 }
 
-fn binary(mut tuple: Bytes, count_max: usize, out: &mut Vec<Field>) {
+fn binary<'r>(mut tuple: &'r [u8], count_max: usize, out: &mut Vec<Field<'r>>) {
     for _ in 0..count_max.min(tuple.get_u16().into()) {
         let length = usize::try_from(tuple.get_i32()).ok();
+        let bytes;
+        (bytes, tuple) = tuple.split_at(length.unwrap_or(0));
         out.push(Field {
-            bytes: tuple.split_to(length.unwrap_or(0)),
+            bytes: bytes.into(),
             is_null: length.is_none(),
         });
     }
@@ -102,7 +111,8 @@ fn csv(data: &[u8], options: &Options) -> (usize, Option<Vec<u8>>) {
     if !has_quotes {
         return (at, None);
     }
-    let mut value = data[..at].to_vec();
+    let mut value = Vec::with_capacity(data.len().min(QUOTED_BYTES_GUESS));
+    value.extend_from_slice(&data[..at]);
     let mut in_quotes = false;
     while let Some(&byte) = data.get(at) {
         let escaped = data.get(at + 1).filter(|&&b| b == quote || b == escape);

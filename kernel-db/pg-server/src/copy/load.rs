@@ -39,7 +39,6 @@ pub struct Load {
     pub(super) columns: Rc<[Column]>,
     options: Rc<Options>,
     pub(super) records: Records,
-    fields: Vec<Field>,
     /// For each column, whether FORCE_NOT_NULL and FORCE_NULL apply.
     forced: Vec<(bool, bool)>,
     expects_header: bool,
@@ -78,7 +77,6 @@ impl Load {
             records: Records::new(Rc::clone(&options)),
             expects_header: options.header != Header::Absent,
             options,
-            fields: Vec::new(),
             empty_line: None,
             batch: Batch::default(),
             inserts: Vec::new(),
@@ -117,17 +115,17 @@ impl Load {
             let error = bad_format(message).detail("The line is empty.");
             return Err(error.context(self.context(line)));
         }
-        fields::split(record, &self.options, count + 1, &mut self.fields);
+        let fields = fields::split(record, &self.options, count + 1);
         let is_header = std::mem::take(&mut self.expects_header);
         let checked = match is_header {
-            true => self.check_header(),
-            false => self.check_count(),
+            true => self.check_header(&fields),
+            false => self.check_count(&fields),
         };
         checked.map_err(|error| error.context(self.showing(self.context(line), record)))?;
         if is_header {
             return Ok(());
         }
-        for (n, field) in self.fields.iter().enumerate() {
+        for (n, field) in fields.iter().enumerate() {
             match self.value(n, field) {
                 Ok(value) => self.batch.values.push(value),
                 Err(error) => {
@@ -142,7 +140,7 @@ impl Load {
         Ok(())
     }
 
-    fn value(&self, column: usize, field: &Field) -> Result<Value> {
+    fn value(&self, column: usize, field: &Field<'_>) -> Result<Value> {
         let (never_null, null_in_quotes) = self.forced[column];
         let is_null = match field.is_null {
             true => !never_null,
@@ -152,30 +150,30 @@ impl Load {
             return Ok(Value::Null);
         }
         let is_binary = self.options.format == Format::Binary;
-        format::decode(&field.bytes, self.columns[column].data_type, is_binary)
+        format::decode_copy(&field.bytes, self.columns[column].data_type, is_binary)
     }
 
-    fn check_count(&self) -> Result<()> {
-        if let Some(missing) = self.columns.get(self.fields.len()) {
+    fn check_count(&self, fields: &[Field<'_>]) -> Result<()> {
+        if let Some(missing) = self.columns.get(fields.len()) {
             let message = format!("missing data for column \"{}\"", missing.name);
             return Err(bad_format(message));
         }
-        match self.fields.len() > self.columns.len() {
+        match fields.len() > self.columns.len() {
             true => Err(bad_format("extra data after last expected column")),
             false => Ok(()),
         }
     }
 
-    fn check_header(&self) -> Result<()> {
+    fn check_header(&self, fields: &[Field<'_>]) -> Result<()> {
         if self.options.header != Header::Match {
             return Ok(());
         }
-        if self.fields.len() != self.columns.len() {
+        if fields.len() != self.columns.len() {
             let expected = self.columns.len();
             let message = format!("wrong number of fields in header line: expected {expected}");
             return Err(bad_format(message));
         }
-        for (n, (field, column)) in self.fields.iter().zip(&*self.columns).enumerate() {
+        for (n, (field, column)) in fields.iter().zip(&*self.columns).enumerate() {
             if field.bytes != column.name.as_bytes() {
                 return Err(bad_format(format!(
                     "column name mismatch in header line field {}: got \"{}\", expected \"{}\"",

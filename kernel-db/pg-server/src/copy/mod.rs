@@ -1,8 +1,8 @@
 //! COPY between a client and a table, in the text, CSV and binary formats.
 //!
 //! For COPY FROM, `records` cuts the client's data into records and
-//! `load` inserts them in batches inside one transaction. For COPY TO, `encode` writes the result of
-//! a query. The backend sees only INSERT and SELECT.
+//! `load` inserts them in batches inside one transaction. For COPY TO, `unload` streams the result of
+//! a query through `encode`. The backend sees only INSERT and SELECT.
 //!
 //! Left out: files and programs on the server, WHERE, and encodings other than UTF-8.
 
@@ -13,9 +13,11 @@ mod load;
 mod records;
 #[cfg(test)]
 mod tests;
+mod unload;
 
-pub(crate) use encode::{copy_out, response};
+pub(crate) use encode::{Encoder, response};
 pub(crate) use load::Load;
+pub(crate) use unload::lock;
 
 /// The first bytes of the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";

@@ -117,7 +117,15 @@ impl Records {
         let Options { quote, escape, .. } = *self.options;
         let is_csv = self.options.format == Format::Csv;
         let data = &self.pending[..];
-        while let Some(&byte) = data.get(self.scanned) {
+        let special = if is_csv { quote } else { b'\\' };
+        while self.scanned < data.len() {
+            if !self.in_quotes || escape == quote {
+                let plain = memchr::memchr3(b'\n', b'\r', special, &data[self.scanned..]);
+                self.scanned = plain.map_or(data.len(), |plain| self.scanned + plain);
+            }
+            let Some(&byte) = data.get(self.scanned) else {
+                break;
+            };
             let (at, next) = (self.scanned, data.get(self.scanned + 1).copied());
             let escapes = match is_csv {
                 true => self.in_quotes && byte == escape && escape != quote,

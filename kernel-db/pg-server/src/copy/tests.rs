@@ -52,7 +52,9 @@ fn load(format: &str, data: &[u8], piece: usize) -> Result<Vec<Value>> {
 /// The bytes of all CopyData messages that COPY TO sends for `rows`.
 fn dump(format: &str, rows: Vec<Vec<Value>>) -> Vec<u8> {
     let (mut out, mut data) = (BytesMut::new(), Vec::new());
-    copy_out(&mut out, &options(format), &columns(), rows.into_iter()).unwrap();
+    let (mut encoder, mut rows) = (Encoder::new(&options(format), &columns()), rows.into_iter());
+    encoder.put(&mut out, rows.by_ref().take(1)).unwrap();
+    encoder.finish(&mut out, rows).unwrap();
     while out.has_remaining() {
         let (kind, length) = (out.get_u8(), out.get_u32() as usize);
         let body = out.split_to(length - 4);

@@ -1,25 +1,28 @@
 //! DECLARE, FETCH, MOVE and CLOSE.
 //!
-//! DECLARE runs the query, and the connection holds its whole result. A cursor is therefore
-//! insensitive, can scroll, and counts against `kept_bytes_max`.
+//! DECLARE runs the query, and streams a large result into a temporary file. A cursor is
+//! therefore insensitive, and can scroll. Its last rows count against `kept_bytes_max`.
 //!
 //! Portals and cursors share their names, as in PostgreSQL. Execute reads from a cursor, and the
 //! first FETCH or MOVE turns a portal into a cursor.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
+use super::spool::{CursorRows, Spool};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::Value;
 
 use crate::backend::{Bound, Column, Notice, Outcome};
 use crate::budget::Held;
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::format::Formats;
-use crate::queue::{Cursor, Reply, kept_bytes};
+use crate::queue::{Cursor, Reply};
 use crate::reader::{Reader, StatementKind, wait};
 use kernel_sql_syntax::utility::{Declare, Direction, Fetch};
 
+/// The most memory that one FETCH reads from a cursor's file.
+const FETCH_BYTES_MAX: usize = 256 << 20;
 /// Memory of a cursor without its rows.
 const CURSOR_OVERHEAD: usize = 512;
 
@@ -28,7 +31,7 @@ pub(crate) struct OpenCursor {
     pub is_binary: bool,
     /// Of the rows that Execute returns.
     pub formats: Formats,
-    rows: Vec<Vec<Value>>,
+    rows: CursorRows,
     /// The number of the current row, from 1. It is 0 before the first row, and one more than the
     /// number of rows after the last.
     position: i64,
@@ -41,8 +44,8 @@ pub(crate) struct OpenCursor {
 
 impl OpenCursor {
     /// Moves the cursor, and returns the numbers of the rows that FETCH shows.
-    fn advance(&mut self, direction: Direction) -> Result<Vec<i64>> {
-        let (from, count) = (self.position, self.rows.len() as i64);
+    fn advance(&mut self, direction: Direction) -> Result<RangeInclusive<i64>> {
+        let (from, count) = (self.position, self.rows.count());
         let to = match direction {
             Direction::Rows(n) | Direction::Relative(n) => from.saturating_add(n),
             Direction::Absolute(n) if n < 0 => count + 1 + n,
@@ -58,13 +61,12 @@ impl OpenCursor {
         }
         let to = to.clamp(0, count + 1);
         self.position = to;
-        let mut numbers: Vec<i64> = match direction {
-            Direction::Rows(n) if n > 0 => (from + 1..=to).collect(),
-            Direction::Rows(n) if n < 0 => (to..from).rev().collect(),
-            _ => vec![to],
+        let (first, last) = match direction {
+            Direction::Rows(n) if n > 0 => (from + 1, to),
+            Direction::Rows(n) if n < 0 => (to, from - 1),
+            _ => (to, to),
         };
-        numbers.retain(|number| (1..=count).contains(number));
-        Ok(numbers)
+        Ok(first.max(1)..=last.min(count))
     }
 }
 
@@ -129,16 +131,22 @@ impl Reader {
             )
         })?;
         self.enter_transaction().await?;
-        let outcome = self
-            .run_in_explicit(query, declare.query.trim().into())
+        let (spool, text) = (
+            Spool::new(self.backend.scratch()),
+            declare.query.trim().into(),
+        );
+        let running = self
+            .start_in_explicit(query, text, Some(spool.clone()))
             .await?;
-        let bytes: usize = outcome.rows.iter().map(|row| kept_bytes(row)).sum();
+        let outcome = running.await;
+        let outcome = self.end_in_explicit(outcome)?;
+        let rows = spool.finish(outcome.rows);
         let cursor = OpenCursor {
             columns,
             is_binary: declare.is_binary,
             formats: Formats::All(declare.is_binary),
-            _held: self.remembered.hold(CURSOR_OVERHEAD + bytes)?,
-            rows: outcome.rows,
+            _held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
+            rows,
             position: 0,
             forward_only: declare.forward_only,
             with_hold: declare.with_hold,
@@ -191,14 +199,12 @@ impl Reader {
         };
         let (rest, notices) = result.take_rest()?;
         // The cursor cannot return to the rows that were sent.
-        let mut rows = vec![Vec::new(); result.sent.get()];
-        rows.extend(rest);
-        let bytes: usize = rows.iter().map(|row| kept_bytes(row)).sum();
+        let rows = CursorRows::after(result.sent.get() as i64, rest);
         let cursor = OpenCursor {
             columns: Rc::clone(columns),
             is_binary: false,
             formats: portal.formats,
-            _held: self.remembered.hold(CURSOR_OVERHEAD + bytes)?,
+            _held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
             rows,
             position: result.sent.get() as i64,
             forward_only: true,
@@ -214,9 +220,10 @@ impl Reader {
         let notices = self.adopt_portal(&fetch.name).await?;
         let outcome = if fetch.is_move {
             let numbers = self.cursors.open(&fetch.name)?.advance(fetch.direction)?;
-            done(&format!("MOVE {}", numbers.len()), None)
+            done(&format!("MOVE {}", numbers.size_hint().0), None)
         } else {
-            self.read_cursor(&fetch.name, fetch.direction, "FETCH")?
+            self.read_cursor(&fetch.name, fetch.direction, "FETCH")
+                .await?
         };
         Ok(Outcome { notices, ..outcome })
     }
@@ -232,7 +239,9 @@ impl Reader {
         } else {
             max_rows as i64
         };
-        let outcome = self.read_cursor(name, Direction::Rows(count), "SELECT")?;
+        let outcome = self
+            .read_cursor(name, Direction::Rows(count), "SELECT")
+            .await?;
         let cursor = self.cursors.open(name)?;
         self.part.replies.push(Reply::Result {
             cursor: Cursor::done(outcome),
@@ -245,14 +254,20 @@ impl Reader {
         Ok(())
     }
 
-    fn read_cursor(&mut self, name: &str, direction: Direction, verb: &str) -> Result<Outcome> {
+    async fn read_cursor(
+        &mut self,
+        name: &str,
+        direction: Direction,
+        verb: &str,
+    ) -> Result<Outcome> {
         let cursor = self.cursors.open(name)?;
-        let numbers = cursor.advance(direction)?;
-        let rows = numbers.iter().map(|n| cursor.rows[*n as usize - 1].clone());
-        let mut outcome = Outcome {
-            rows: rows.collect(),
-            ..done(&format!("{verb} {}", numbers.len()), None)
-        };
+        let (first, last) = cursor.advance(direction)?.into_inner();
+        let mut rows = cursor.rows.read(first, last, FETCH_BYTES_MAX).await?;
+        if matches!(direction, Direction::Rows(..0)) {
+            rows.reverse();
+        }
+        let mut outcome = done(&format!("{verb} {}", rows.len()), None);
+        outcome.rows = rows;
         Outcome::hold(std::slice::from_mut(&mut outcome), &self.queue.unsent)?;
         Ok(outcome)
     }

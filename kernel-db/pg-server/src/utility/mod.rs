@@ -3,6 +3,7 @@
 mod cursor;
 mod prepare;
 mod run;
+mod spool;
 
 pub(crate) use cursor::Cursors;
 pub(crate) use run::Planned;

@@ -152,18 +152,11 @@ impl Reader {
     }
 
     async fn copy(&mut self, copy: &Copy, query: Bound, text: Arc<str>) -> Result<()> {
+        let Some(table) = copy.table.as_ref().filter(|_| copy.is_load) else {
+            return self.unload(query, &copy.options, text).await;
+        };
         let columns = Rc::from(query.statement.columns.as_deref().unwrap_or_default());
-        if let Some(table) = copy.table.as_ref().filter(|_| copy.is_load) {
-            return self.start_load(table, columns, &copy.options).await;
-        }
-        let cursor = self.run_query(query, text).await?;
-        self.part.replies.push(Reply::CopyOut {
-            cursor,
-            columns,
-            options: Rc::clone(&copy.options),
-            context: self.info.context(),
-        });
-        Ok(())
+        self.start_load(table, columns, &copy.options).await
     }
 
     /// ANALYZE gathers statistics, outside an explicit transaction. VACUUM only checks its arguments,

@@ -194,7 +194,11 @@ impl WordsTxn {
 }
 
 impl ExplicitTxn for WordsTxn {
-    fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
+    fn run(
+        &self,
+        statement: Bound,
+        _: Option<Arc<dyn kernel_sql_types::stream::RowStream>>,
+    ) -> LocalBoxFuture<'static, Result<Outcome>> {
         self.note(text(&statement).to_owned());
         self.done.borrow_mut().push(text(&statement).to_owned());
         let made = text(&statement).strip_prefix("make ");

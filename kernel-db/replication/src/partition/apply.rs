@@ -189,8 +189,14 @@ fn decode<S: StateStore>(
     }
     if let Some(values) = values {
         for payload::Section { ts, ops } in payload.sections {
-            let settled = (ops.into_iter()).map(|op| settled_op(op, values, &mut applied));
-            let ops = settled.collect::<Result<_>>()?;
+            let mut settled = Vec::with_capacity(ops.len());
+            for op in ops {
+                match &op.kind {
+                    Some(payload::op::Kind::StagedRun(key)) => values.add_run(key, &mut settled)?,
+                    _ => settled.push(settled_op(op, values, &mut applied)?),
+                }
+            }
+            let ops = settled;
             applied.sections.push(Section { ts, ops });
         }
     }
@@ -242,7 +248,7 @@ pub(super) fn op(op: payload::Op) -> Result<Op> {
             from: range.from,
             to: range.to,
         }),
-        Some(Kind::PutPrepared(_)) | None => {
+        Some(Kind::PutPrepared(_) | Kind::StagedRun(_)) | None => {
             Err(Error::internal("log entry holds a change of unknown kind"))
         }
     }

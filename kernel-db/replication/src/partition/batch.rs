@@ -11,6 +11,7 @@ use super::apply::payload::{
 };
 use super::encode::{self, SessionReply};
 use super::named::Named;
+use super::runs::Run;
 use super::sessions::StoredResponse;
 use crate::txn::messages::{Answer, Write};
 use kernel_base::error::Result;
@@ -58,6 +59,8 @@ pub struct Batch {
     pub replaced: Vec<(Bytes, Versioned)>,
     /// For the large rows that the entry changes a little.
     pub patches: HashMap<Bytes, Patch>,
+    /// The staged chunks that the entry commits. Set when it is closed.
+    pub runs: Vec<Run>,
     pub evicted: Vec<Bytes>,
     /// The writes of each prepared record of this batch, by the record's key.
     prepared: HashMap<Bytes, Vec<Write>>,
@@ -148,6 +151,12 @@ impl Batch {
         };
         let replaced =
             |(key, Versioned { ts, value }): (Bytes, Versioned)| Replaced { key, value, ts };
+        let runs = self.runs.drain(..).map(|run| LogSection {
+            ts: run.commit_ts,
+            ops: vec![LogOp {
+                kind: Some(OpKind::StagedRun(run.chunk)),
+            }],
+        });
         let rare = LogPayload {
             replaced: self.replaced.drain(..).map(replaced).collect(),
             patched: super::patches::take(&mut ops, std::mem::take(&mut self.patches)),
@@ -155,7 +164,7 @@ impl Batch {
             ceiling: stamp.ceiling,
             evicted: std::mem::take(&mut self.evicted),
             floor: stamp.floor,
-            sections: sections.into_iter().map(log_section).collect(),
+            sections: sections.into_iter().map(log_section).chain(runs).collect(),
             ..LogPayload::default()
         };
         // A message may come in pieces: the fields with many parts are encoded without being built first.

@@ -84,6 +84,10 @@ impl ChangeLog {
         }
     }
 
+    pub fn is_active(&self) -> bool {
+        !self.ranges.is_empty()
+    }
+
     pub fn covers(&self, key: &[u8]) -> bool {
         self.ranges.iter().any(|range| range.contains(key))
     }

@@ -10,6 +10,7 @@ use std::ops::Bound::{Excluded, Included};
 use bytes::Bytes;
 
 use super::overlay::Record;
+use super::runs::Run;
 use crate::txn::messages::Span;
 use kernel_storage::{Op, Section};
 
@@ -82,6 +83,14 @@ impl Changes {
         }
         for (ts, ops) in by_ts {
             self.push(entry_ts, ts, &ops);
+        }
+    }
+
+    /// The batch that is about to be closed commits these runs. Each counts as its whole range.
+    pub fn runs(&mut self, entry_ts: u64, runs: &[Run]) {
+        for run in runs {
+            let Span { from, to } = run.span.clone();
+            self.push(entry_ts, run.commit_ts, &[Op::DeleteRange { from, to }]);
         }
     }
 

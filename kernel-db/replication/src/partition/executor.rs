@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use promises::SnapshotWait;
+use promises::{FreshWait, SnapshotWait};
 
 use super::batch::{Batch, Held, InFlight, Rests, Stamp};
 use super::change_log::ChangeLog;
@@ -41,6 +41,7 @@ use super::pipelines::{Pipelines, out_of_turn};
 use super::queues::Queues;
 use super::reads::{Answer, Reads};
 use super::replica::{Now, Output, ReplicaConfig, Request, Task};
+use super::runs::Runs;
 use super::sessions::{Seen, Sessions, StoredResponse};
 use super::waits::Waits;
 use crate::raft::Lease;
@@ -68,8 +69,8 @@ pub struct Executor<S: StateStore> {
     paced: VecDeque<Request>,
     reads: Reads,
     snapshots: Vec<SnapshotWait>,
-    /// Who asked for the newest timestamp, and the newest prepare at that time, which must be settled first.
-    fresh: VecDeque<(u64, u64, u64)>,
+    fresh: Vec<FreshWait>,
+    staged_runs: Runs,
     locks: Locks,
     leases: Leases,
     local: local::Local,
@@ -151,7 +152,8 @@ impl<S: StateStore> Executor<S> {
                 2 * tick_us * config.heartbeat_ticks as u64,
             ),
             snapshots: Vec::new(),
-            fresh: VecDeque::new(),
+            fresh: Vec::new(),
+            staged_runs: Runs::default(),
             locks,
             leases,
             local: local::Local::default(),
@@ -478,6 +480,8 @@ impl<S: StateStore> Executor<S> {
         let named = std::mem::take(&mut self.overlay.named);
         let rewritten = std::mem::take(&mut self.overlay.rewritten);
         self.changes.rewritten(ts, rewritten);
+        self.batch.runs = self.staged_runs.seal(index);
+        self.changes.runs(ts, &self.batch.runs);
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
         (self.close_first, self.deferred) = (false, 0);
@@ -523,6 +527,9 @@ impl<S: StateStore> Executor<S> {
     /// The state store has applied everything up to `index`.
     pub fn applied(&mut self, index: u64) {
         self.overlay.applied(index);
+        for table in self.staged_runs.applied(index) {
+            self.overlay.forget(table);
+        }
         #[cfg(any(test, feature = "paranoid"))]
         self.overlay.check();
         self.doubt.applied(index);
@@ -564,8 +571,8 @@ impl<S: StateStore> Executor<S> {
         for request in self.queue.into_iter().chain(self.paced).chain(parked) {
             reply(request.id, not_leader);
         }
-        out.extend(self.fresh.into_iter().map(|(id, ..)| Output::SnapshotTs {
-            id,
+        out.extend(self.fresh.into_iter().map(|wait| Output::SnapshotTs {
+            id: wait.id,
             result: Err(not_leader.clone()),
         }));
         self.reads.refuse(not_leader, out);

@@ -14,7 +14,8 @@ use bytes::Bytes;
 use super::locks::Locks;
 use super::records::{self, PreparedRecord, Record};
 use super::replica::Now;
-use crate::txn::messages::{LockMode, Span, TxnId};
+use crate::txn::busy::{BusyTables, LargeCommits};
+use crate::txn::messages::{LockMode, Span, TxnId, schema_version_key, user_table_of};
 use kernel_base::error::Result;
 use kernel_storage::StateStore;
 
@@ -74,6 +75,14 @@ enum Settled {
 struct Unsettled {
     ts: Option<u64>,
     settled: Settled,
+    /// Not empty for a large transaction, which a snapshot may pass.
+    tables: BusyTables,
+}
+
+impl Unsettled {
+    fn is_passed(&self, large: LargeCommits) -> bool {
+        large == LargeCommits::Pass && !self.tables.is_empty()
+    }
 }
 
 /// What to ask or tell others.
@@ -183,6 +192,7 @@ impl InDoubt {
             let patience_us = STAGED_SILENCE_US.min(HEARD_AGO_US_MAX.saturating_sub(ago_us));
             ask.next_us = now.mono_us + patience_us;
         }
+        let tables = tables_of_large(txn, &record);
         let prepared = PreparedTxn {
             record,
             ts,
@@ -193,7 +203,14 @@ impl InDoubt {
         };
         let settled = Settled::No;
         self.prepared.insert(txn, prepared);
-        self.unsettled.insert(number, Unsettled { ts, settled });
+        self.unsettled.insert(
+            number,
+            Unsettled {
+                ts,
+                settled,
+                tables,
+            },
+        );
         self.new_prepared.push((txn, number));
     }
 
@@ -334,17 +351,21 @@ impl InDoubt {
         self.numbers
     }
 
-    /// True if all prepares up to number `number` are settled by entries up to `commit`.
-    pub fn settled_up_to(&self, number: u64, commit: u64) -> bool {
-        let mut older = self.unsettled.range(..=number);
-        older.all(|(_, unsettled)| is_settled(unsettled, commit))
+    /// Some if all prepares up to number `number` are settled by entries up to `commit`, or passed.
+    pub fn settled_up_to(
+        &self,
+        number: u64,
+        commit: u64,
+        large: LargeCommits,
+    ) -> Option<BusyTables> {
+        let older = self.unsettled.range(..=number);
+        passed(older.map(|(_, unsettled)| unsettled), commit, large)
     }
 
-    /// True if no prepare at or below `ts` waits for its settlement to be applied, which is done up to `applied`.
-    pub fn settled_at(&self, ts: u64, applied: u64) -> bool {
+    /// Some if all prepares at or below `ts` are settled by entries up to `applied`, or passed.
+    pub fn settled_at(&self, ts: u64, applied: u64, large: LargeCommits) -> Option<BusyTables> {
         let below = |unsettled: &&Unsettled| unsettled.ts.is_some_and(|prepared| prepared <= ts);
-        let mut in_the_way = self.unsettled.values().filter(below);
-        in_the_way.all(|unsettled| is_settled(unsettled, applied))
+        passed(self.unsettled.values().filter(below), applied, large)
     }
 
     /// Who is to be asked or told now.
@@ -397,19 +418,62 @@ fn is_settled(unsettled: &Unsettled, index: u64) -> bool {
     matches!(unsettled.settled, Settled::At(at) if at <= index)
 }
 
+/// The tables of the prepares that are not settled up to `index`. None if one must be awaited.
+fn passed<'a>(
+    prepares: impl Iterator<Item = &'a Unsettled>,
+    index: u64,
+    large: LargeCommits,
+) -> Option<BusyTables> {
+    let mut tables = Vec::new();
+    for unsettled in prepares.filter(|unsettled| !is_settled(unsettled, index)) {
+        if !unsettled.is_passed(large) {
+            return None;
+        }
+        tables.extend(unsettled.tables.ids());
+    }
+    Some(tables.into_iter().collect())
+}
+
+/// False for a rollback to an earlier time, which may change every table.
+fn is_large(txn: TxnId, record: &PreparedRecord) -> bool {
+    record.staged && txn.start != TxnId::OLDEST
+}
+
+/// The tables that a large transaction may write here. Table 0 stands for the kernel's own.
+fn tables_of_large(txn: TxnId, record: &PreparedRecord) -> BusyTables {
+    if !is_large(txn, record) {
+        return BusyTables::default();
+    }
+    let is_exclusive = |mode| LockMode::try_from(mode).map_or(true, LockMode::is_exclusive);
+    let locks = record.locks.iter().filter(|lock| is_exclusive(lock.mode));
+    let written = record.writes.iter().map(|write| &write.key);
+    let keys = locks.map(|lock| &lock.span.from).chain(written);
+    keys.filter_map(|key| user_table_of(key))
+        .chain([0])
+        .collect()
+}
+
 /// I12: what a prepared transaction has written is locked exclusively, what it has read as it was read.
 pub fn lock(locks: &mut Locks, txn: TxnId, record: &PreparedRecord, now_us: u64) {
+    // Every transaction reads the schema version. A large one lets them read the old version until
+    // its last step. Its locks on the changed tables stop those that the change concerns.
+    let stays_readable = |key: &Bytes| is_large(txn, record) && *key == schema_version_key();
     for kept in &record.locks {
         // An unknown mode is as strong as any.
         let mode = LockMode::try_from(kept.mode).unwrap_or(LockMode::Update);
-        if record.staged && mode.is_exclusive() {
+        if record.staged && mode.is_exclusive() && !stays_readable(&kept.span.from) {
             locks.acquire_written(txn, kept.span.clone(), now_us);
         } else {
             locks.acquire(txn, kept.span.clone(), mode, now_us);
         }
     }
     for write in &record.writes {
-        locks.acquire_written(txn, Span::key(write.key.clone()), now_us);
+        let span = Span::key(write.key.clone());
+        if stays_readable(&write.key) {
+            locks.acquire(txn, span, LockMode::Update, now_us);
+        } else {
+            locks.acquire_written(txn, span, now_us);
+        }
     }
     locks.set_prepared(txn);
 }

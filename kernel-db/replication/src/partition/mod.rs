@@ -30,6 +30,7 @@ mod queues;
 mod reads;
 pub mod records;
 mod replica;
+mod runs;
 mod sessions;
 mod standing;
 pub mod waits;

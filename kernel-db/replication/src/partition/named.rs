@@ -8,7 +8,8 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::records::{PreparedRecord, is_prepared_key};
+use super::records::{PreparedRecord, is_chunk_key, is_prepared_key};
+use crate::txn::messages::{Chunk, ChunkWrite};
 use kernel_base::error::{Error, Result};
 use kernel_storage::{Op, Patch, StateStore};
 
@@ -30,7 +31,7 @@ pub enum Found {
 /// Finds named values while the entries of one job are decoded.
 pub struct NamedValues<'a, S> {
     store: &'a S,
-    /// Records that earlier entries of the job prepare.
+    /// The prepared records and staged chunks of the job's earlier entries.
     new: HashMap<Bytes, Bytes>,
     /// The one that was looked at last: the writes of a transaction come together.
     last: Option<(Bytes, PreparedRecord)>,
@@ -49,8 +50,7 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
     pub fn note(&mut self, ops: &[Op]) {
         for op in ops {
             if let Op::Put { key, value, .. } = op
-                && value.len() >= NAMED_BYTES_MIN
-                && is_prepared_key(key)
+                && (value.len() >= NAMED_BYTES_MIN && is_prepared_key(key) || is_chunk_key(key))
             {
                 self.new.insert(key.clone(), value.clone());
             }
@@ -70,12 +70,25 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
         (patch.map(Found::Patch).or(value.map(Found::Value))).ok_or_else(missing)
     }
 
-    fn read(&self, key: &Bytes) -> Result<PreparedRecord> {
-        let row = match self.new.get(key) {
-            Some(row) => row.clone(),
-            None => self.store.get(key)?.ok_or_else(missing)?.value,
+    /// Appends the writes of the staged chunk under `key`. They share the chunk's memory.
+    pub fn add_run(&self, key: &Bytes, ops: &mut Vec<Op>) -> Result<()> {
+        let op = |ChunkWrite { key, value, fresh }| match value {
+            Some(value) => Op::Put { key, value, fresh },
+            None => Op::Delete { key },
         };
-        PreparedRecord::decode(row)
+        ops.extend(Chunk::of_row(self.row(key)?)?.writes.into_iter().map(op));
+        Ok(())
+    }
+
+    fn row(&self, key: &Bytes) -> Result<Bytes> {
+        match self.new.get(key) {
+            Some(row) => Ok(row.clone()),
+            None => Ok(self.store.get(key)?.ok_or_else(missing)?.value),
+        }
+    }
+
+    fn read(&self, key: &Bytes) -> Result<PreparedRecord> {
+        PreparedRecord::decode(self.row(key)?)
             .map_err(|error| Error::internal(format!("a prepared record is damaged: {error}")))
     }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::replica::Output;
 use crate::raft::Lease;
+use crate::txn::busy::BusyTables;
 use kernel_base::error::{Error, Result};
 
 /// An answer that waits.
@@ -18,7 +19,7 @@ pub enum Answer {
         resolved_ts: u64,
     },
     /// The latest committed timestamp at the time of the answer.
-    SnapshotTs { id: u64 },
+    SnapshotTs { id: u64, busy: BusyTables },
 }
 
 impl Answer {
@@ -126,9 +127,9 @@ impl Reads {
                         ts: committed_ts.max(resolved_ts),
                     });
                 }
-                Answer::SnapshotTs { id } => out.push(Output::SnapshotTs {
+                Answer::SnapshotTs { id, busy } => out.push(Output::SnapshotTs {
                     id,
-                    result: Ok(committed_ts),
+                    result: Ok((committed_ts, busy)),
                 }),
             }
         }
@@ -144,7 +145,7 @@ impl Reads {
                     result: Err(error.clone()),
                     ts: 0,
                 },
-                Answer::SnapshotTs { id } => Output::SnapshotTs {
+                Answer::SnapshotTs { id, .. } => Output::SnapshotTs {
                     id,
                     result: Err(error.clone()),
                 },

@@ -95,9 +95,11 @@ pub fn chunk_key(txn: TxnId, number: u64) -> Bytes {
     staged_key(txn, &[&[0; 4][..], &number.to_be_bytes()].concat())
 }
 
-/// True if the staged row under `key` is a chunk.
+/// True for the key of a staged chunk.
 pub fn is_chunk_key(key: &[u8]) -> bool {
-    key.get(PREFIX..PREFIX + 4) == Some(&[0; 4])
+    key.starts_with(&RECORDS_TABLE_ID.to_be_bytes())
+        && key.get(4) == Some(&STAGED)
+        && key.get(PREFIX..PREFIX + 4) == Some(&[0; 4])
 }
 
 /// All staged writes of `txn` behind the one at `after`.

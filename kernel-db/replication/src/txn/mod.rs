@@ -2,6 +2,7 @@
 //! partitions for them, and how they commit. The partition's side of it is in `partition/`, the
 //! gateway's in `txn_manager/`.
 
+pub mod busy;
 mod clock;
 pub mod lock_epochs;
 pub mod messages;

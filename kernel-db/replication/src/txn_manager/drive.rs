@@ -15,7 +15,7 @@ use super::holds::Holds;
 use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
-use super::{Config, Overtime, SnapshotScans, TxnManager, gone, shipping};
+use super::{Config, Fresh, Overtime, SnapshotScans, TxnManager, gone, shipping};
 use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
@@ -34,6 +34,12 @@ pub trait Body: Send + Sync + 'static {
 
     /// True if it may write. Such a body may read any number of rows.
     fn writes(&self) -> bool {
+        false
+    }
+
+    /// True if it sends rows before it ends. It may read any number of them, and must not meet a
+    /// busy table.
+    fn streams(&self) -> bool {
         false
     }
 
@@ -188,7 +194,7 @@ impl TxnManager {
     ) -> Result<B::Output, Failure> {
         let mark = work.buffer.mark();
         let cancel = Arc::clone(&job.bounds.cancel);
-        work.known.begin(view, cancel, job.body.writes());
+        work.known.begin(view, cancel, &job.body);
         work.buffer.overtime = job.bounds.overtime.clone();
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
@@ -360,7 +366,14 @@ impl TxnManager {
         let source = |group: &u32| Some((*group, at.sources.get(group)?.clone()));
         let sources = job.scope.iter().map(source).collect::<Option<_>>()?;
         let cancel = Arc::clone(&job.bounds.cancel);
-        self.env.snapshot_scans(at.ts, sources, cancel)
+        self.env.snapshot_scans(
+            Fresh {
+                ts: at.ts,
+                sources,
+                busy: at.busy.clone(),
+            },
+            cancel,
+        )
     }
 
     /// None if the thread is gone.

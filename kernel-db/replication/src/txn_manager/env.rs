@@ -1,6 +1,5 @@
 //! What transactions need from their surroundings: messages, time, tasks, threads and randomness.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
-use super::{Bounds, Far, Page, PageRequest, SnapshotScans, Source, TxnManager};
+use super::{Bounds, Far, Fresh, Page, PageRequest, SnapshotScans, Source, TxnManager};
+use crate::txn::busy::{BusyTables, LargeCommits};
 use crate::txn::messages::{Answer, Work};
 use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::{Error, Result};
@@ -48,16 +48,26 @@ pub trait Env {
     fn is_only_voter(&self, group: u32) -> bool;
 
     /// The latest commit timestamp of `group`.
-    fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>>;
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(u64, BusyTables)>>;
     /// Makes the leader of `group` promise to commit nothing at or below `ts` any more.
-    fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>>;
+    fn promise(
+        &self,
+        group: u32,
+        ts: u64,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(Source, BusyTables)>>;
     /// Reads rows of a snapshot from the replica that promised it.
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>>;
-    /// Pushdown for a thread that reads `sources` at `ts`. None: the thread fetches all rows.
+    /// Pushdown for a thread that reads this snapshot. None: the thread fetches all rows.
     fn snapshot_scans(
         &self,
-        _ts: u64,
-        _sources: BTreeMap<u32, Source>,
+        _snapshot: Fresh,
         _cancel: Arc<AtomicBool>,
     ) -> Option<Box<dyn SnapshotScans>> {
         None

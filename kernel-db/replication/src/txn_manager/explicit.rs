@@ -19,6 +19,7 @@ use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
+use crate::txn::busy::{LargeCommits, TABLE_BUSY};
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::Result;
@@ -69,6 +70,11 @@ impl Explicit {
         let mark = self.work.buffer.mark();
         // A transaction without locks loses nothing by releasing those of this statement.
         self.holds.requester.restartable = !self.holds.has_any();
+        self.holds.large_commits = if job.body.streams() {
+            LargeCommits::Await
+        } else {
+            LargeCommits::Pass
+        };
         let result = self.run_until_current(&Arc::new(job), isolation).await;
         self.holds.requester.restartable = false;
         match &result {
@@ -94,6 +100,10 @@ impl Explicit {
             let ran = manager.drive(&mut self.holds, &mut self.work, job, view);
             let error = match ran.await {
                 Ok(output) => return Ok(output),
+                Err(Failure::Body(error)) if error.is_retry(TABLE_BUSY) => {
+                    self.holds.large_commits = LargeCommits::Await;
+                    continue;
+                }
                 Err(Failure::Body(error)) => return Err(error),
                 Err(Failure::Fetch(error)) => error,
             };
@@ -116,7 +126,12 @@ impl Explicit {
 
     async fn view<B>(&mut self, job: &Job<B>, isolation: Isolation) -> Result<View> {
         let manager = &self.manager;
+        let large = self.holds.large_commits;
         if let Some(snapshot) = &mut self.snapshot {
+            if large == LargeCommits::Await && !snapshot.busy.is_empty() {
+                let completed = manager.complete(snapshot, job.bounds.deadline);
+                manager.within(&job.bounds, Box::pin(completed)).await?;
+            }
             snapshot.leave_event_loop(manager.config.node, manager.env.wall_us());
             return Ok(View::Snapshot(snapshot.clone()));
         }
@@ -124,7 +139,7 @@ impl Explicit {
             return Ok(View::Latest);
         }
         let groups: Vec<u32> = (1..=manager.partitions()).collect();
-        let fresh = manager.snapshot(&groups, job.bounds.deadline);
+        let fresh = manager.snapshot(&groups, large, job.bounds.deadline);
         let snapshot = Snapshot {
             first_updater_wins: true,
             validated: isolation == Isolation::Serializable && !job.read_only,

@@ -177,7 +177,10 @@ impl TxnManager {
             }
             Need::Snapshot => {
                 self.await_last_holders(holds).await?;
-                Got::Snapshot(self.snapshot(scope, bounds.end()).await?)
+                Got::Snapshot(
+                    self.snapshot(scope, holds.large_commits, bounds.end())
+                        .await?,
+                )
             }
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })

@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 
 use super::TxnManager;
+use crate::txn::busy::LargeCommits;
 use crate::txn::lock_epochs::{LockEpoch, LockEpochs, lost};
 use crate::txn::messages::{KeepAlive, KeptLeases, Release, Requester, TxnId, Work};
 use kernel_base::error::{Error, Result};
@@ -43,6 +44,8 @@ pub(super) struct Holds {
     registry: Rc<Registry>,
     /// What its lock requests say about it.
     pub requester: Requester,
+    /// For the snapshots of the running statement.
+    pub large_commits: LargeCommits,
     pub kept_leases: Option<Box<KeptLeases>>,
     /// The first error of a fetch: the statement has failed, whatever its body made of the error.
     pub failure: Option<Error>,
@@ -93,6 +96,7 @@ impl Registry {
             },
             registry: Rc::clone(self),
             requester,
+            large_commits: LargeCommits::Await,
             kept_leases: None,
             failure: None,
             lost: Cell::new(false),

@@ -21,6 +21,7 @@ use super::holds::Holds;
 use super::known::{Snapshot, View};
 use super::{Body, Job, TxnManager, may_pass};
 use crate::partition::encode_outcome_for;
+use crate::txn::busy::{LargeCommits, TABLE_BUSY};
 use crate::txn::messages::{Guard, LockMode, Requester, YIELDED};
 use crate::txn::two_phase::Ended;
 use kernel_base::error::{Class, Error, Result};
@@ -248,8 +249,9 @@ impl TxnManager {
         job: &Arc<Job<B>>,
     ) -> Result<B::Output, Failure> {
         let groups: Vec<u32> = (1..=self.partitions()).collect();
+        let mut large = LargeCommits::Pass;
         loop {
-            let fresh = self.within(&job.bounds, self.snapshot(&groups, job.bounds.end()));
+            let fresh = self.within(&job.bounds, self.snapshot(&groups, large, job.bounds.end()));
             let snapshot = Snapshot {
                 validated: true,
                 ..fresh.await.map_err(Failure::Fetch)?
@@ -260,6 +262,9 @@ impl TxnManager {
                     if error.is_retry(sqlstate::SERIALIZATION_FAILURE)
                         && !holds.lost.get()
                         && !work.lost => {}
+                Err(Failure::Body(error)) if error.is_retry(TABLE_BUSY) => {
+                    large = LargeCommits::Await
+                }
                 result => return result,
             }
         }

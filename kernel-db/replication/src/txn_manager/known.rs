@@ -26,7 +26,8 @@ use bytes::Bytes;
 use foldhash::HashMap;
 
 use super::store::Row;
-use super::{Far, Limits, SnapshotScans, Source};
+use super::{Body, Far, Limits, SnapshotScans, Source};
+use crate::txn::busy::BusyTables;
 use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy, user_table_of};
 pub(super) use at_leader::{LeaderRows, Sender, Stop};
 use escalation::{Escalation, RANGE_WEIGHT};
@@ -67,6 +68,7 @@ pub(super) enum View {
 pub(super) struct Snapshot {
     pub ts: u64,
     pub sources: Arc<BTreeMap<u32, Source>>,
+    pub busy: BusyTables,
     /// Rows to be changed may not have changed after `ts`.
     pub first_updater_wins: bool,
     /// What is looked at must be the same at commit.
@@ -193,11 +195,22 @@ impl Known {
     }
 
     /// A new attempt at a statement: its bounds, its way of being cancelled, and its snapshot.
-    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, writes: bool) {
+    pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, body: &impl Body) {
         self.view = view;
         self.cancel = cancel;
         self.at_leader = None;
-        self.quota = Quota::new(self.limits, writes);
+        let rows = if body.streams() {
+            u64::MAX
+        } else {
+            self.limits.rows
+        };
+        self.quota = Quota::new(
+            Limits {
+                rows,
+                ..self.limits
+            },
+            body.writes(),
+        );
         self.forget_unlocked();
         self.skipped.clear();
         self.refused.clear();

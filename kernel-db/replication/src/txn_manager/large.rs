@@ -2,13 +2,14 @@
 //!
 //! The transaction owns the tables that hold most of its writes. It prepares in every partition
 //! first, so that its locks outlive leaders. It then sends those writes in chunks, which the
-//! leaders log without showing them. After the decision the leaders apply one chunk per step.
+//! leaders log without showing them. After the decision every replica applies its stored chunks.
 //! Until the decision nothing has happened; after it the partitions finish without the gateway.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::buffer::Written;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -52,8 +53,28 @@ impl Work {
         self.buffer.is_large() && (is_journal_key(key) || is_owned())
     }
 
+    /// The staged writes with their groups, in key order.
+    pub(super) fn staged_writes(&self) -> impl Iterator<Item = Result<(u32, ChunkWrite)>> {
+        self.buffer
+            .writes_from(&[])
+            .filter_map(|version| match version {
+                Ok((
+                    key,
+                    Written {
+                        group,
+                        value,
+                        fresh,
+                        ..
+                    },
+                )) => {
+                    (self.is_staged(&key)).then_some(Ok((group, ChunkWrite { key, value, fresh })))
+                }
+                Err(error) => Some(Err(error)),
+            })
+    }
+
     /// The writes that are not staged. It does not read the runs of the owned tables.
-    pub(super) fn direct_writes(&self) -> Result<Vec<(Bytes, super::buffer::Written)>> {
+    pub(super) fn direct_writes(&self) -> Result<Vec<(Bytes, Written)>> {
         let (mut writes, mut from) = (Vec::new(), Vec::new());
         'tables: loop {
             let start = std::mem::take(&mut from);
@@ -73,8 +94,18 @@ impl Work {
     }
 }
 
+/// The range of sorted writes to one table, if that is a user's.
+fn span_of(writes: &[ChunkWrite]) -> Option<Span> {
+    let (first, last) = (&writes.first()?.key, &writes.last()?.key);
+    user_table_of(first)?;
+    Some(Span::range(
+        first.clone(),
+        [&last[..], &[0]].concat().into(),
+    ))
+}
+
 /// The rows and index entries of a table.
-fn table_range(table: u32) -> Span {
+pub(super) fn table_range(table: u32) -> Span {
     let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
     Span::range(start(table), start(table + 1))
 }
@@ -142,7 +173,7 @@ impl TxnManager {
     pub(super) async fn commit_large(
         self: &Rc<Self>,
         holds: &Holds,
-        work: &Work,
+        writes: impl Iterator<Item = Result<(u32, ChunkWrite)>>,
         mut parts: BTreeMap<u32, Part>,
         record: Option<Recorded>,
     ) -> Result<Ended> {
@@ -157,7 +188,11 @@ impl TxnManager {
             commit.record(record.request, record.outcome);
         }
         self.prepare_all(&mut commit).await?;
-        let staged = before(self.send_chunks(txn, work), self.keep_staged(txn, &groups)).await;
+        let staged = before(
+            self.send_chunks(txn, writes),
+            self.keep_staged(txn, &groups),
+        )
+        .await;
         let ended = match staged {
             Some(Ok(())) => self.decide(&mut commit).await,
             // No commit was requested, so a lost response leaves no doubt.
@@ -188,28 +223,37 @@ impl TxnManager {
         }
     }
 
-    async fn send_chunks(&self, txn: TxnId, work: &Work) -> Result<()> {
+    async fn send_chunks(
+        &self,
+        txn: TxnId,
+        writes: impl Iterator<Item = Result<(u32, ChunkWrite)>>,
+    ) -> Result<()> {
         let mut open: BTreeMap<u32, (Chunk, usize)> = BTreeMap::new();
         let (mut in_flight, mut number) = (FuturesUnordered::new(), 0);
-        let mut send = |group: u32, chunk: Chunk| {
+        let mut send = |group: u32, mut chunk: Chunk| {
             number += 1;
+            chunk.span = span_of(&chunk.writes);
             let chunk = chunk.encode_to_vec().into();
             self.when_log_has_room(group, Message::Append(Append { txn, number, chunk }))
         };
-        for version in work.buffer.writes_from(&[]) {
-            let (key, written) = version?;
-            if !work.is_staged(&key) {
-                continue;
-            }
-            let (group, value, fresh) = (written.group, written.value, written.fresh);
+        for write in writes {
+            let (group, ChunkWrite { key, value, fresh }) = write?;
             let (chunk, bytes) = open.entry(group).or_default();
+            if chunk
+                .writes
+                .last()
+                .is_some_and(|last| last.key.get(..4) != key.get(..4))
+            {
+                *bytes = 0;
+                in_flight.push(send(group, std::mem::take(chunk)));
+            }
             *bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
             chunk.writes.push(ChunkWrite { key, value, fresh });
             if chunk.writes.len() >= CHUNK_WRITES || *bytes >= CHUNK_BYTES {
                 *bytes = 0;
                 in_flight.push(send(group, std::mem::take(chunk)));
             }
-            if in_flight.len() >= CHUNKS_IN_FLIGHT {
+            while in_flight.len() >= CHUNKS_IN_FLIGHT {
                 in_flight.next().await.transpose()?;
             }
         }

@@ -34,6 +34,7 @@ mod schema;
 mod shipping;
 mod slot_copy;
 mod snapshot;
+mod sorted_load;
 mod store;
 #[cfg(test)]
 mod store_tests;
@@ -56,7 +57,8 @@ pub use recovery::RecoveryTask;
 pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use shipping::{Received, declined};
 pub use slot_copy::{Copied, SlotCopy};
-pub use snapshot::{Far, Page, PageRequest, SnapshotScans, Source, rest};
+pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, rest};
+pub use sorted_load::SortedLoad;
 
 use crate::txn::messages::{Answer, TxnId, Work};
 use kernel_base::error::{Class, Error, Result};

@@ -1,5 +1,6 @@
 //! Extra time for a statement that writes much, so that the node's default timeout does not bound
-//! the size of a transaction. The statement earns it by writing temporary files.
+//! the size of a transaction. The statement earns it by writing temporary files,
+//! or by streaming its result.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +22,13 @@ impl Overtime {
     pub fn earned(&self) -> Duration {
         let bytes = self.0.as_ref().map(|bytes| bytes.load(Ordering::Relaxed));
         Duration::from_micros(bytes.unwrap_or(0))
+    }
+
+    /// Adds time, unless this is the default value.
+    pub fn earn(&self, time: Duration) {
+        if let Some(earned_us) = &self.0 {
+            earned_us.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+        }
     }
 
     /// Makes writes to `file` earn time.

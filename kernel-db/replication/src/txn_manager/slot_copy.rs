@@ -20,6 +20,7 @@ use super::schema::EXCLUSIVE;
 use super::{Bounds, Explicit, TxnManager, may_pass, unexpected};
 use crate::partition::change_log::decode;
 use crate::partition::records::copy_cursor_key;
+use crate::txn::busy::LargeCommits;
 use crate::txn::messages::{
     Answer, CopyCursor, Export, Read, Span, TxnId, Work, Write, table_lock_key,
 };
@@ -169,7 +170,8 @@ impl TxnManager {
         let drain = |group: u32| async move {
             while !self.is_over(bounds) {
                 // A snapshot makes the leader apply its last entries at once.
-                self.snapshot(&[group], bounds.end()).await?;
+                self.snapshot(&[group], LargeCommits::Await, bounds.end())
+                    .await?;
                 match self.copy_step(copy, group, relocate, bounds).await {
                     Ok(Copied::All) => return Ok(()),
                     Err(error) if !may_pass(&error) => return Err(error),

@@ -10,7 +10,9 @@ use futures::future::try_join_all;
 use super::known::{Range, Snapshot, View};
 use super::store::Row;
 use super::{TxnManager, unexpected};
+use crate::txn::busy::{BusyTables, LargeCommits};
 use kernel_base::error::Result;
+use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::pushdown::Pushdown;
 use kernel_storage::StateSnapshot;
 
@@ -56,15 +58,17 @@ pub trait SnapshotScans: Pushdown + Send {
     fn finish(&mut self) -> Result<()>;
 }
 
+/// A timestamp that includes everything acknowledged, and where each group is read at it.
+pub struct Fresh {
+    pub ts: u64,
+    pub sources: BTreeMap<u32, Source>,
+    pub busy: BusyTables,
+}
+
 impl TxnManager {
     /// A timestamp that includes everything acknowledged in `groups`.
     pub async fn fresh_ts(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
-        let asked = groups.iter().map(|g| self.env.latest_ts(*g, deadline));
-        let latest = try_join_all(asked).await?.into_iter().max().unwrap_or(0);
-        // Causality: the read follows what this node has seen, and precedes what it does next.
-        let ts = latest.max(self.env.seen());
-        self.env.observe(ts);
-        Ok(ts)
+        Ok(self.latest(groups, LargeCommits::Await, deadline).await?.0)
     }
 
     /// Where each of `groups` can be read at `ts`.
@@ -74,20 +78,88 @@ impl TxnManager {
         ts: u64,
         deadline: Instant,
     ) -> Result<BTreeMap<u32, Source>> {
-        let asked = groups.iter().map(|g| self.env.promise(*g, ts, deadline));
-        let sources = try_join_all(asked).await?;
-        Ok(groups.iter().copied().zip(sources).collect())
+        Ok(self
+            .promises(groups, ts, LargeCommits::Await, deadline)
+            .await?
+            .0)
+    }
+
+    /// A table that was busy in the first round stays so: the timestamp may be below a commit that
+    /// another reader has already seen.
+    pub async fn fresh(
+        &self,
+        groups: &[u32],
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<Fresh> {
+        let (ts, mut busy) = self.latest(groups, large, deadline).await?;
+        let (sources, later) = self.promises(groups, ts, large, deadline).await?;
+        busy.extend(later);
+        if self.config.injected.is(InjectedBug::BusyTableRead) {
+            busy.clear();
+        }
+        let busy = busy.into_iter().collect();
+        Ok(Fresh { ts, sources, busy })
+    }
+
+    async fn latest(
+        &self,
+        groups: &[u32],
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<(u64, Vec<u32>)> {
+        let asked = groups
+            .iter()
+            .map(|g| self.env.latest_ts(*g, large, deadline));
+        let all = try_join_all(asked).await?;
+        // Causality: the read follows what this node has seen, and precedes what it does next.
+        let ts = all
+            .iter()
+            .map(|(ts, _)| *ts)
+            .fold(self.env.seen(), u64::max);
+        self.env.observe(ts);
+        Ok((ts, busy_ids(&all)))
+    }
+
+    async fn promises(
+        &self,
+        groups: &[u32],
+        ts: u64,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<(BTreeMap<u32, Source>, Vec<u32>)> {
+        let asked = groups
+            .iter()
+            .map(|g| self.env.promise(*g, ts, large, deadline));
+        let all = try_join_all(asked).await?;
+        let busy = busy_ids(&all);
+        let sources = all.into_iter().map(|(source, _)| source);
+        Ok((groups.iter().copied().zip(sources).collect(), busy))
     }
 
     /// A fresh snapshot with the rules of READ COMMITTED.
-    pub(super) async fn snapshot(&self, groups: &[u32], deadline: Instant) -> Result<Snapshot> {
-        let ts = self.fresh_ts(groups, deadline).await?;
+    pub(super) async fn snapshot(
+        &self,
+        groups: &[u32],
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Result<Snapshot> {
+        let Fresh { ts, sources, busy } = self.fresh(groups, large, deadline).await?;
         Ok(Snapshot {
             ts,
-            sources: Arc::new(self.promised(groups, ts, deadline).await?),
+            sources: Arc::new(sources),
+            busy,
             first_updater_wins: false,
             validated: false,
         })
+    }
+
+    /// Waits until a snapshot has the tables that were busy.
+    pub(super) async fn complete(&self, snapshot: &mut Snapshot, deadline: Instant) -> Result<()> {
+        let groups: Vec<u32> = snapshot.sources.keys().copied().collect();
+        snapshot.sources = Arc::new(self.promised(&groups, snapshot.ts, deadline).await?);
+        snapshot.busy = BusyTables::default();
+        Ok(())
     }
 
     pub(super) async fn snapshot_range(
@@ -135,6 +207,11 @@ impl TxnManager {
             .read_page(*far, PageRequest { ts, ..request })
             .await
     }
+}
+
+fn busy_ids<T>(responses: &[(T, BusyTables)]) -> Vec<u32> {
+    let ids = responses.iter().flat_map(|(_, busy)| busy.ids());
+    ids.copied().collect()
 }
 
 /// What is left of a range after `last`.

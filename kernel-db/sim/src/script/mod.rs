@@ -49,6 +49,7 @@ use kernel_replication::partition::{
     Transaction, Waited,
 };
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::busy::LargeCommits;
 use kernel_replication::txn::messages::WaitPolicy;
 
 const TICK_US: u64 = 50_000;
@@ -191,11 +192,24 @@ impl Script {
                 self.request("add", node, &[node, second(0), 0], command)?;
                 self.settle(&[1, 2, 3])
             }
-            "snapshot-ts" => self.input(node, Input::SnapshotTs { id: second(0) }),
+            "snapshot-ts" => self.input(
+                node,
+                Input::SnapshotTs {
+                    id: second(0),
+                    large: LargeCommits::Await,
+                },
+            ),
             "snapshot-at" => {
                 self.promised = self.last_ts + arg(numbers, 2, command)? * 1000;
                 let ts = self.promised;
-                self.input(node, Input::SnapshotAt { id: second(0), ts })
+                self.input(
+                    node,
+                    Input::SnapshotAt {
+                        id: second(0),
+                        ts,
+                        large: LargeCommits::Await,
+                    },
+                )
             }
             "write" => self.write(node),
             "apply" => self.apply(node),
@@ -406,7 +420,10 @@ impl Script {
             // The scenario answers.
             Output::Resolve { .. } | Output::Finish { .. } => {}
             Output::Truncate { index } => self.member(node)?.truncate(index)?,
-            Output::SnapshotTs { result: Ok(ts), .. } => self.last_ts = ts,
+            Output::SnapshotTs {
+                result: Ok((ts, _)),
+                ..
+            } => self.last_ts = ts,
             _ => {}
         }
         Ok(())

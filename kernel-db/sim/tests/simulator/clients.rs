@@ -20,6 +20,7 @@ use kept::Kept;
 pub use kept::{RENEWAL_US, lease_told};
 use kernel_base::error::{Class, Error};
 use kernel_replication::partition::{Fence, WAITS, Waited};
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{Far, Isolation, Page, PageRequest};
@@ -63,13 +64,13 @@ pub enum What {
     /// Of a transaction that a gateway runs.
     Work(Work),
     Shipped(Arc<dyn ShippedStatement>),
-    SnapshotTs,
+    SnapshotTs(LargeCommits),
     SnapshotAt {
         ts: u64,
         rows: Vec<Row>,
     },
     /// Of a gateway: the promise of a snapshot, and rows of it.
-    Promise(u64),
+    Promise(u64, LargeCommits),
     Page(Far, PageRequest),
     /// Of whoever moves the group.
     Fence(Fence),
@@ -82,7 +83,7 @@ pub enum What {
 pub enum Heard {
     /// With the timestamp that it rests on.
     Reply(Result<Bytes, Error>, u64),
-    Ts(Result<u64, Error>),
+    Ts(Result<(u64, BusyTables), Error>),
     Rows(Result<Picture, Error>),
     Promised(Promise),
     Page(Page),
@@ -94,6 +95,7 @@ pub enum Heard {
 pub struct Promise {
     pub store: Arc<MemState>,
     pub applied: u64,
+    pub busy: BusyTables,
 }
 
 impl std::fmt::Debug for Promise {
@@ -159,7 +161,7 @@ impl Lane {
     /// Causality: whatever the lane asks for from now on comes after what it hears.
     fn learn(&mut self, heard: &Heard) {
         let ts = match heard {
-            Heard::Reply(_, ts) | Heard::Ts(Ok(ts)) => *ts,
+            Heard::Reply(_, ts) | Heard::Ts(Ok((ts, _))) => *ts,
             // A snapshot's own time is that of the lane already.
             _ => 0,
         };
@@ -335,7 +337,7 @@ impl Clients {
                         rows: rows.iter().filter(of_group).copied().collect(),
                     }
                 } else {
-                    What::SnapshotTs
+                    What::SnapshotTs(LargeCommits::Await)
                 };
                 (group, what)
             }
@@ -437,7 +439,7 @@ impl Clients {
                 ))
             }
             Heard::Reply(Ok(reply), _) => return self.replied(lane, now_us, &reply, rng),
-            Heard::Ts(Ok(ts)) => {
+            Heard::Ts(Ok((ts, _))) => {
                 let snapshot = &mut current.snapshot;
                 snapshot.ts = snapshot.ts.max(ts).max(clock);
                 snapshot.asked += 1;

@@ -13,6 +13,7 @@ use super::world::{Event, World};
 use kernel_base::error::Error;
 use kernel_replication::partition::{Input, Request, Task, Waited};
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn_manager::{Far, Page, PageRequest};
 use kernel_storage::{StateSnapshot, StateStore};
@@ -245,10 +246,17 @@ impl World {
                 };
                 plain(Task::Run(Arc::new(recalls)), waited)
             }
-            What::SnapshotTs => Input::SnapshotTs { id: question },
-            What::Promise(ts) => {
+            What::SnapshotTs(large) => Input::SnapshotTs {
+                id: question,
+                large,
+            },
+            What::Promise(ts, large) => {
                 self.watch.asks(question, ts);
-                Input::SnapshotAt { id: question, ts }
+                Input::SnapshotAt {
+                    id: question,
+                    ts,
+                    large,
+                }
             }
             What::Page(far, request) => {
                 let page = self.page(far, &request);
@@ -259,7 +267,11 @@ impl World {
             What::SnapshotAt { ts, rows } => {
                 self.watch.asks(question, ts);
                 self.links.promised.insert(question, (ts, rows));
-                Input::SnapshotAt { id: question, ts }
+                Input::SnapshotAt {
+                    id: question,
+                    ts,
+                    large: LargeCommits::Await,
+                }
             }
         };
         self.input(node, group, input)
@@ -301,7 +313,14 @@ impl World {
         self.sequence += 1;
         // Not a read of a row: that waits for what is in flight, which is for ever at a leader that is cut off.
         let id = u64::MAX - self.sequence;
-        self.input(node, group, Input::SnapshotTs { id })
+        self.input(
+            node,
+            group,
+            Input::SnapshotTs {
+                id,
+                large: LargeCommits::Await,
+            },
+        )
     }
 
     pub fn snapshot_ready(
@@ -309,12 +328,18 @@ impl World {
         node: u64,
         group: u32,
         id: u64,
-        result: Result<(), Error>,
+        result: Result<BusyTables, Error>,
     ) -> Result<(), Error> {
         let Some((ts, rows)) = self.links.promised.remove(&id) else {
             let store = self.node(node).machine.member(group).shared_state();
             let applied = store.meta().applied_index;
-            let promised = result.map(|()| Heard::Promised(Promise { store, applied }));
+            let promised = result.map(|busy| {
+                Heard::Promised(Promise {
+                    store,
+                    applied,
+                    busy,
+                })
+            });
             self.answer(
                 id,
                 promised.unwrap_or_else(|error| Heard::Reply(Err(error), 0)),
@@ -322,7 +347,7 @@ impl World {
             return Ok(());
         };
         let heard = match result {
-            Ok(()) => {
+            Ok(_) => {
                 let store = self.nodes[node as usize - 1].machine.member(group).store();
                 Ok(rows_at(store, &rows, ts)?)
             }

@@ -277,6 +277,7 @@ impl Plan {
     /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
     pub fn gateway_locks_max(&self) -> usize {
         match self.fault_seed % 16 {
+            _ if self.sought == Some(InjectedBug::BusyTableRead) => 8,
             12 => 8,
             _ => usize::MAX,
         }

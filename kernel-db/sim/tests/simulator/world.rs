@@ -435,7 +435,7 @@ impl World {
                 // Some work is answered from the leader's memory, and promises nothing.
                 _ => None,
             },
-            Input::SnapshotTs { id } => Some(*id),
+            Input::SnapshotTs { id, .. } => Some(*id),
             _ => None,
         };
         let (time, wall_us) = (self.now, self.wall_us(node));

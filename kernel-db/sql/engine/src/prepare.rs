@@ -23,6 +23,7 @@ use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 use kernel_sql_syntax::parser::Syntax;
+use kernel_sql_types::stream::RowStream;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -288,6 +289,23 @@ impl Prepared {
     /// True for an EXPLAIN of a query of all partitions that may get a batch plan. That plan needs statistics.
     pub fn explains_with_statistics(&self) -> bool {
         matches!(&self.plan, Plan::Explain(explain) if explain.needs_statistics() && !self.is_timed())
+    }
+
+    /// True if its rows can go to [`ExecCtx::stream`]. The gateway repeats other statements often.
+    pub fn can_stream(&self) -> bool {
+        matches!(self.plan, Plan::Query(_)) && !self.writes && !self.is_dynamic()
+    }
+
+    /// Runs a query of an earlier time, with or without `dbos.as_of`, into a stream.
+    pub fn stream_past(
+        &self,
+        mut ctx: ExecCtx<'_>,
+        params: &[Value],
+        stream: &Arc<dyn RowStream>,
+    ) -> Result<StatementResult> {
+        (ctx.stream, ctx.reads_past) = (Some(Arc::clone(stream)), !self.is_timed());
+        let outcome = self.run_plan(&mut ctx, params);
+        with_notices(&mut ctx, outcome)
     }
 
     /// True if its result is rows.

@@ -30,6 +30,7 @@ pub mod reply;
 pub mod scope;
 pub mod settings;
 pub mod size;
+pub mod stream;
 pub mod text;
 pub mod time;
 pub mod types;

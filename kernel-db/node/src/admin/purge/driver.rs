@@ -228,7 +228,11 @@ impl Driver {
     /// Each leader applies its whole log, and promises that later commits are above `ts`.
     async fn applied_indexes(&self, ts: u64) -> Result<Vec<u64>> {
         let applied = |group| async move {
-            let promise = call::Body::SnapshotAt(SnapshotAt { group, ts });
+            let promise = call::Body::SnapshotAt(SnapshotAt {
+                group,
+                ts,
+                passes_large: false,
+            });
             let index = match self
                 .purges
                 .cluster

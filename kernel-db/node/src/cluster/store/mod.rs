@@ -10,6 +10,7 @@ mod fetch;
 mod partition;
 mod present;
 mod pushdown;
+mod refused;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
-use kernel_replication::txn_manager::{Far, Source, rest};
+use kernel_replication::txn_manager::{Far, Fresh, Source, rest};
 use kernel_sql::exec::rows_within;
 use kernel_sql::schema::stored_version;
 use kernel_storage::Reading;
@@ -95,8 +96,7 @@ pub struct ClusterStore {
     scratch: Option<Scratch>,
     kept: VecDeque<Merge>,
     prefetched: BTreeMap<Request, Page>,
-    /// Tables whose rows at `ts` are nowhere.
-    without: BTreeSet<u32>,
+    refused: refused::Refused,
     /// Only for a statement that has chosen an earlier time.
     present: Option<present::Present>,
     accepts_heads: bool,
@@ -144,7 +144,7 @@ impl ClusterStore {
             scratch: None,
             kept: VecDeque::new(),
             prefetched: BTreeMap::new(),
-            without: BTreeSet::new(),
+            refused: refused::Refused::default(),
             present: None,
             accepts_heads: false,
         }
@@ -174,7 +174,7 @@ impl ClusterStore {
 
     /// Reads of these tables are refused: 0A000.
     pub fn refuse(&mut self, tables: BTreeSet<u32>) {
-        self.without = tables;
+        self.refused.without_history = Some(Arc::new(tables));
     }
 
     /// The oldest and the newest schema version that any of `groups` had at the time that is read.
@@ -433,16 +433,6 @@ impl ClusterStore {
         Ok(())
     }
 
-    fn check_table(&self, key: &[u8]) -> Result<()> {
-        let table = key.first_chunk().copied().map(u32::from_be_bytes);
-        if table.is_some_and(|table| self.without.contains(&table)) {
-            let message = "AS OF SYSTEM TIME is earlier than the start of a table's history";
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
-                .hint("the table was created, truncated or repartitioned after that time: read at a later time"));
-        }
-        Ok(())
-    }
-
     fn check_cancel(&self) -> Result<()> {
         if self.cancel.load(Ordering::Relaxed) {
             return Err(Error::cancelled());
@@ -480,7 +470,7 @@ impl RowStore for ClusterStore {
     fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
         let mut scans = Vec::with_capacity(keys.len() + ranges.len());
         for (key, slot) in keys {
-            self.check_table(key)?;
+            self.refused.check(key)?;
             scans.extend(slot.map(|slot| SnapshotScan {
                 group: self.group_of(slot),
                 from: key.clone(),
@@ -489,7 +479,7 @@ impl RowStore for ClusterStore {
             }));
         }
         for scan in ranges {
-            self.check_table(scan.from)?;
+            self.refused.check(scan.from)?;
             let only = scan.slot.map(|slot| self.group_of(slot));
             let groups = self
                 .sources
@@ -508,7 +498,7 @@ impl RowStore for ClusterStore {
     }
 
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.check_table(key)?;
+        self.refused.check(key)?;
         let moved = self.key_of_today(key)?;
         let (key, slot) = moved.as_deref().map_or((key, slot), |key| (key, None));
         if let Some(slot) = slot {
@@ -524,7 +514,7 @@ impl RowStore for ClusterStore {
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        self.check_table(scan.from)?;
+        self.refused.check(scan.from)?;
         if let Some(from) = self.key_of_today(scan.from)? {
             return self.scan_moved(&from, scan, out);
         }
@@ -547,6 +537,13 @@ impl SequenceStore for ClusterStore {}
 impl JournalStore for ClusterStore {}
 
 impl Cluster {
+    /// As [`Self::store_for_reads`], for a snapshot that may lack tables.
+    pub fn store_of(&self, snapshot: Fresh, cancel: Arc<AtomicBool>) -> ClusterStore {
+        let mut store = self.store_for_reads(snapshot.ts, snapshot.sources, cancel);
+        store.refused.busy = snapshot.busy;
+        store
+    }
+
     /// The snapshot at `ts`, with the limits of a user's query.
     pub fn store_for_reads(
         &self,

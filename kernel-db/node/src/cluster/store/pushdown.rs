@@ -15,6 +15,7 @@ use crossbeam::channel::{Sender, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
+use super::refused::Refused;
 use super::{ClusterStore, Fetch};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
 use kernel_base::column_cache::TableCache;
@@ -81,7 +82,11 @@ fn run(state: Arc<dyn StateSnapshot>, slice: RunSlice, cancel: Arc<AtomicBool>) 
         rows: scan.limit.clamp(1, SLICE_ROWS_MAX) as usize,
         output_bytes: (slice.output_bytes as usize).min(OUTPUT_BYTES_MAX),
     };
-    let replica = AtSnapshot { state, ts: scan.ts };
+    let replica = AtSnapshot {
+        state,
+        ts: scan.ts,
+        refused: Refused::default(),
+    };
     // Counted from the first rows on, so that a slow start does not use up the slice.
     let due = OnceCell::new();
     let input = Input {
@@ -101,6 +106,7 @@ fn run(state: Arc<dyn StateSnapshot>, slice: RunSlice, cancel: Arc<AtomicBool>) 
 struct AtSnapshot {
     state: Arc<dyn StateSnapshot>,
     ts: u64,
+    refused: Refused,
 }
 
 impl Replica for AtSnapshot {
@@ -111,15 +117,18 @@ impl Replica for AtSnapshot {
         limit: usize,
         batch: &mut RowBatch,
     ) -> Result<Option<Vec<u8>>> {
+        self.refused.check(from)?;
         self.state.scan_batch(from, to, limit, self.ts, batch)
     }
 
     fn get(&self, key: &[u8], accepts_head: bool) -> Result<Option<Bytes>> {
+        self.refused.check(key)?;
         let row = self.state.get_as(key, Reading::at(self.ts, accepts_head))?;
         Ok(row.map(|row| row.value))
     }
 
     fn cache(&self, table: u32) -> Result<Option<Box<dyn TableCache>>> {
+        self.refused.check(&table.to_be_bytes())?;
         self.state.column_cache(table, self.ts)
     }
 
@@ -215,7 +224,7 @@ impl Slices for Partition {
 
 impl Pushdown for ClusterStore {
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
-        self.check_table(&request.from)?;
+        self.refused.check(&request.from)?;
         self.check_cancel()?;
         let mut groups = self.groups_of(request.slot);
         groups.retain(|group| !request.except.contains(group));
@@ -257,7 +266,11 @@ impl Pushdown for ClusterStore {
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
         let replica = |group: u32| -> Option<Arc<dyn Replica>> {
             let (state, ts) = (self.state_here(group)?, self.ts);
-            Some(Arc::new(AtSnapshot { state, ts }))
+            Some(Arc::new(AtSnapshot {
+                state,
+                ts,
+                refused: self.refused.clone(),
+            }))
         };
         let groups = self.groups_of(slot).into_iter();
         groups.map(|group| (group, replica(group))).collect()

@@ -177,6 +177,7 @@ impl Gateway {
         for ((plan, params), calls) in dynamic.statements.iter().zip(&dynamic.calls) {
             open.env.seed = rand::random();
             let request = Request {
+                stream: None,
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),
                 system: self.status.view_with(&plan.system_tables).await,

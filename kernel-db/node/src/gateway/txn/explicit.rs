@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::cancelled_by;
 use super::open::{OpenTxn, Request};
+use super::stream::Earning;
 use crate::gateway::counting::elapsed_us;
 use crate::gateway::plans::{CachedPlan, work_of};
 use crate::gateway::reshape::{Described, described, show_columns};
@@ -25,6 +26,7 @@ use kernel_replication::txn_manager::{self, Bounds, Recorded, may_pass};
 use kernel_sql::Value;
 use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
+use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::Outcomes;
 
 /// An explicit transaction of one connection.
@@ -76,12 +78,13 @@ impl Gateway {
         (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
         mode: TxnMode,
         (plan, described): (Arc<CachedPlan>, Described),
-        params: Vec<Value>,
+        (params, stream): (Arc<[Value]>, Option<Arc<dyn RowStream>>),
         bounds: Bounds,
     ) -> Result<Outcome> {
         let reads_past = matches!(info.access.get(), Access::Past(_));
         if reads_past || plan.prepared.is_timed() && mode.read_only {
-            let past = self.past_statement((&open.env, info), plan, params, &bounds);
+            let past =
+                self.past_statement((&open.env, info), plan, (params.to_vec(), stream), &bounds);
             return within(&bounds, Box::pin(past)).await;
         }
         if mode.read_only {
@@ -100,7 +103,8 @@ impl Gateway {
         open.env.context = Some(info.context());
         let mut request = Request {
             plan,
-            params: params.into(),
+            params,
+            stream,
             system,
             isolation: match mode.isolation {
                 Isolation::ReadUncommitted | Isolation::ReadCommitted => {
@@ -150,7 +154,7 @@ impl Gateway {
         &self,
         (env, info): (&TxnEnv, &Rc<ConnInfo>),
         plan: Arc<CachedPlan>,
-        params: Vec<Value>,
+        (params, stream): (Vec<Value>, Option<Arc<dyn RowStream>>),
         bounds: &Bounds,
     ) -> Result<Outcome> {
         if plan.prepared.is_timed() && plan.reads_system() {
@@ -160,6 +164,7 @@ impl Gateway {
         }
         let plan = self.current(&plan, &self.schema.catalog())?;
         let scope = self.scope([(&*plan.prepared, &params[..])], env)?;
+        let stream = stream.filter(|_| plan.prepared.can_stream());
         let plans = vec![plan];
         let past = Txn {
             work: work_of(&plans, [params].into_iter(), info.context()),
@@ -176,6 +181,7 @@ impl Gateway {
             lock_wait: bounds.lock_wait,
             harmless: Rc::default(),
             described: None,
+            stream,
         };
         let read = match past.access {
             Access::Past(ts) => self.read_as_of(ts, &past),
@@ -217,7 +223,11 @@ impl Gateway {
 }
 
 impl ExplicitTxn for GatewayTxn {
-    fn run(&self, statement: Bound) -> LocalBoxFuture<'static, Result<Outcome>> {
+    fn run(
+        &self,
+        statement: Bound,
+        stream: Option<Arc<dyn RowStream>>,
+    ) -> LocalBoxFuture<'static, Result<Outcome>> {
         let gateway = Rc::clone(&self.gateway);
         let connection = Rc::clone(&self.connection);
         let (cell, mode) = (Rc::clone(&self.state), self.mode.get());
@@ -235,13 +245,17 @@ impl ExplicitTxn for GatewayTxn {
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);
-            let (counted, params) = (Arc::clone(&plan.0), statement.params.clone());
+            let (counted, params) = (Arc::clone(&plan.0), Arc::from(statement.params));
+            let stream = stream.map(|stream| {
+                let overtime = bounds.overtime.clone();
+                Arc::new(Earning { stream, overtime }) as _
+            });
             let began = Instant::now();
             let run = gateway.explicit_statement(
                 (&mut state, &connection.info),
                 mode,
                 plan,
-                statement.params,
+                (Arc::clone(&params), stream),
                 bounds,
             );
             let result = run.await;

@@ -10,6 +10,7 @@ mod implicit;
 mod open;
 mod session_locks;
 mod statement;
+mod stream;
 
 pub(super) use implicit::REPEATED_WITHIN;
 pub(super) use open::OpenTxn;

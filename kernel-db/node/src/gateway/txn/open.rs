@@ -30,6 +30,7 @@ use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::schema::{
     Lock, Mode, RESTART, SchemaAccess, Uncommitted, catalog_lock_key, commit_rows,
 };
+use kernel_sql::stream::RowStream;
 
 /// Ids that a statement gets at first. One that needs more runs again with eight times as many.
 const STATEMENT_IDS: u32 = 32;
@@ -56,6 +57,7 @@ pub(super) struct Request {
     pub read_only: bool,
     pub bounds: Bounds,
     pub calls: Rc<RefCell<SessionCalls>>,
+    pub stream: Option<Arc<dyn RowStream>>,
 }
 
 impl OpenTxn {
@@ -259,6 +261,10 @@ impl Gateway {
         }
         let report = plan.is_dynamic().then(|| new_report(&open.access));
         let scope = self.scope([(&*plan.prepared, &*request.params)], &open.env)?;
+        let stream = request
+            .stream
+            .clone()
+            .filter(|_| plan.prepared.can_stream());
         let job = Job {
             scope: Arc::clone(&scope),
             read_only: request.read_only,
@@ -272,7 +278,8 @@ impl Gateway {
                 answers: request.calls.borrow().answers(),
                 committed: Arc::clone(&committed),
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
-                group: only_group(&plan, &scope),
+                group: only_group(&plan, &scope).filter(|_| stream.is_none()),
+                stream,
             },
         };
         let result = open.txn.run(job, isolation).await;
@@ -369,6 +376,7 @@ impl Gateway {
             read_only: false,
             bounds: bounds.clone(),
             calls: Rc::default(),
+            stream: None,
         };
         self.run_in(open, &request).await.map(drop)
     }

@@ -25,6 +25,7 @@ use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
 use kernel_sql::exec::{ExecCtx, StatementResult, TxnCounters, TxnState};
 use kernel_sql::schema::SchemaAccess;
+use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::Outcomes;
 
 /// What a run of a dynamic statement leaves, whether or not it succeeds.
@@ -42,6 +43,7 @@ pub(super) struct Statement {
     pub dynamic: Option<(SchemaAccess, Report)>,
     /// The group whose leader may run it.
     pub group: Option<u32>,
+    pub stream: Option<Arc<dyn RowStream>>,
 }
 
 /// The one group of `scope`, if the plan is short and reads or writes only tables there.
@@ -61,6 +63,10 @@ impl Body for Statement {
         self.plan.prepared.writes()
     }
 
+    fn streams(&self) -> bool {
+        self.stream.is_some()
+    }
+
     fn group(&self) -> Option<u32> {
         self.group
     }
@@ -77,7 +83,7 @@ impl Body for Statement {
         if let Some(schema) = &mut ctx.state.schema {
             schema.use_handle(&self.plan.catalog);
         }
-        ctx.schema_access = access.as_mut();
+        (ctx.schema_access, ctx.stream) = (access.as_mut(), self.stream.clone());
         let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
         let Some((_, report)) = &self.dynamic else {
             return Ok((run()?, ctx.state, ctx.answers));
@@ -201,6 +207,7 @@ impl Gateway {
             committed,
             dynamic: None,
             group: None,
+            stream: None,
         })
     }
 }

@@ -168,7 +168,12 @@ impl<S: StateStore> Executor<S> {
         Ok(Step::Stamped(COMMITTED))
     }
 
-    pub(super) fn settle(&mut self, now: Now, settle: &Settle) -> Result<Step> {
+    pub(super) fn settle(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        settle: &Settle,
+    ) -> Result<Step> {
         let txn = settle.txn;
         let Some(prepared) = self.doubt.prepared(txn) else {
             self.release(txn);
@@ -179,7 +184,7 @@ impl<S: StateStore> Executor<S> {
             if self.is_ahead_of_apply() {
                 return Ok(Step::ApplyFirst);
             }
-            return self.settle_staged(now, settle);
+            return self.settle_staged(config, now, settle);
         }
         let mut rows = Vec::new();
         if let Some(ts) = settle.commit_ts {

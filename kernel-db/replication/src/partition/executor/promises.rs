@@ -4,6 +4,7 @@
 use super::Executor;
 use crate::partition::reads::Answer;
 use crate::partition::replica::{Now, Output, ReplicaConfig};
+use crate::txn::busy::LargeCommits;
 use kernel_base::error::Error;
 use kernel_storage::StateStore;
 
@@ -13,6 +14,15 @@ pub(super) struct SnapshotWait {
     ts: u64,
     /// Entries up to here may hold commits at or below `ts`.
     index: u64,
+    large: LargeCommits,
+}
+
+/// A request for the newest timestamp that waits for older prepares and claims.
+pub(super) struct FreshWait {
+    pub(super) id: u64,
+    prepare: u64,
+    claim: u64,
+    large: LargeCommits,
 }
 
 impl<S: StateStore> Executor<S> {
@@ -23,6 +33,7 @@ impl<S: StateStore> Executor<S> {
         config: &ReplicaConfig,
         now: Now,
         id: u64,
+        large: LargeCommits,
         out: &mut Vec<Output>,
     ) {
         if self.fresh.len() >= config.queue_max {
@@ -36,7 +47,13 @@ impl<S: StateStore> Executor<S> {
             return;
         }
         let claim = self.leases.newest_claim();
-        self.fresh.push_back((id, self.doubt.newest(), claim));
+        let prepare = self.doubt.newest();
+        self.fresh.push(FreshWait {
+            id,
+            prepare,
+            claim,
+            large,
+        });
         if claim > 0 {
             self.overlay.written.extend(self.leases.want_claims());
             self.wake(config, now);
@@ -45,17 +62,24 @@ impl<S: StateStore> Executor<S> {
     }
 
     pub(super) fn release_fresh(&mut self) {
-        while let Some((id, newest, claim)) = self.fresh.front().copied()
-            && self.doubt.settled_up_to(newest, self.committed_index)
-            && !self.leases.has_claims_up_to(claim)
-        {
-            self.fresh.pop_front();
-            self.reads.push(Answer::SnapshotTs { id });
-        }
+        // Each kind of request waits for all that an earlier one of its kind waits for.
+        let (mut is_stuck, commit) = ([false; 2], self.committed_index);
+        self.fresh.retain(|wait| {
+            let is_stuck = &mut is_stuck[wait.large as usize];
+            if !*is_stuck
+                && let Some(busy) = self.doubt.settled_up_to(wait.prepare, commit, wait.large)
+                && !self.leases.has_claims_up_to(wait.claim)
+            {
+                self.reads.push(Answer::SnapshotTs { id: wait.id, busy });
+            } else {
+                *is_stuck = true;
+            }
+            *is_stuck
+        });
     }
 
     /// Asks for the promise that everything at or below `ts` is applied and nothing more will be committed there.
-    pub fn snapshot_at(&mut self, id: u64, ts: u64, last_index: u64) {
+    pub fn snapshot_at(&mut self, id: u64, ts: u64, large: LargeCommits, last_index: u64) {
         self.clock.follow(ts);
         // The open batch has no timestamp yet: it will be above `ts`.
         if self.ceiling_proposed < ts {
@@ -65,6 +89,7 @@ impl<S: StateStore> Executor<S> {
             id,
             ts,
             index: last_index,
+            large,
         });
     }
 
@@ -73,15 +98,15 @@ impl<S: StateStore> Executor<S> {
         self.snapshots.retain(|wait| {
             // I13: the promise must outlive this leader, so the ceiling over it must be committed. I12: what is prepared
             // below it may have been committed below it.
-            let ready =
-                wait.ts <= ceiling && wait.index <= applied && doubt.settled_at(wait.ts, applied);
-            if ready {
-                out.push(Output::SnapshotReady {
-                    id: wait.id,
-                    result: Ok(()),
-                });
+            if wait.ts > ceiling || wait.index > applied {
+                return true;
             }
-            !ready
+            let Some(busy) = doubt.settled_at(wait.ts, applied, wait.large) else {
+                return true;
+            };
+            let (id, result) = (wait.id, Ok(busy));
+            out.push(Output::SnapshotReady { id, result });
+            false
         });
     }
 

@@ -3,7 +3,7 @@
 //! What the locked range must become is staged first, as rows of the records' table, which nobody reads: what has been
 //! overwritten or deleted since is put back, what is new is deleted. When it is decided, entries of bounded size move staged
 //! writes to their keys, all at the commit timestamp. What holds (I12): from the prepare to the last of these entries nobody
-//! reads or writes the range, and no snapshot at or above the prepare's timestamp is promised, so nothing half done is seen;
+//! reads or writes the range, and no snapshot of it at or above the prepare's timestamp is promised, so nothing half done is seen;
 //! both stages are in the log, so another leader goes on where this one ended.
 
 use std::collections::BTreeMap;
@@ -19,6 +19,7 @@ use crate::partition::records::{
     staged_write,
 };
 use crate::partition::replica::{Now, ReplicaConfig};
+use crate::partition::runs::Run;
 use crate::partition::{RowStore, Scan};
 use crate::txn::messages::{
     Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
@@ -40,6 +41,21 @@ const FIRST_ROWS: usize = 2;
 /// Recovery tasks send steps too, and without a bound all would run in one turn of the event loop.
 const OPEN_ROWS_MAX: usize = 4096;
 const UNAPPLIED_ROWS_MAX: usize = 32_768;
+
+/// The bytes of the runs of one step, and the most runs that wait for apply.
+const STEP_RUN_BYTES: usize = 2 << 20;
+const UNAPPLIED_RUNS_MAX: usize = 16;
+
+/// What one step of a commit or an abort takes from the staged rows.
+#[derive(Default)]
+struct Unstaged {
+    /// Writes for the overlay, each with whether its key is known to be absent.
+    rows: Vec<(Bytes, Option<Bytes>, bool)>,
+    runs: Vec<Run>,
+    /// The keys of the staged rows, in order.
+    gone: Vec<Bytes>,
+    is_last: bool,
+}
 
 /// What one step has found to write.
 #[derive(Default)]
@@ -269,40 +285,32 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Writes, or drops, the next of the staged writes; with the last of them the record goes.
-    pub(super) fn settle_staged(&mut self, now: Now, settle: &Settle) -> Result<Step> {
+    pub(super) fn settle_staged(
+        &mut self,
+        config: &ReplicaConfig,
+        now: Now,
+        settle: &Settle,
+    ) -> Result<Step> {
         let txn = settle.txn;
         self.keep(txn, now)?;
         let Some(prepared) = self.doubt.prepared(txn) else {
             return Ok(Step::Settled(Answer::Done(Nothing {})));
         };
-        let (prepared_ts, mut place) = (prepared.ts, prepared.settled_to.clone());
+        let (prepared_ts, from) = (prepared.ts, prepared.settled_to.clone());
         if let Some(ts) = settle.commit_ts {
             self.observe_commit(now, prepared_ts, ts)?;
         }
-
-        let (mut rows, mut gone) = (Vec::new(), Vec::new());
-        let (mut read, mut bytes, mut last) = (0, 0, false);
-        while !last && rows.len() + gone.len() < STEP_ROWS && bytes < STEP_BYTES {
-            let (from, to) = staged_range(txn, place.as_ref());
-            let limit = next_rows(read, bytes);
-            let scan = Scan::forward(&from, &to, limit, None);
-            let mut staged = Vec::new();
-            self.overlay.begin().scan(scan, &mut staged)?;
-            last = staged.len() < limit;
-            for (at, row) in staged {
-                read += 1;
-                bytes += at.len() + row.len();
-                if settle.commit_ts.is_some() {
-                    unstage(&at, row, &mut rows)?;
-                }
-                gone.push(at.clone());
-                place = Some(at);
-                if rows.len() + gone.len() >= STEP_ROWS || bytes >= STEP_BYTES {
-                    // The next step finds out whether there are more.
-                    last = false;
-                    break;
-                }
-            }
+        // The change log of a repartitioning needs each key.
+        let takes_runs = config.writes_formats_of(14) && !self.change_log.is_active();
+        let Unstaged {
+            mut rows,
+            runs,
+            mut gone,
+            is_last: last,
+        } = self.next_staged(settle, from, takes_runs)?;
+        let place = gone.last().cloned();
+        if place.is_none() && !last {
+            return Ok(Step::ApplyFirst);
         }
         if last {
             let commits = settle.commit_ts.is_some();
@@ -322,6 +330,10 @@ impl<S: StateStore> Executor<S> {
         if let Some(ts) = settle.commit_ts {
             self.overlay.stamp(keys.into_iter(), ts);
         }
+        if self.overlay.watched {
+            (self.overlay.written).extend(runs.iter().map(|run| run.span.clone()));
+        }
+        self.staged_runs.add(runs);
         if last {
             self.doubt.settle(txn);
             self.release(txn);
@@ -333,10 +345,72 @@ impl<S: StateStore> Executor<S> {
         Ok(Step::Settled(Answer::More(Nothing {})))
     }
 
+    /// The staged rows of one step, behind the one at `from`. After a run, the transaction's writes
+    /// through the overlay and its last step wait until the run is applied.
+    fn next_staged(
+        &mut self,
+        settle: &Settle,
+        from: Option<Bytes>,
+        takes_runs: bool,
+    ) -> Result<Unstaged> {
+        let (txn, mut step) = (settle.txn, Unstaged::default());
+        let mut has_runs = self.staged_runs.has(txn);
+        let (mut bytes, mut run_bytes) = (0, 0);
+        loop {
+            let (start, end) = staged_range(txn, step.gone.last().or(from.as_ref()));
+            let limit = next_rows(step.gone.len(), bytes + run_bytes);
+            let mut staged = Vec::new();
+            (self.overlay.begin()).scan(Scan::forward(&start, &end, limit, None), &mut staged)?;
+            let is_over = staged.len() < limit;
+            for (at, row) in staged {
+                let may_be_run = takes_runs && is_chunk_key(&at);
+                let span = if may_be_run {
+                    Chunk::span_of(&row)?
+                } else {
+                    None
+                };
+                match (settle.commit_ts, span) {
+                    (Some(commit_ts), Some(span)) => {
+                        (run_bytes, has_runs) = (run_bytes + row.len(), true);
+                        let (chunk, table) = (at.clone(), table_of(&span.from));
+                        step.runs.push(Run {
+                            txn,
+                            commit_ts,
+                            chunk,
+                            table,
+                            span,
+                        });
+                    }
+                    _ if has_runs => return Ok(step),
+                    (commit_ts, _) => {
+                        bytes += at.len() + row.len();
+                        if commit_ts.is_some() {
+                            unstage(&at, row, &mut step.rows)?;
+                        }
+                    }
+                }
+                step.gone.push(at);
+                let is_full = step.rows.len() + step.gone.len() >= STEP_ROWS || bytes >= STEP_BYTES;
+                if is_full
+                    || run_bytes >= STEP_RUN_BYTES
+                    || step.runs.len() >= UNAPPLIED_RUNS_MAX / 2
+                {
+                    // The next step finds out whether there are more.
+                    return Ok(step);
+                }
+            }
+            if is_over {
+                step.is_last = !has_runs;
+                return Ok(step);
+            }
+        }
+    }
+
     /// If this is true, an entry will be applied without any further request.
     pub(super) fn is_ahead_of_apply(&self) -> bool {
         (self.overlay.records.len() >= OPEN_ROWS_MAX && self.has_batch())
             || self.overlay.unapplied_rows >= UNAPPLIED_ROWS_MAX
+            || self.staged_runs.count() >= UNAPPLIED_RUNS_MAX
     }
 
     /// Moves the clock past a commit timestamp, so that every later commit here is above it.
@@ -356,8 +430,7 @@ fn unstage(at: &Bytes, row: Bytes, rows: &mut Vec<(Bytes, Option<Bytes>, bool)>)
         rows.push((key, value, false));
         return Ok(());
     }
-    let damaged = |error| Error::internal(format!("a staged chunk is damaged: {error}"));
-    for ChunkWrite { key, value, fresh } in Chunk::decode(row).map_err(damaged)?.writes {
+    for ChunkWrite { key, value, fresh } in Chunk::of_row(row)?.writes {
         let Write { key, value } = own(&Write { key, value });
         rows.push((key, value, fresh));
     }

@@ -85,7 +85,7 @@ impl<S: StateStore> Executor<S> {
             }
             Work::Settle(settle) => {
                 self.end_waits(settle.txn, out);
-                self.settle(now, settle)
+                self.settle(config, now, settle)
             }
             Work::Resolve(resolve) => self.resolve(now, resolve),
             Work::Forget(forget) => {
@@ -111,6 +111,8 @@ impl<S: StateStore> Executor<S> {
             }
             Work::LookUp(ask) => self.look_up(ask),
             Work::Append(append) => self.append(now, append),
+            // The copy would miss the rows of a run until they are applied.
+            Work::Export(_) if self.staged_runs.count() > 0 => Ok(Step::ApplyFirst),
             Work::Export(export) => self.export(config, export),
             Work::Stage(stage) => self.stage(config, now, stage),
         };

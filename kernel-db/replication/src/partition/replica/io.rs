@@ -14,6 +14,7 @@ use super::super::Transaction;
 use super::super::apply::{AppliedReport, ApplyJob};
 use super::super::pipelines::Place;
 use super::super::standing::Standing;
+use crate::txn::busy::{BusyTables, LargeCommits};
 use crate::txn::messages::{TxnId, Work};
 use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::Result;
@@ -294,12 +295,14 @@ pub enum Input {
     /// Asks for the latest committed timestamp, under a valid lease; answered by `Output::SnapshotTs`.
     SnapshotTs {
         id: u64,
+        large: LargeCommits,
     },
     /// Asks for a promise: everything at or below `ts` is applied here, and later commits are above it. Bounded as
     /// `Request::seen`.
     SnapshotAt {
         id: u64,
         ts: u64,
+        large: LargeCommits,
     },
 }
 
@@ -323,11 +326,11 @@ pub enum Output {
     },
     SnapshotTs {
         id: u64,
-        result: Result<u64>,
+        result: Result<(u64, BusyTables)>,
     },
     SnapshotReady {
         id: u64,
-        result: Result<()>,
+        result: Result<BusyTables>,
     },
     /// A change of members is committed; the members are in `ReplicaStatus`.
     Members {

@@ -36,6 +36,7 @@ use super::apply::{AppliedReport, ApplyJob};
 use super::executor::Executor;
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
+use crate::txn::busy::LargeCommits;
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::{LogStore, StateStore};
@@ -177,8 +178,8 @@ impl<S: StateStore> Replica<S> {
                 }
             }
             Input::TransferLeader(to) => self.transfer(to, out),
-            Input::SnapshotTs { id } => self.snapshot_ts(id, out),
-            Input::SnapshotAt { id, ts } => self.snapshot_at(id, ts, out),
+            Input::SnapshotTs { id, large } => self.snapshot_ts(id, large, out),
+            Input::SnapshotAt { id, ts, large } => self.snapshot_at(id, ts, large, out),
         }
         self.pump(out)
     }
@@ -273,9 +274,9 @@ impl<S: StateStore> Replica<S> {
         }
     }
 
-    fn snapshot_ts(&mut self, id: u64, out: &mut Vec<Output>) {
+    fn snapshot_ts(&mut self, id: u64, large: LargeCommits, out: &mut Vec<Output>) {
         match &mut self.executor {
-            Some(executor) => executor.snapshot_ts(&self.config, self.now, id, out),
+            Some(executor) => executor.snapshot_ts(&self.config, self.now, id, large, out),
             None => out.push(Output::SnapshotTs {
                 id,
                 result: Err(self.not_leader()),
@@ -284,10 +285,10 @@ impl<S: StateStore> Replica<S> {
         self.flush = true;
     }
 
-    fn snapshot_at(&mut self, id: u64, ts: u64, out: &mut Vec<Output>) {
+    fn snapshot_at(&mut self, id: u64, ts: u64, large: LargeCommits, out: &mut Vec<Output>) {
         let last = self.driver.view().last;
         match &mut self.executor {
-            Some(executor) => executor.snapshot_at(id, ts, last),
+            Some(executor) => executor.snapshot_at(id, ts, large, last),
             None => out.push(Output::SnapshotReady {
                 id,
                 result: Err(self.not_leader()),

@@ -204,9 +204,16 @@ fn an_idle_partition_follows_its_node_however_far_ahead() {
         |output: &Output| matches!(output, Output::Reply { result: Ok(_), ts, .. } if *ts > seen);
     assert!(told.iter().any(is_later));
     let ts = seen + 60_000_000;
-    let told = settle(&mut replica, Input::SnapshotAt { id: 8, ts });
+    let told = settle(
+        &mut replica,
+        Input::SnapshotAt {
+            id: 8,
+            ts,
+            large: LargeCommits::Await,
+        },
+    );
     let is_promised =
-        |output: &Output| matches!(output, Output::SnapshotReady { result: Ok(()), .. });
+        |output: &Output| matches!(output, Output::SnapshotReady { result: Ok(_), .. });
     assert!(told.iter().any(is_promised));
 }
 
@@ -335,7 +342,11 @@ fn a_lock_does_not_wait_for_a_postponed_resolution() {
 #[test]
 fn a_snapshot_or_a_transaction_ends_the_delay_of_a_resolution() {
     let ts = 1_000_000_100;
-    for input in [Input::SnapshotTs { id: 1 }, Input::SnapshotAt { id: 1, ts }] {
+    let large = LargeCommits::Await;
+    for input in [
+        Input::SnapshotTs { id: 1, large },
+        Input::SnapshotAt { id: 1, ts, large },
+    ] {
         let outputs = settle(&mut resolving(), input);
         assert_eq!((replies(&outputs), outputs.len()), (1, 2));
     }

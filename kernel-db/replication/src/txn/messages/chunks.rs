@@ -1,8 +1,10 @@
 //! The writes of a large transaction, in pieces that each fit into a log entry.
 
 use bytes::Bytes;
+use prost::Message as _;
 
-use super::TxnId;
+use super::{Span, TxnId};
+use kernel_base::error::{Error, Result};
 
 /// Logs one chunk of a prepared, staged part. It may be repeated. Answer: `Done`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -22,6 +24,31 @@ pub struct Append {
 pub struct Chunk {
     #[prost(message, repeated, tag = "1")]
     pub writes: Vec<ChunkWrite>,
+    /// Present if the writes are in one user table and in key order. It covers their keys.
+    #[prost(message, optional, tag = "2")]
+    pub span: Option<Span>,
+}
+
+/// A [`Chunk`] without its writes.
+#[derive(prost::Message)]
+struct ChunkHead {
+    #[prost(message, optional, tag = "2")]
+    span: Option<Span>,
+}
+
+impl Chunk {
+    pub fn of_row(row: Bytes) -> Result<Self> {
+        Self::decode(row).map_err(damaged)
+    }
+
+    /// The `span` of an encoded chunk, in memory of its own.
+    pub fn span_of(row: &[u8]) -> Result<Option<Span>> {
+        Ok(ChunkHead::decode(row).map_err(damaged)?.span)
+    }
+}
+
+fn damaged(error: prost::DecodeError) -> Error {
+    Error::internal(format!("a staged chunk is damaged: {error}"))
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

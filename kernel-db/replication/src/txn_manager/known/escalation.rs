@@ -3,14 +3,17 @@
 //! A transaction with many locks replaces those of one table by a range lock on the whole table in
 //! every partition: it owns the table. The leaders then record no further locks there, and the
 //! gateway may drop cached rows of the table, because it would read the same rows again.
+//!
+//! A key above the last one of an owned table is free. A load into an empty table, or at its end,
+//! therefore asks the leaders nothing.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kernel_base::error::Result;
 
-use super::{How, Known, Need, View, rows_bytes};
-use crate::txn::messages::{LockMode, user_table_of};
+use super::{How, Known, Need, Range, View, rows_bytes};
+use crate::txn::messages::{COUNT_PREFIX, LockMode, user_table_of};
 
 /// A range lock counts as so many key locks, because a leader checks every access against it.
 pub const RANGE_WEIGHT: usize = 10;
@@ -32,6 +35,8 @@ pub struct Escalation {
     /// By table, the weight and the strongest mode of the locks that no table lock covers.
     held: BTreeMap<u32, (usize, LockMode)>,
     weight: usize,
+    /// By group and index of an owned table, the last committed key.
+    last_keys: BTreeMap<(u32, [u8; COUNT_PREFIX]), Option<Bytes>>,
     /// Bytes that were added to the cache since it was last emptied.
     pub fetched_bytes: usize,
     /// Spans that were added to the read set since it was last coarsened.
@@ -63,6 +68,33 @@ impl Known {
     pub fn owns(&self, table: u32) -> bool {
         let owned = self.escalation.owned.get(&table);
         owned.is_some_and(|owned| owned.mode == LockMode::Update)
+    }
+
+    /// True if the transaction owns the table, and `key` is above all committed keys of its index.
+    pub(super) fn is_above_owned(&mut self, group: u32, key: &[u8]) -> Result<bool> {
+        let is_owned = user_table_of(key).is_some_and(|table| self.owns(table));
+        let Some(index) = key.first_chunk().copied().filter(|_| is_owned) else {
+            return Ok(false);
+        };
+        let is_above = |last: &Option<Bytes>| last.as_ref().is_none_or(|last| last[..] < *key);
+        if let Some(last) = self.escalation.last_keys.get(&(group, index)) {
+            return Ok(is_above(last));
+        }
+        let Some(end) = next_prefix(index) else {
+            return Ok(false);
+        };
+        let range = Range {
+            group,
+            from: Bytes::copy_from_slice(&index),
+            to: end,
+            reverse: true,
+            how: self.range_lock(LockMode::Update),
+        };
+        let last = self.ranges(vec![range], 1)?.concat().pop();
+        let last = last.map(|(key, _)| Bytes::copy_from_slice(&key));
+        let is_above = is_above(&last);
+        self.escalation.last_keys.insert((group, index), last);
+        Ok(is_above)
     }
 
     /// The weight of the locks that the transaction may add before it escalates. Zero if it has.
@@ -165,4 +197,10 @@ impl Known {
         self.points.clear();
         self.kept = self.kept.saturating_sub(freed);
     }
+}
+
+/// The first key of the table's next index, if there can be one.
+fn next_prefix([table @ .., high, low]: [u8; COUNT_PREFIX]) -> Option<Bytes> {
+    let next = u16::from_be_bytes([high, low]).checked_add(1)?;
+    Some([&table[..], &next.to_be_bytes()].concat().into())
 }

@@ -39,6 +39,7 @@ impl Known {
             known.view = View::Snapshot(Snapshot {
                 ts,
                 sources: Arc::default(),
+                busy: Default::default(),
                 first_updater_wins: true,
                 validated: excerpt.validated,
             });

@@ -96,6 +96,7 @@ impl Known {
         key: &[u8],
         at: &Snapshot,
     ) -> Result<Option<Bytes>> {
+        at.busy.check(key)?;
         let key = Bytes::copy_from_slice(key);
         if at.validated {
             self.look_at(group, Span::key(key.clone()));
@@ -151,6 +152,7 @@ impl Known {
         scan: Scan<'_>,
         at: &Snapshot,
     ) -> Result<Vec<Vec<Row>>> {
+        at.busy.check(scan.from)?;
         let mut parts = Vec::with_capacity(groups.len());
         let far = |g: &&u32| matches!(at.sources.get(*g), Some(Source::Node(_)));
         let remote: Vec<u32> = groups.iter().filter(far).copied().collect();

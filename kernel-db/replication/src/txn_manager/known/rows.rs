@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
-use crate::txn::messages::{CounterOp, LockMode, Span, WaitPolicy};
+use crate::txn::messages::{COUNT_PREFIX, CounterOp, LockMode, Span, WaitPolicy};
 use crate::txn_manager::Source;
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::{Intent, Row, Rows};
@@ -33,8 +33,14 @@ impl Known {
         self.reading(RowLock { mode, wait })
     }
 
-    fn range_lock(&self, mode: LockMode) -> How {
+    pub(super) fn range_lock(&self, mode: LockMode) -> How {
         How::Newest(Some((self.read_lock(mode).mode, self.yields())))
+    }
+
+    /// As [`Self::is_above_owned`], for a range within one index.
+    fn is_free_range(&mut self, group: u32, scan: Scan<'_>) -> Result<bool> {
+        let is_in_one = scan.from.get(..COUNT_PREFIX) == scan.to.get(..COUNT_PREFIX);
+        Ok(is_in_one && self.is_above_owned(group, scan.from)?)
     }
 
     /// Runs one step on a sequence, or replays it.
@@ -96,6 +102,9 @@ fn snapshot_for(at: &Snapshot, intent: Intent) -> Snapshot {
 impl Rows for Known {
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
         self.check()?;
+        if intent == Intent::Write && self.is_above_owned(group, key)? {
+            return Ok(None);
+        }
         let lock = match (&self.view, intent) {
             (_, Intent::Write) => self.read_lock(WRITE),
             (_, Intent::Reference) => self.read_lock(LockMode::KeyShare),
@@ -113,6 +122,11 @@ impl Rows for Known {
 
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>> {
         self.check()?;
+        if let ([group], Intent::Write) = (groups, intent)
+            && self.is_free_range(*group, scan)?
+        {
+            return Ok(vec![Vec::new()]);
+        }
         let how = match (&self.view, intent) {
             (_, Intent::Write | Intent::Reference) => self.range_lock(LockMode::Update),
             (View::Newest { mode, .. }, Intent::Look) => self.range_lock(*mode),
@@ -180,7 +194,9 @@ impl Rows for Known {
         let enough = |h: &&Held| h.mode >= WRITE;
         let mut missing: BTreeMap<u32, BTreeSet<Bytes>> = BTreeMap::new();
         for place in keys {
-            if self.held.get(place).filter(enough).is_none() {
+            if !self.is_above_owned(place.0, &place.1)?
+                && self.held.get(place).filter(enough).is_none()
+            {
                 let keys = missing.entry(place.0).or_default();
                 keys.insert(place.1.clone());
             }
@@ -202,8 +218,13 @@ impl Rows for Known {
         self.check()?;
         let limit = ranges.first().map_or(0, |(_, scan)| scan.limit);
         let how = self.range_lock(LockMode::Update);
-        let asked = ranges.iter().map(|(g, scan)| range(*g, *scan, how));
-        self.ranges(asked.collect(), limit).map(drop)
+        let mut asked = Vec::new();
+        for (group, scan) in ranges {
+            if !self.is_free_range(*group, *scan)? {
+                asked.push(range(*group, *scan, how));
+            }
+        }
+        self.ranges(asked, limit).map(drop)
     }
 
     fn accept_heads(&mut self, accepts: bool) {

@@ -18,6 +18,7 @@ use crate::clients::{Ask, Heard, What};
 use crate::plan::Plan;
 use crate::rng::Rng;
 use kernel_base::error::{Error, Result};
+use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::{Answer, LockMode, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
@@ -244,8 +245,15 @@ impl Env for SimEnv {
         self.only_voter.borrow().contains(&group)
     }
 
-    fn latest_ts(&self, group: u32, deadline: Instant) -> Task<Result<u64>> {
-        let asked = self.clone().ask_leader(group, What::SnapshotTs, deadline);
+    fn latest_ts(
+        &self,
+        group: u32,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(u64, BusyTables)>> {
+        let asked = self
+            .clone()
+            .ask_leader(group, What::SnapshotTs(large), deadline);
         Box::pin(async move {
             match asked.await? {
                 (_, Heard::Ts(ts)) => ts,
@@ -254,16 +262,29 @@ impl Env for SimEnv {
         })
     }
 
-    fn promise(&self, group: u32, ts: u64, deadline: Instant) -> Task<Result<Source>> {
-        let asked = self.clone().ask_leader(group, What::Promise(ts), deadline);
+    fn promise(
+        &self,
+        group: u32,
+        ts: u64,
+        large: LargeCommits,
+        deadline: Instant,
+    ) -> Task<Result<(Source, BusyTables)>> {
+        let asked = self
+            .clone()
+            .ask_leader(group, What::Promise(ts, large), deadline);
         let own = self.node;
         Box::pin(async move {
             match asked.await? {
-                (node, Heard::Promised(promise)) if node == own => Ok(Source::Here(promise.store)),
-                (node, Heard::Promised(promise)) => Ok(Source::Node(Far {
-                    node,
-                    applied: promise.applied,
-                })),
+                (node, Heard::Promised(promise)) if node == own => {
+                    Ok((Source::Here(promise.store), promise.busy))
+                }
+                (node, Heard::Promised(promise)) => Ok((
+                    Source::Node(Far {
+                        node,
+                        applied: promise.applied,
+                    }),
+                    promise.busy,
+                )),
                 (_, heard) => Err(unexpected(&heard)),
             }
         })

@@ -5,8 +5,10 @@ use bytes::Bytes;
 use super::entries::{self, Entry};
 use super::scan::rows_within;
 use super::{ExecCtx, keys};
-use crate::bind;
+use crate::catalog::Index;
+use crate::plan::RowRules;
 use crate::transaction::Backfill;
+use crate::{DataType, Value, bind, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, TxnEnv};
 
@@ -14,6 +16,32 @@ use kernel_base::transaction::{Scan, Store, TxnEnv};
 const STEP_BYTES: usize = 4 << 20;
 /// One read makes the step's rows so many times more at most: the next ones may be larger.
 const GROWTH: usize = 16;
+
+/// Decodes the columns that an index's entries need. The others become NULL.
+pub(super) struct Rows<'r> {
+    rules: &'r RowRules,
+    wanted: Vec<Option<DataType>>,
+}
+
+impl<'r> Rows<'r> {
+    pub fn of(rules: &'r RowRules, index: &Index) -> Self {
+        let is_wanted = |column: usize| {
+            rules.computed(index).is_some()
+                || rules.table.primary_key.contains(&column)
+                || index.columns.iter().any(|key| key.column == column)
+        };
+        let types = rules.types.iter().enumerate();
+        let wanted = types
+            .map(|(column, of)| is_wanted(column).then_some(*of))
+            .collect();
+        Self { rules, wanted }
+    }
+
+    pub fn decode(&self, stored: &Bytes, row: &mut Vec<Value>) -> Result<()> {
+        row.clear();
+        codec::row::decode_wanted(&*self.rules.table.arranged(stored)?, &self.wanted, row)
+    }
+}
 
 /// Indexes the rows after `job.after`; returns where to go on, none at the end. Rows come from where the store looks for keys
 /// of an unknown slot, entries go where they belong.
@@ -27,8 +55,10 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
     let rules = bind::table_rules(&catalog, table)?;
     let mut stored = Vec::new();
     let next = read(job, store, &mut stored)?;
-    let rows: Result<Vec<_>> = stored.iter().map(|(_, row)| rules.decode(row)).collect();
-    let rows = rows?;
+    let (wanted, mut rows) = (Rows::of(&rules, index), vec![Vec::new(); stored.len()]);
+    for ((_, stored), row) in stored.iter().zip(&mut rows) {
+        wanted.decode(stored, row)?;
+    }
     let ctx = &mut ExecCtx::new(store, env, &catalog, None);
     entries::expect_rivals(&rules, std::iter::once(index), &rows, ctx)?;
     for row in &rows {

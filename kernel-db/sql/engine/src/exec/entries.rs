@@ -95,7 +95,7 @@ impl Entry {
     }
 
     #[inline]
-    fn value(&self, ctx: &mut ExecCtx<'_>) -> Result<Bytes> {
+    pub(super) fn value(&self, ctx: &mut ExecCtx<'_>) -> Result<Bytes> {
         if !self.is_stamped {
             return keys::entry_value(self.begins);
         }

@@ -40,12 +40,14 @@ mod rows_call;
 pub mod scan;
 pub mod sequences;
 mod snapshot;
+mod sorted_index;
 pub mod source;
 pub mod spill;
 mod spool;
 mod state;
 pub mod statement;
 pub mod steps;
+mod stream;
 mod triggers;
 pub mod truth;
 pub mod verify;
@@ -72,9 +74,11 @@ pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, StoreKind, TxnEnv};
 pub use kernel_sql_types::reply::{StatementResult, row_bytes};
+use kernel_sql_types::stream::RowStream;
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
+pub use sorted_index::{IndexPart, run as sort_index};
 pub use state::{TxnCounters, TxnState};
 pub use triggers::set_copying;
 
@@ -130,6 +134,8 @@ pub struct ExecCtx<'a> {
     captured: Option<Box<capture::Pending>>,
     /// Present while a call is replayed.
     pub trace: Option<Box<replay::Trace>>,
+    /// Takes the rows of the next statement, which must be a query, in the general executor.
+    pub stream: Option<Arc<dyn RowStream>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -171,6 +177,7 @@ impl<'a> ExecCtx<'a> {
             is_essential: false,
             captured: None,
             trace: None,
+            stream: None,
         }
     }
 
@@ -379,6 +386,9 @@ fn run_statement(
 ) -> Result<Done> {
     match plan {
         Plan::Query(query) => {
+            if let Some(stream) = ctx.stream.take() {
+                return stream::run(query, params, &*stream, ctx);
+            }
             let (mut rows, mut bytes) = (Vec::new(), 0);
             query::run(query, &Frame::new(params), ctx, &mut |ctx, row| {
                 bytes += row_bytes(&row);

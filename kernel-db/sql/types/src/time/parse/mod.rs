@@ -49,6 +49,9 @@ fn beyond_range(type_name: &str, text: &str) -> Error {
 }
 
 pub fn parse_date(text: &str, now: Option<i64>) -> Result<i32> {
+    if let Some(days) = plain_date(text.as_bytes()) {
+        return Ok(days);
+    }
     let decoded = decode(text, now, false).map_err(|why| why.error(text, "date"))?;
     match decoded.special {
         Some(Special::Epoch) => Ok(0),
@@ -56,6 +59,24 @@ pub fn parse_date(text: &str, now: Option<i64>) -> Result<i32> {
         Some(Special::MinusInfinity) => Ok(i32::MIN),
         None => check_date(decoded.civil.days()).map_err(|_| beyond_range("date", text)),
     }
+}
+
+/// A valid `YYYY-MM-DD`, which means the same in every date style. Loads have little else.
+fn plain_date(text: &[u8]) -> Option<i32> {
+    let &[y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1] = text else {
+        return None;
+    };
+    let number = |digits: &[u8]| {
+        let next =
+            |sum: i64, digit: &u8| Some(10 * sum + i64::from(char::from(*digit).to_digit(10)?));
+        digits.iter().try_fold(0, next)
+    };
+    let date = super::civil::Civil::date(
+        number(&[y0, y1, y2, y3])?,
+        number(&[m0, m1])?,
+        number(&[d0, d1])?,
+    );
+    (date.year > 0 && date.is_valid_date()).then(|| date.days() as i32)
 }
 
 /// A timestamp without time zone. A zone in the text is ignored.

@@ -1,0 +1,68 @@
+//! Adds sorted keys to a table, on the condition that the table has not changed since a snapshot.
+//!
+//! An index build derives the keys from that snapshot. Each load is a staged commit of its own,
+//! which locks the table only for as long as it takes. It waits for no lock on rows.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::RowLock;
+
+use super::fetch::lock_request;
+use super::large::table_range;
+use super::{Bounds, TxnManager};
+use crate::txn::messages::{ChunkWrite, Lock, LockMode, Part, Requester, WaitPolicy};
+
+pub struct SortedLoad<'a> {
+    pub table: u32,
+    /// The timestamp of the snapshot, or of the previous load.
+    pub since: u64,
+    /// The schema version in which the load is valid. A newer one gives DB001.
+    pub schema_version: u64,
+    /// Group, key and value, in key order. None of the keys exists.
+    pub writes: &'a [(u32, Bytes, Bytes)],
+}
+
+impl TxnManager {
+    /// Returns the commit timestamp. 40001 if the table has changed, and 55P03 if it is in use.
+    pub async fn load_sorted(
+        self: &Rc<Self>,
+        load: SortedLoad<'_>,
+        bounds: &Bounds,
+    ) -> Result<u64> {
+        let holds = self.open(Requester::default());
+        let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
+        for group in 1..=self.partitions() {
+            let request = Lock {
+                ranges: vec![table_range(load.table)],
+                tables: holds.unlocked_tables(std::iter::once(load.table)),
+                since: Some(load.since),
+                ..lock_request(&holds, RowLock { mode, wait })
+            };
+            self.within(bounds, self.lock(&holds, group, request, bounds))
+                .await?;
+        }
+        if holds.schema_version.get() > load.schema_version {
+            return Err(Error::retry(
+                sqlstate::SCHEMA_CHANGED,
+                "schema changed during a load",
+            ));
+        }
+        let (txn, mut parts) = (holds.id, BTreeMap::new());
+        holds.epochs(|epochs| {
+            epochs.stamp(&mut parts, || Part {
+                txn,
+                ..Part::default()
+            })
+        });
+        let writes = load.writes.iter().cloned().map(|(group, key, value)| {
+            let (value, fresh) = (Some(value), true);
+            Ok((group, ChunkWrite { key, value, fresh }))
+        });
+        self.commit_large(&holds, writes, parts, None)
+            .await?
+            .timestamp()
+    }
+}

@@ -1,0 +1,17 @@
+//! Results that leave their statement in batches, and so have no limit of size.
+
+use kernel_base::error::Result;
+
+use crate::Value;
+
+/// A result of more bytes is sent in batches of this size.
+pub const BATCH_BYTES: u64 = 1 << 20;
+
+/// Receives a query's rows while it runs. The last batch stays in the statement's result.
+pub trait RowStream: Send + Sync {
+    /// Called before each run of the statement. The gateway may repeat a statement.
+    fn begin(&self) -> Result<()>;
+
+    /// Called on the statement's own thread, and may block.
+    fn send(&self, rows: Vec<Vec<Value>>) -> Result<()>;
+}

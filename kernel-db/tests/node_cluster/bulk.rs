@@ -1,0 +1,201 @@
+//! Loads, index builds and results that are larger than the node's limits of memory.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{SinkExt, TryStreamExt};
+use kernel_db::node::Durability;
+use tokio_postgres::Client;
+
+use crate::cluster::{Cluster, query, stamp, state};
+use crate::pushdown::{long_timeout, rows};
+
+const ROWS: u64 = 40_000;
+
+fn line(k: u64) -> String {
+    format!("{k}\t{}\t{}\t{k:0100}\n", k % 97, ROWS - k)
+}
+
+/// `t` has 5 MB, against limits of 1 MiB and 30,000 rows for a result.
+async fn start(nodes: usize, replicas: u32) -> (Cluster, Client) {
+    let cluster = Cluster::prepare_steady(nodes, 3, replicas, Durability::Memory);
+    let cluster = cluster.configured(long_timeout).configured(|config| {
+        (config.write_set_bytes_max, config.locks_max) = (256 << 10, 4000);
+        (config.result_bytes_max, config.read_rows_max) = (1 << 20, 30_000);
+    });
+    let cluster = cluster.started();
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    let tables = "CREATE TABLE t (k int8 PRIMARY KEY, v int8, u int8, pad text);
+                  CREATE TABLE small (k int4 PRIMARY KEY, n int4);
+                  INSERT INTO small SELECT g, 0 FROM generate_series(1, 20) g";
+    client.batch_execute(tables).await.unwrap();
+    (cluster, client)
+}
+
+/// The number of rows, or the SQLSTATE.
+async fn copy_in(client: &Client, keys: impl Iterator<Item = u64>) -> Result<u64, String> {
+    let mut sink = std::pin::pin!(client.copy_in("COPY t FROM STDIN").await.unwrap());
+    let data = Bytes::from(keys.map(line).collect::<String>());
+    sink.send(data).await.unwrap();
+    let finished = sink.finish().await;
+    finished.map_err(|error| error.code().unwrap().code().to_string())
+}
+
+async fn copy_out(client: &Client, source: &str, pause: Duration) -> Result<Vec<String>, String> {
+    let code = |error: tokio_postgres::Error| error.code().unwrap().code().to_string();
+    let stream = client.copy_out(&format!("COPY {source} TO STDOUT")).await;
+    tokio::time::sleep(pause).await;
+    let lines = stream
+        .map_err(code)?
+        .map_ok(|line| String::from_utf8(line.into()).unwrap());
+    lines.try_collect().await.map_err(code)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn copy_to_and_cursors_exceed_the_limits_of_a_result() {
+    let (_cluster, client) = start(2, 1).await;
+    assert_eq!(copy_in(&client, 0..ROWS).await, Ok(ROWS));
+    assert_eq!(state(&client, "SELECT * FROM t").await, "54000");
+    let (all, then) = (Ok((0..ROWS).map(line).collect()), stamp(&client).await);
+    assert!(copy_out(&client, "t", Duration::ZERO).await == all);
+    assert!(copy_out(&client, "t", Duration::from_millis(1500)).await == all);
+    let failing = "(SELECT pad, 1 / (k - 39000) FROM t)";
+    assert_eq!(
+        copy_out(&client, failing, Duration::ZERO)
+            .await
+            .unwrap_err(),
+        "22012"
+    );
+
+    query(&client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    query(&client, "DELETE FROM t WHERE k = 0").await;
+    assert!(copy_out(&client, "t", Duration::ZERO).await == Ok((1..ROWS).map(line).collect()));
+    query(
+        &client,
+        "DECLARE c SCROLL CURSOR WITH HOLD FOR SELECT k, pad FROM t ORDER BY k",
+    )
+    .await;
+    query(&client, "COMMIT").await;
+    for (fetch, keys) in [
+        ("2", vec![1, 2]),
+        ("ABSOLUTE 20000", vec![20_000]),
+        ("BACKWARD 1000", (19_000..20_000).rev().collect()),
+        ("ALL", (19_001..ROWS).collect()),
+        ("PRIOR", vec![ROWS - 1]),
+    ] {
+        let fetched = client.query(&format!("FETCH {fetch} FROM c"), &[]).await;
+        let fetched = fetched
+            .unwrap()
+            .into_iter()
+            .map(|row| row.get::<_, i64>(0) as u64);
+        assert!(fetched.eq(keys), "{fetch}");
+    }
+    query(&client, &format!("SET dbos.as_of = '{then}'")).await;
+    assert!(copy_out(&client, "t", Duration::ZERO).await == all);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_load_finds_duplicates_below_and_above_the_last_stored_key() {
+    let (_cluster, client) = start(1, 1).await;
+    query(&client, "CREATE UNIQUE INDEX ON t (u)").await;
+    let duplicate = Err("23505".to_string());
+    assert_eq!(copy_in(&client, (0..9000).chain([8000])).await, duplicate);
+    assert_eq!(copy_in(&client, 10_000..10_020).await, Ok(20));
+    for taken in [10_000, 10_019] {
+        assert_eq!(
+            copy_in(&client, (20_000..29_000).chain([taken])).await,
+            duplicate
+        );
+    }
+    query(&client, "INSERT INTO t VALUES (-1, 0, 11001)").await;
+    assert_eq!(copy_in(&client, 20_000..29_000).await, duplicate);
+    assert_eq!(
+        copy_in(&client, (30_000..39_000).chain(0..5)).await,
+        Ok(9005)
+    );
+    assert_eq!(query(&client, "SELECT count(*) FROM t").await, "9026");
+}
+
+/// Runs `step` until `work` ends, and returns how often.
+async fn beside(work: impl Future<Output = ()>, step: impl AsyncFn()) -> u32 {
+    let (is_done, mut steps) = (Cell::new(false), 0);
+    let work = async {
+        work.await;
+        is_done.set(true);
+    };
+    tokio::join!(work, async {
+        while !is_done.get() {
+            step().await;
+            steps += 1;
+        }
+    });
+    steps
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
+    let (cluster, client) = start(3, 3).await;
+    let (other, reader) = (cluster.connect(2).await, cluster.connect(3).await);
+    let large = "BEGIN; CREATE TABLE made (k int4 PRIMARY KEY);
+                 INSERT INTO t SELECT g, 1, g, repeat('x', 600) FROM generate_series(1, 25000) g";
+    client.batch_execute(large).await.unwrap();
+    let step = async || {
+        query(&other, "UPDATE small SET n = n + 1 WHERE k = 1").await;
+        assert_eq!(query(&other, "SELECT count(*) FROM small").await, "20");
+        let moved =
+            "BEGIN; SELECT sum(n) FROM small; UPDATE small SET n = n + 1 WHERE k > 15; COMMIT";
+        other.batch_execute(moved).await.unwrap();
+    };
+    // The snapshot of the last reader passes the commit, and its second statement waits for it.
+    let whole = async || {
+        for begin in [
+            "SET dbos.batches = on",
+            "BEGIN ISOLATION LEVEL REPEATABLE READ",
+        ] {
+            query(&reader, begin).await;
+            query(&reader, "SELECT count(*) FROM small").await;
+            let seen = query(&reader, "SELECT count(*) FROM t").await;
+            assert!(seen == "0" || seen == "25000", "{seen}");
+        }
+        query(&reader, "COMMIT").await;
+    };
+    let steps = Cell::new(0);
+    let commit = async { drop(query(&client, "COMMIT").await) };
+    beside(async { steps.set(beside(commit, step).await) }, whole).await;
+    assert!(steps.get() >= 3, "{}", steps.get());
+    assert_eq!(query(&reader, "SELECT sum(v) FROM t").await, "25000");
+    assert_eq!(query(&other, "SELECT count(*) FROM made").await, "0");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_index_is_complete_whether_or_not_its_table_changes_during_the_build() {
+    let (cluster, client) = start(2, 1).await;
+    assert_eq!(copy_in(&client, 0..ROWS).await, Ok(ROWS));
+    assert_eq!(
+        state(&client, "CREATE UNIQUE INDEX ON t (v)").await,
+        "23505"
+    );
+    query(&client, "CREATE UNIQUE INDEX ON t (u)").await;
+    query(&client, "CREATE INDEX ON t ((v + 1)) WHERE k % 2 = 0").await;
+    assert_eq!(
+        state(&client, "INSERT INTO t VALUES (-1, 0, 5)").await,
+        "23505"
+    );
+    assert_eq!(query(&client, "SELECT k FROM t WHERE u = 5").await, "39995");
+    let partial = "SELECT count(*) FROM t WHERE v + 1 = 1 AND k % 2 = 0";
+    assert_eq!(query(&client, partial).await, "207");
+
+    let (other, next) = (cluster.connect(2).await, Cell::new(0));
+    let write = async || {
+        tokio::time::sleep(Duration::from_millis(30)).await;
+        let k = next.replace(next.get() + 97);
+        query(&other, &format!("UPDATE t SET v = -1 WHERE k = {k}")).await;
+    };
+    let build = async { drop(query(&client, "CREATE INDEX by_v ON t (v)").await) };
+    let moved = beside(build, write).await;
+    let counts = "SELECT count(*) FROM t WHERE v = -1 UNION ALL SELECT count(*) FROM t WHERE v = 0";
+    let expected = [moved, 413 - moved].map(|count| count.to_string());
+    assert_eq!(rows(&client, counts).await.unwrap(), expected);
+}
