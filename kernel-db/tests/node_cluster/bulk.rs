@@ -69,6 +69,10 @@ async fn copy_to_and_cursors_exceed_the_limits_of_a_result() {
         "22012"
     );
 
+    let made = "CREATE TABLE sums AS SELECT v, count(*) AS n FROM t GROUP BY v;
+                SELECT sum(n) FROM sums";
+    assert_eq!(query(&client, made).await, ROWS.to_string());
+
     query(&client, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
     query(&client, "DELETE FROM t WHERE k = 0").await;
     assert!(copy_out(&client, "t", Duration::ZERO).await == Ok((1..ROWS).map(line).collect()));

@@ -37,6 +37,11 @@ pub trait Body: Send + Sync + 'static {
         false
     }
 
+    /// True if it writes none of the tables that it scans, so the partitions may run the scans.
+    fn pushes_down(&self) -> bool {
+        !self.writes()
+    }
+
     /// True if it sends rows before it ends. It may read any number of them, and must not meet a
     /// busy table.
     fn streams(&self) -> bool {
@@ -360,7 +365,7 @@ impl TxnManager {
         let View::Snapshot(at) = view else {
             return None;
         };
-        if job.body.writes() {
+        if !job.body.pushes_down() {
             return None;
         }
         let source = |group: &u32| Some((*group, at.sources.get(group)?.clone()));

@@ -151,6 +151,8 @@ pub(super) struct Known {
     outdated: bool,
     /// As `RowStore::accept_heads`.
     accepts_heads: bool,
+    /// As `Body::pushes_down`.
+    pushes_down: bool,
     needs: Vec<Need>,
     ask: Option<Fetcher>,
     /// Present while a thread runs a statement that only reads a snapshot.
@@ -182,6 +184,7 @@ impl Known {
             unlocked: 0,
             outdated: false,
             accepts_heads: false,
+            pushes_down: true,
             needs: Vec::new(),
             ask: None,
             scans: None,
@@ -198,7 +201,7 @@ impl Known {
     pub fn begin(&mut self, view: View, cancel: Arc<AtomicBool>, body: &impl Body) {
         self.view = view;
         self.cancel = cancel;
-        self.at_leader = None;
+        (self.at_leader, self.pushes_down) = (None, body.pushes_down());
         let rows = if body.streams() {
             u64::MAX
         } else {

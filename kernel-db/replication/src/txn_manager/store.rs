@@ -66,7 +66,7 @@ pub(super) trait Rows {
     fn has_read(&self, _group: u32, _key: &[u8]) -> bool {
         false
     }
-    /// True if the statement only reads, and reads this table at a snapshot.
+    /// True if the statement may push scans down, and reads this table at a snapshot.
     fn reads_snapshot_of(&self, _table: u32) -> bool {
         false
     }

@@ -94,6 +94,9 @@ async fn cached_and_uncached_answers_agree_under_writes_schema_changes_and_a_fai
         compare_under_writes((&reader, &writer), seed, 3).await;
         query(&writer, change).await;
     }
+    // `dbos forget` changes rows, and then purges their history.
+    query(&writer, "UPDATE sale SET note = NULL WHERE buyer = 7").await;
+    Purge::begin(&writer).await.complete().await;
     compare(&reader, &[PICTURE]).await;
     cluster.kill(3);
     for partition in 0..4 {

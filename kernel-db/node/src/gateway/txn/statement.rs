@@ -63,6 +63,10 @@ impl Body for Statement {
         self.plan.prepared.writes()
     }
 
+    fn pushes_down(&self) -> bool {
+        !self.writes() || self.plan.is_ddl() && self.plan.prepared.takes_snapshot()
+    }
+
     fn streams(&self) -> bool {
         self.stream.is_some()
     }

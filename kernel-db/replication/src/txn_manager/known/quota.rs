@@ -22,10 +22,6 @@ impl Quota {
         }
     }
 
-    pub fn only_reads(&self) -> bool {
-        self.limits.is_some()
-    }
-
     /// A statement that starts over visits the same rows again.
     pub fn begin_run(&mut self) {
         self.rows = 0;

@@ -236,7 +236,7 @@ impl Rows for Known {
     }
 
     fn reads_snapshot_of(&self, _table: u32) -> bool {
-        self.quota.only_reads() && !matches!(self.view, View::Newest { .. })
+        self.pushes_down && !matches!(self.view, View::Newest { .. })
     }
 
     fn scans(&mut self) -> Option<&mut dyn Pushdown> {

@@ -167,12 +167,18 @@ pub fn store_query(
     rules: &RowRules,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<u64> {
+    if let Some(scans) = ctx.store.pushdown() {
+        scans.quota().lift();
+    }
     let mut count = 0;
     query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
         row.push(row_id(count));
         count += 1;
         write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx).map(|()| true)
     })?;
+    for index in &rules.table.indexes {
+        check_unique(rules, index, ctx)?;
+    }
     Ok(count.unsigned_abs())
 }
 
