@@ -203,3 +203,23 @@ async fn an_index_is_complete_whether_or_not_its_table_changes_during_the_build(
     let expected = [moved, 413 - moved].map(|count| count.to_string());
     assert_eq!(rows(&client, counts).await.unwrap(), expected);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_refresh_reads_the_snapshot_of_its_transaction() {
+    let (cluster, client) = start(1, 1).await;
+    query(
+        &client,
+        "CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM small",
+    )
+    .await;
+    query(
+        &client,
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM small",
+    )
+    .await;
+    query(&cluster.connect(1).await, "UPDATE small SET n = 1").await;
+    let refreshed = "REFRESH MATERIALIZED VIEW total; SELECT * FROM total";
+    assert_eq!(query(&client, refreshed).await, "0");
+    query(&client, "COMMIT").await;
+    assert_eq!(query(&client, refreshed).await, "20");
+}

@@ -45,6 +45,8 @@ pub struct DdlPlan {
     pub(crate) change: Box<dyn SchemaChange>,
     /// True for CREATE TABLE AS and SELECT INTO.
     pub has_query: bool,
+    /// Also true for a statement that fills a materialized view.
+    pub(crate) takes_snapshot: bool,
     pub text: String,
     pub params: ParamScope,
     pub scope: Arc<NameScope>,

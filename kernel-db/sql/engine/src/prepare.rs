@@ -239,7 +239,7 @@ impl Prepared {
 
     /// False for DDL without a query: it reads only what it has locked.
     pub fn takes_snapshot(&self) -> bool {
-        (self.ddl.as_ref()).is_none_or(|ddl| ddl.has_query)
+        (self.ddl.as_ref()).is_none_or(|ddl| ddl.takes_snapshot)
     }
 
     /// True if it may change a setting, or ask for the id or the modes of its transaction.

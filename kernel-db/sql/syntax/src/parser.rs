@@ -53,6 +53,18 @@ impl Syntax {
         }
     }
 
+    /// True if the statement stores the rows of a query, which it reads at its transaction's snapshot.
+    pub fn stores_query(&self) -> bool {
+        use ddl::namespace::Statement::{CreateMaterialized, Refresh};
+        let fills_view = |ddl: &ddl::Ddl| {
+            matches!(
+                ddl,
+                ddl::Ddl::Namespace(CreateMaterialized { .. } | Refresh(_))
+            )
+        };
+        self.ddl_query().is_some() || matches!(self, Self::Ddl(ddl) if fills_view(ddl))
+    }
+
     /// True if the statement changes the catalogue.
     pub fn is_ddl(&self) -> bool {
         match self {

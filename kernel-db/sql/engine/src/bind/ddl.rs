@@ -21,7 +21,11 @@ impl Binder<'_> {
             }
             _ => {
                 let change = extensions::ddl()?.schema_change(syntax);
-                self.ddl(change, syntax.ddl_query(), text)
+                let mut prepared = self.ddl(change, syntax.ddl_query(), text)?;
+                if let Some(ddl) = &mut prepared.ddl {
+                    ddl.takes_snapshot = syntax.stores_query();
+                }
+                Ok(prepared)
             }
         }
     }
@@ -47,6 +51,7 @@ impl Binder<'_> {
         prepared.ddl = Some(Box::new(DdlPlan {
             change,
             has_query: query.is_some(),
+            takes_snapshot: false,
             text: whole_text,
             params: ParamScope {
                 types: prepared.params.iter().copied().map(Some).collect(),
