@@ -18,13 +18,14 @@ use crate::plan::Point;
 use crate::plot::Panel;
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
-use crate::systems::Durability::Fsync;
 use crate::systems::{System, Systems};
 
 pub const DBOS: &str = "DBOS";
 pub const POSTGRES: &str = "PostgreSQL";
 pub const DUCKDB: &str = "DuckDB";
 const PEERS: [&str; 2] = [POSTGRES, DUCKDB];
+/// PostgreSQL has no such limit. The default of 30 s can end a `CREATE INDEX` on a busy machine.
+const STATEMENT_TIMEOUT_MS: u32 = 600_000;
 const TPCH_QUERIES: usize = 22;
 /// Categories of one panel, at most.
 const PANEL_SIZE: usize = 12;
@@ -110,6 +111,10 @@ impl Suite {
     }
 }
 
+fn node() -> System {
+    System::own("analytics", 1)
+}
+
 fn jobs(scale: Scale) -> u32 {
     scale.one_of(2000, 1_000_000)
 }
@@ -152,6 +157,11 @@ impl Shared {
             runs_min: 1,
             reload,
         };
+        if *system == node() {
+            systems.prepared(system, |_, cluster| {
+                cluster.set("statement_timeout_ms", STATEMENT_TIMEOUT_MS)
+            })?;
+        }
         let target = systems.target(system)?;
         block_on(bench::analytics::run(
             target,
@@ -204,7 +214,7 @@ impl Shared {
 fn points(suite: Suite, scale: Scale, seconds: [u64; 3]) -> Vec<Point> {
     let shared = Shared::new(suite, scale);
     let systems = [
-        (DBOS, System::one(Fsync)),
+        (DBOS, node()),
         (POSTGRES, System::Postgres),
         (DUCKDB, System::Duckdb),
     ];
@@ -246,10 +256,7 @@ fn plan_load(scale: Scale) -> Plan {
         let action = move |systems: &mut Systems| shared.load(systems, &system);
         Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(seconds))
     };
-    let systems = [
-        (DBOS, System::one(Fsync), 25),
-        (POSTGRES, System::Postgres, 12),
-    ];
+    let systems = [(DBOS, node(), 25), (POSTGRES, System::Postgres, 12)];
     let ours = format!(
         "Each run starts a new server. It loads the eight tables of TPC-H at scale {} from CSV \
          files, with their primary keys, and creates seven indexes. It then executes each of the 22 \
