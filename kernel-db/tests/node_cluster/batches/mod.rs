@@ -158,7 +158,7 @@ async fn policies_give_the_same_rows_from_the_column_cache() {
         for (policy, scan) in [
             ("state::text = current_user", "Column Scan on sale"),
             (
-                "state <> 'P' AND buyer > current_setting('app.least')::int",
+                "state <> 'P' AND -buyer < -current_setting('app.least')::int",
                 "Column Scan on sale",
             ),
             (
