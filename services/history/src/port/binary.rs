@@ -9,11 +9,8 @@ use datafusion::arrow::array::{ArrowPrimitiveType, AsArray};
 use datafusion::arrow::datatypes as arrow;
 use tokio_postgres::types::{FromSql, Type};
 
-use crate::query::Column;
+use crate::query::{Column, EPOCH_DAYS, EPOCH_MICROS};
 
-/// PostgreSQL counts from the year 2000, and Arrow from 1970.
-const EPOCH_DAYS: i32 = 10_957;
-const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * 86_400_000_000;
 const NUMERIC_NEGATIVE: u16 = 0x4000;
 
 type Decoded = Result<String, Box<dyn Error + Send + Sync>>;

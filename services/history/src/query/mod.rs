@@ -22,4 +22,4 @@ pub use parameters::Parameter;
 pub use session::{Description, Limits, Rows, Session};
 pub use settings::REPORTED;
 pub use statement::{Query, SCRIPT_BYTES_MAX, Statement, parse};
-pub use values::{Column, pg_type};
+pub use values::{Column, EPOCH_DAYS, EPOCH_MICROS, pg_type};

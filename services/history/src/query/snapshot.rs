@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Result, bail};
 use tokio::sync::Mutex;
-use tokio_postgres::{SimpleQueryMessage, SimpleQueryRow};
+use tokio_postgres::Row;
 
 use crate::error::{SqlError, SqlState};
 use crate::kernel::Kernel;
@@ -35,19 +35,14 @@ impl Snapshot {
             .await?)
     }
 
-    pub async fn read(&self, sql: &str) -> Result<Vec<SimpleQueryRow>> {
+    /// Runs one statement in one round trip. Its values come in the binary format.
+    pub async fn read(&self, sql: &str) -> Result<Vec<Row>> {
         let mut ended = self.ended.lock().await;
         if let Some(cause) = &*ended {
             bail!(cause.clone());
         }
-        let messages = self.kernel.sql().simple_query(sql).await;
-        let messages =
-            messages.map_err(|error| ended.insert(SqlError::of(&error.into())).clone())?;
-        let rows = messages.into_iter().filter_map(|message| match message {
-            SimpleQueryMessage::Row(row) => Some(row),
-            _ => None,
-        });
-        Ok(rows.collect())
+        let rows = self.kernel.sql().query_typed(sql, &[]).await;
+        Ok(rows.map_err(|error| ended.insert(SqlError::of(&error.into())).clone())?)
     }
 
     pub fn cursor_name(&self) -> String {

@@ -12,6 +12,10 @@ use datafusion::arrow::util::display::array_value_to_string;
 use tokio_postgres::types::Type;
 
 pub const TIME_ZONE: &str = "UTC";
+pub const DAY_MICROS: i64 = 86_400_000_000;
+/// PostgreSQL counts from the year 2000, and Arrow from 1970.
+pub const EPOCH_DAYS: i32 = 10_957;
+pub const EPOCH_MICROS: i64 = EPOCH_DAYS as i64 * DAY_MICROS;
 
 /// Lists and structures are text.
 pub fn pg_type(data_type: &DataType) -> Type {

@@ -1,14 +1,26 @@
-//! A column of a live table, and the conversion of its values from text to Arrow.
+//! A column of a live table, and the conversion of its values to Arrow.
+//!
+//! Types with an exact counterpart in Arrow arrive in PostgreSQL's binary format, and go straight
+//! into an array. The kernel casts all others to text.
 
+use std::error::Error;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
-use datafusion::arrow::array::{ArrayRef, BinaryArray, StringArray};
-use datafusion::arrow::datatypes::{DataType, Field};
+use anyhow::{Context, Result, ensure};
+use bytes::Buf;
+use datafusion::arrow::array::{
+    ArrayRef, ArrowPrimitiveType, BinaryArray, BooleanArray, PrimitiveArray, StringArray,
+};
+use datafusion::arrow::datatypes::{self as arrow, DataType, Field, IntervalMonthDayNano};
 use tokio_postgres::Row;
-use tokio_postgres::types::Type;
+use tokio_postgres::types::{FromSql, Type};
 
-use crate::query::values::{arrow_type, cast, interval_with_units};
+use crate::query::values::{DAY_MICROS, EPOCH_DAYS, EPOCH_MICROS, arrow_type, cast};
+
+/// From 0001-01-01 to 9999-12-31, in days since 1970. Arrow has no infinite times, so the two ends
+/// stand for them.
+const DAYS: RangeInclusive<i32> = -719_162..=2_932_896;
 
 #[derive(Clone, Debug)]
 pub struct LiveColumn {
@@ -17,6 +29,19 @@ pub struct LiveColumn {
     pub ty: Type,
     /// The quoted name.
     pub sql: String,
+}
+
+/// A value of any type, as the kernel has sent it.
+struct Raw<'a>(&'a [u8]);
+
+impl<'a> FromSql<'a> for Raw<'a> {
+    fn from_sql(_: &Type, bytes: &'a [u8]) -> Result<Self, Box<dyn Error + Send + Sync>> {
+        Ok(Self(bytes))
+    }
+
+    fn accepts(_: &Type) -> bool {
+        true
+    }
 }
 
 impl LiveColumn {
@@ -36,34 +61,99 @@ impl LiveColumn {
         })
     }
 
-    pub fn decode<'a>(&self, values: impl Iterator<Item = Option<&'a str>>) -> Result<ArrayRef> {
-        let texts: StringArray = match self.ty {
-            Type::BYTEA => {
-                let bytes = |text: &str| hex::decode(text.trim_start_matches(r"\x"));
-                let values = values.map(|value| value.map(bytes).transpose());
-                return Ok(Arc::new(values.collect::<Result<BinaryArray, _>>()?));
+    /// The item of a select list whose values [`Self::decode`] reads.
+    pub fn selected(&self) -> String {
+        if self.ty == Type::TEXT || arrow_type(&self.ty) != DataType::Utf8 {
+            self.sql.clone()
+        } else {
+            format!("{}::pg_catalog.text", self.sql)
+        }
+    }
+
+    /// The values at `index` of each row.
+    pub fn decode(&self, rows: &[Row], index: usize) -> Result<ArrayRef> {
+        let values = rows
+            .iter()
+            .map(|row| Ok(row.try_get::<_, Option<Raw<'_>>>(index)?.map(|raw| raw.0)));
+        let array = values
+            .collect::<Result<Vec<_>>>()
+            .and_then(|values| self.array(&values));
+        array.with_context(|| format!("cannot read the column {}", self.sql))
+    }
+
+    fn array(&self, values: &[Option<&[u8]>]) -> Result<ArrayRef> {
+        let ty = self.field.data_type();
+        match self.ty {
+            Type::INT2 => fixed::<arrow::Int16Type>(values, ty, |mut v| Ok(v.try_get_i16()?)),
+            Type::INT4 => fixed::<arrow::Int32Type>(values, ty, |mut v| Ok(v.try_get_i32()?)),
+            Type::INT8 => fixed::<arrow::Int64Type>(values, ty, |mut v| Ok(v.try_get_i64()?)),
+            Type::OID => fixed::<arrow::Int64Type>(values, ty, |mut v| Ok(v.try_get_u32()?.into())),
+            Type::FLOAT4 => fixed::<arrow::Float32Type>(values, ty, |mut v| Ok(v.try_get_f32()?)),
+            Type::FLOAT8 => fixed::<arrow::Float64Type>(values, ty, |mut v| Ok(v.try_get_f64()?)),
+            Type::DATE => fixed::<arrow::Date32Type>(values, ty, date),
+            Type::TIME => fixed::<arrow::Time64MicrosecondType>(values, ty, time),
+            Type::TIMESTAMP | Type::TIMESTAMPTZ => {
+                fixed::<arrow::TimestampMicrosecondType>(values, ty, timestamp)
             }
-            Type::BPCHAR => values
-                .map(|value| Some(value?.trim_end_matches(' ')))
-                .collect(),
-            Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ => {
-                values.map(|value| value.map(finite)).collect()
+            Type::INTERVAL => fixed::<arrow::IntervalMonthDayNanoType>(values, ty, interval),
+            Type::BYTEA => Ok(Arc::new(BinaryArray::from_iter(values))),
+            Type::BOOL => {
+                let flags = values.iter().map(|value| value.map(|bytes| bytes != [0]));
+                Ok(Arc::new(flags.collect::<BooleanArray>()))
             }
-            Type::INTERVAL => values.map(|value| value.map(interval_with_units)).collect(),
-            _ => values.collect(),
-        };
-        cast(&texts, self.field.data_type())
-            .with_context(|| format!("cannot read the column {}", self.sql))
+            _ => cast(
+                &StringArray::try_from_binary(BinaryArray::from_iter(values))?,
+                ty,
+            ),
+        }
     }
 }
 
-/// Arrow has no infinite times.
-fn finite(time: &str) -> &str {
-    match time {
-        "-infinity" => "0001-01-01",
-        "infinity" => "9999-12-31",
-        _ => time,
+fn fixed<T: ArrowPrimitiveType>(
+    values: &[Option<&[u8]>],
+    data_type: &DataType,
+    read: impl Fn(&[u8]) -> Result<T::Native>,
+) -> Result<ArrayRef> {
+    let values = values.iter().map(|value| value.map(&read).transpose());
+    let array = values.collect::<Result<PrimitiveArray<T>>>()?;
+    Ok(Arc::new(array.with_data_type(data_type.clone())))
+}
+
+fn checked_day(days: i64) -> Result<i32> {
+    let day = i32::try_from(days).ok().filter(|day| DAYS.contains(day));
+    day.context("a year is not from 1 to 9999")
+}
+
+fn date(mut bytes: &[u8]) -> Result<i32> {
+    match bytes.try_get_i32()? {
+        i32::MIN => Ok(*DAYS.start()),
+        i32::MAX => Ok(*DAYS.end()),
+        days => checked_day(i64::from(days) + i64::from(EPOCH_DAYS)),
     }
+}
+
+fn timestamp(mut bytes: &[u8]) -> Result<i64> {
+    match bytes.try_get_i64()? {
+        i64::MIN => Ok(i64::from(*DAYS.start()) * DAY_MICROS),
+        i64::MAX => Ok(i64::from(*DAYS.end()) * DAY_MICROS),
+        micros => {
+            let micros = micros.saturating_add(EPOCH_MICROS);
+            checked_day(micros.div_euclid(DAY_MICROS)).map(|_| micros)
+        }
+    }
+}
+
+fn time(mut bytes: &[u8]) -> Result<i64> {
+    let micros = bytes.try_get_i64()?;
+    ensure!(micros < DAY_MICROS, "Arrow has no time 24:00:00");
+    Ok(micros)
+}
+
+fn interval(mut bytes: &[u8]) -> Result<IntervalMonthDayNano> {
+    let nanos = bytes.try_get_i64()?.checked_mul(1000);
+    let nanos = nanos.context("the hours of an interval exceed 292 years")?;
+    let (days, months) = (bytes.try_get_i32()?, bytes.try_get_i32()?);
+    Ok(IntervalMonthDayNano::new(months, days, nanos))
 }
 
 /// The modifier of `numeric(p, s)` is `(p << 16 | s) + 4`.

@@ -15,7 +15,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{TryStreamExt, stream};
 use postgres_protocol::escape::escape_literal;
-use tokio_postgres::SimpleQueryRow;
+use tokio_postgres::Row;
 
 use super::column::LiveColumn;
 use crate::error::external;
@@ -40,12 +40,16 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Selects the columns and then the key, from the rows that follow the key prefix `after`.
+    /// Selects the columns and then the key as text, from the rows after the key prefix `after`.
     fn select(&self, after: &[String]) -> String {
-        let columns = self.columns.iter().map(|column| &column.sql);
-        let mut list: Vec<&str> = columns.chain(&self.key).map(String::as_str).collect();
+        let columns = self.columns.iter().map(LiveColumn::selected);
+        let key = self
+            .key
+            .iter()
+            .map(|name| format!("{name}::pg_catalog.text"));
+        let mut list: Vec<String> = columns.chain(key).collect();
         if list.is_empty() {
-            list.push("NULL");
+            list.push("true".into());
         }
         let mut conditions = Vec::new();
         for (index, value) in after.iter().enumerate() {
@@ -54,7 +58,7 @@ impl Scan {
         }
         // Of several lower bounds on a key, the kernel starts its scan at the first.
         conditions.extend_from_slice(&self.conditions);
-        let select = format!("SELECT {} FROM {}", list.join(", "), self.table);
+        let select = format!("SELECT {} FROM {} live", list.join(", "), self.table);
         match conditions.is_empty() {
             true => select,
             false => format!("{select} WHERE {}", conditions.join(" AND ")),
@@ -69,7 +73,9 @@ impl Scan {
         }
         let explain = format!("EXPLAIN {}", self.page(&[], PAGE_ROWS_MAX));
         let plan = self.snapshot.read(&explain).await?;
-        let mut operators = plan.iter().filter_map(|line| line.get(0));
+        let mut operators = plan
+            .iter()
+            .filter_map(|line| line.try_get::<_, &str>(0).ok());
         if operators.any(|operator| operator.trim_start().starts_with("Sort")) {
             self.key.clear();
         }
@@ -77,14 +83,15 @@ impl Scan {
     }
 
     fn page(&self, after: &[String], count: usize) -> String {
-        let (select, order) = (self.select(after), self.key.join(", "));
+        // A bare name would mean the select list's text.
+        let order = Vec::from_iter(self.key.iter().map(|name| format!("live.{name}")));
+        let (select, order) = (self.select(after), order.join(", "));
         format!("{select} ORDER BY {order} LIMIT {count}")
     }
 
-    fn batch(&self, rows: &[SimpleQueryRow]) -> Result<RecordBatch> {
+    fn batch(&self, rows: &[Row]) -> Result<RecordBatch> {
         let columns = self.columns.iter().enumerate();
-        let arrays =
-            columns.map(|(index, column)| column.decode(rows.iter().map(|row| row.get(index))));
+        let arrays = columns.map(|(index, column)| column.decode(rows, index));
         let arrays = arrays.collect::<Result<_>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
         Ok(RecordBatch::try_new_with_options(
@@ -143,12 +150,12 @@ impl Pager {
         Ok(None)
     }
 
-    async fn read_by_key(&mut self, count: usize) -> Result<Vec<SimpleQueryRow>> {
+    async fn read_by_key(&mut self, count: usize) -> Result<Vec<Row>> {
         let sql = self.scan.page(&self.after, count);
         let rows = self.scan.snapshot.read(&sql).await?;
         if let Some(last) = rows.get(count - 1) {
             let key = (self.scan.columns.len()..last.len())
-                .map(|index| last.get(index).map(escape_literal));
+                .map(|index| last.try_get(index).ok().map(escape_literal));
             let withheld = || format!("the kernel withholds a key of {}", self.scan.table);
             self.after = key.collect::<Option<_>>().with_context(withheld)?;
         } else {
@@ -160,7 +167,7 @@ impl Pager {
         Ok(rows)
     }
 
-    async fn read_by_cursor(&mut self, count: usize) -> Result<Vec<SimpleQueryRow>> {
+    async fn read_by_cursor(&mut self, count: usize) -> Result<Vec<Row>> {
         let snapshot = &self.scan.snapshot;
         let is_new = self.cursor.is_none();
         let cursor = self.cursor.get_or_insert_with(|| snapshot.cursor_name());
