@@ -143,7 +143,7 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
     let (cluster, client) = start(3, 3).await;
     let (other, reader) = (cluster.connect(2).await, cluster.connect(3).await);
     let large = "BEGIN; CREATE TABLE made (k int4 PRIMARY KEY);
-                 INSERT INTO t SELECT g, 1, g, repeat('x', 600) FROM generate_series(1, 25000) g";
+                 INSERT INTO t SELECT g, 1, g, repeat('x', 600) FROM generate_series(1, 125000) g";
     client.batch_execute(large).await.unwrap();
     let step = async || {
         query(&other, "UPDATE small SET n = n + 1 WHERE k = 1").await;
@@ -160,8 +160,8 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
         ] {
             query(&reader, begin).await;
             query(&reader, "SELECT count(*) FROM small").await;
-            let seen = query(&reader, "SELECT count(*) FROM t").await;
-            assert!(seen == "0" || seen == "25000", "{seen}");
+            let seen = query(&reader, "SELECT count(*) FROM t WHERE k > 124000").await;
+            assert!(seen == "0" || seen == "1000", "{seen}");
         }
         query(&reader, "COMMIT").await;
     };
@@ -169,7 +169,10 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
     let commit = async { drop(query(&client, "COMMIT").await) };
     beside(async { steps.set(beside(commit, step).await) }, whole).await;
     assert!(steps.get() >= 3, "{}", steps.get());
-    assert_eq!(query(&reader, "SELECT sum(v) FROM t").await, "25000");
+    assert_eq!(
+        query(&reader, "SELECT sum(v) FROM t WHERE k > 100000").await,
+        "25000"
+    );
     assert_eq!(query(&other, "SELECT count(*) FROM made").await, "0");
 }
 

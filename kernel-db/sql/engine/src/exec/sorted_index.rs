@@ -1,6 +1,6 @@
 //! Derives all entries of a new index from a snapshot, in key order.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 use kernel_base::transaction::{Scan, Slot, Store, TxnEnv};
@@ -17,6 +17,7 @@ const ENTRIES_MIN: usize = 8192;
 /// The bounds of one part.
 const PART_ENTRIES: usize = 1 << 17;
 const PART_BYTES: usize = 8 << 20;
+const COPIES_BYTES: usize = 256 << 10;
 /// The bounds of one read of the table.
 const READ_ROWS: usize = 4096;
 const READ_BYTES: usize = 4 << 20;
@@ -105,6 +106,7 @@ fn send_parts(
     send: &mut dyn FnMut(IndexPart) -> Result<()>,
 ) -> Result<bool> {
     let (mut part, mut bytes, mut previous) = (Vec::new(), 0, Vec::new());
+    let mut copies = BytesMut::new();
     while let Some(record) = sorted.next(ctx)? {
         let (slot, rest) = record.payload.split_first_chunk().ok_or_else(damaged)?;
         let (unique, value) = rest.split_first_chunk().ok_or_else(damaged)?;
@@ -118,10 +120,14 @@ fn send_parts(
             bytes = 0;
         }
         bytes += record.key.len() + value.len();
-        let (key, value) = (
-            record.buffer.slice_ref(record.key),
-            record.buffer.slice_ref(value),
-        );
+        // Copied in order, so that the event loop reads consecutive memory.
+        if copies.capacity() < record.key.len() + value.len() {
+            copies = BytesMut::with_capacity(COPIES_BYTES);
+        }
+        let [key, value] = [record.key, value].map(|bytes| {
+            copies.extend_from_slice(bytes);
+            copies.split().freeze()
+        });
         part.push((Slot::from_le_bytes(*slot), key, value));
     }
     send(part).map(|()| true)
