@@ -53,6 +53,10 @@ impl Pushdown for Scans {
         self.store.replicas(slot)
     }
 
+    fn await_replicas(&mut self, rows: u64) {
+        self.store.await_replicas(rows);
+    }
+
     fn quota(&mut self) -> Arc<Quota> {
         self.store.quota()
     }

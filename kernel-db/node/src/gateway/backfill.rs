@@ -119,7 +119,7 @@ impl Gateway {
                 schema_version: catalog.version,
                 writes: &writes,
             };
-            match self.txns.load_sorted(load, &bounds).await {
+            match load.commit(&self.txns, &bounds).await {
                 Err(error)
                     if error.is_retry(sqlstate::SCHEMA_CHANGED) && Instant::now() < deadline =>
                 {

@@ -17,7 +17,7 @@ mod unload;
 
 pub(crate) use encode::{Encoder, response};
 pub(crate) use load::Load;
-pub(crate) use unload::lock;
+pub(crate) use unload::{lock, unload};
 
 /// The first bytes of the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";

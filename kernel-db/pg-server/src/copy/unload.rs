@@ -72,64 +72,62 @@ impl RowStream for Unload {
     }
 }
 
-impl Reader {
-    pub(crate) async fn unload(
-        &mut self,
-        query: Bound,
-        options: &Options,
-        text: Arc<str>,
-    ) -> Result<()> {
-        let columns = query.statement.columns.as_deref().unwrap_or_default();
-        let encoder = Arc::new(Mutex::new(Encoder::new(options, columns)));
-        // I11: under a session, a statement on its own is a numbered request.
-        let is_plain = query.statement.effect == Effect::Reads && self.info.session.is_none();
-        let cursor = if is_plain || self.explicit.is_some() {
-            self.enter_transaction().await?;
-            let (batches, received) = channel(BACKLOG_MAX);
-            let stream = Arc::new(Unload {
-                encoder: Arc::clone(&encoder),
-                batches,
-                unsent: Arc::clone(&self.queue.unsent),
-            });
-            let running = self.start_in_explicit(query, text, Some(stream)).await?;
-            let outcome = self.forward(received, running).await;
-            Cursor::done(self.end_in_explicit(outcome)?)
-        } else {
-            self.run_query(query, text).await?
-        };
-        let context = self.info.context();
-        self.part.replies.push(Reply::CopyOut {
-            cursor,
-            encoder,
-            context,
+pub(crate) async fn unload(
+    reader: &mut Reader,
+    query: Bound,
+    options: &Options,
+    text: Arc<str>,
+) -> Result<()> {
+    let columns = query.statement.columns.as_deref().unwrap_or_default();
+    let encoder = Arc::new(Mutex::new(Encoder::new(options, columns)));
+    // I11: under a session, a statement on its own is a numbered request.
+    let is_plain = query.statement.effect == Effect::Reads && reader.info.session.is_none();
+    let cursor = if is_plain || reader.explicit.is_some() {
+        reader.enter_transaction().await?;
+        let (batches, received) = channel(BACKLOG_MAX);
+        let stream = Arc::new(Unload {
+            encoder: Arc::clone(&encoder),
+            batches,
+            unsent: Arc::clone(&reader.queue.unsent),
         });
-        Ok(())
-    }
+        let running = reader.start_in_explicit(query, text, Some(stream)).await?;
+        let outcome = forward(reader, received, running).await;
+        Cursor::done(reader.end_in_explicit(outcome)?)
+    } else {
+        reader.run_query(query, text).await?
+    };
+    let context = reader.info.context();
+    reader.part.replies.push(Reply::CopyOut {
+        cursor,
+        encoder,
+        context,
+    });
+    Ok(())
+}
 
-    /// Passes batches to the client until the statement ends.
-    async fn forward(
-        &mut self,
-        mut batches: Receiver<Bytes>,
-        running: impl Future<Output = Result<Outcome>>,
-    ) -> Result<Outcome> {
-        let (queue, mut running) = (Rc::clone(&self.queue), std::pin::pin!(running));
-        loop {
-            let next = async {
-                wait(|| queue.is_idle()).await;
-                batches.recv().await
-            };
-            tokio::select! {
-                biased;
-                outcome = &mut running => {
-                    let last = std::iter::from_fn(|| batches.try_recv().ok());
-                    self.part.replies.extend(last.map(Reply::Encoded));
-                    return outcome;
-                }
-                Some(batch) = next => {
-                    self.part.replies.push(Reply::Encoded(batch));
-                    queue.is_urgent.set(true);
-                    self.flush_part().await;
-                }
+/// Passes batches to the client until the statement ends.
+async fn forward(
+    reader: &mut Reader,
+    mut batches: Receiver<Bytes>,
+    running: impl Future<Output = Result<Outcome>>,
+) -> Result<Outcome> {
+    let (queue, mut running) = (Rc::clone(&reader.queue), std::pin::pin!(running));
+    loop {
+        let next = async {
+            wait(|| queue.is_idle()).await;
+            batches.recv().await
+        };
+        tokio::select! {
+            biased;
+            outcome = &mut running => {
+                let last = std::iter::from_fn(|| batches.try_recv().ok());
+                reader.part.replies.extend(last.map(Reply::Encoded));
+                return outcome;
+            }
+            Some(batch) = next => {
+                reader.part.replies.push(Reply::Encoded(batch));
+                queue.is_urgent.set(true);
+                reader.flush_part().await;
             }
         }
     }

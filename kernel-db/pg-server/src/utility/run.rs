@@ -153,7 +153,7 @@ impl Reader {
 
     async fn copy(&mut self, copy: &Copy, query: Bound, text: Arc<str>) -> Result<()> {
         let Some(table) = copy.table.as_ref().filter(|_| copy.is_load) else {
-            return self.unload(query, &copy.options, text).await;
+            return crate::copy::unload(self, query, &copy.options, text).await;
         };
         let columns = Rc::from(query.statement.columns.as_deref().unwrap_or_default());
         self.start_load(table, columns, &copy.options).await

@@ -189,14 +189,7 @@ fn decode<S: StateStore>(
     }
     if let Some(values) = values {
         for payload::Section { ts, ops } in payload.sections {
-            let mut settled = Vec::with_capacity(ops.len());
-            for op in ops {
-                match &op.kind {
-                    Some(payload::op::Kind::StagedRun(key)) => values.add_run(key, &mut settled)?,
-                    _ => settled.push(settled_op(op, values, &mut applied)?),
-                }
-            }
-            let ops = settled;
+            let ops = settled_ops(ops, values, &mut applied)?;
             applied.sections.push(Section { ts, ops });
         }
     }
@@ -218,6 +211,21 @@ fn decode<S: StateStore>(
         .map(|id| session_id(id))
         .collect::<Result<_>>()?;
     Ok((applied, payload.floor))
+}
+
+fn settled_ops<S: StateStore>(
+    ops: Vec<payload::Op>,
+    values: &mut NamedValues<'_, S>,
+    entry: &mut AppliedEntry,
+) -> Result<Vec<Op>> {
+    let mut settled = Vec::with_capacity(ops.len());
+    for op in ops {
+        match &op.kind {
+            Some(payload::op::Kind::StagedRun(key)) => values.add_run(key, &mut settled)?,
+            _ => settled.push(settled_op(op, values, entry)?),
+        }
+    }
+    Ok(settled)
 }
 
 fn settled_op<S: StateStore>(

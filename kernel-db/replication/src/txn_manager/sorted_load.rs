@@ -25,26 +25,23 @@ pub struct SortedLoad<'a> {
     pub writes: &'a [(u32, Bytes, Bytes)],
 }
 
-impl TxnManager {
+impl SortedLoad<'_> {
     /// Returns the commit timestamp. 40001 if the table has changed, and 55P03 if it is in use.
-    pub async fn load_sorted(
-        self: &Rc<Self>,
-        load: SortedLoad<'_>,
-        bounds: &Bounds,
-    ) -> Result<u64> {
-        let holds = self.open(Requester::default());
+    pub async fn commit(self, manager: &Rc<TxnManager>, bounds: &Bounds) -> Result<u64> {
+        let holds = manager.open(Requester::default());
         let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
-        for group in 1..=self.partitions() {
+        for group in 1..=manager.partitions() {
             let request = Lock {
-                ranges: vec![table_range(load.table)],
-                tables: holds.unlocked_tables(std::iter::once(load.table)),
-                since: Some(load.since),
+                ranges: vec![table_range(self.table)],
+                tables: holds.unlocked_tables(std::iter::once(self.table)),
+                since: Some(self.since),
                 ..lock_request(&holds, RowLock { mode, wait })
             };
-            self.within(bounds, self.lock(&holds, group, request, bounds))
+            manager
+                .within(bounds, manager.lock(&holds, group, request, bounds))
                 .await?;
         }
-        if holds.schema_version.get() > load.schema_version {
+        if holds.schema_version.get() > self.schema_version {
             return Err(Error::retry(
                 sqlstate::SCHEMA_CHANGED,
                 "schema changed during a load",
@@ -57,11 +54,12 @@ impl TxnManager {
                 ..Part::default()
             })
         });
-        let writes = load.writes.iter().cloned().map(|(group, key, value)| {
+        let writes = self.writes.iter().cloned().map(|(group, key, value)| {
             let (value, fresh) = (Some(value), true);
             Ok((group, ChunkWrite { key, value, fresh }))
         });
-        self.commit_large(&holds, writes, parts, None)
+        manager
+            .commit_large(&holds, writes, parts, None)
             .await?
             .timestamp()
     }

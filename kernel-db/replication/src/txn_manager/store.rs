@@ -274,6 +274,12 @@ impl Pushdown for TxnStore<'_> {
         scans.map_or_else(Vec::new, |scans| scans.replicas(slot))
     }
 
+    fn await_replicas(&mut self, rows: u64) {
+        if let Some(scans) = self.rows.scans() {
+            scans.await_replicas(rows);
+        }
+    }
+
     fn quota(&mut self) -> Arc<Quota> {
         let scans = self.rows.scans();
         scans.map_or_else(|| Arc::new(Quota::new(0)), Pushdown::quota)

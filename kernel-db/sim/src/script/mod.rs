@@ -167,6 +167,7 @@ impl Script {
 
     fn at_node(&mut self, name: &str, node: u64, numbers: &[u64], command: &str) -> Result<()> {
         let second = |default| numbers.get(1).copied().unwrap_or(default);
+        let (id, large) = (second(0), LargeCommits::Await);
         match name {
             "campaign" => self.input(node, Input::Campaign),
             "transfer" => self.input(node, Input::TransferLeader(arg(numbers, 1, command)?)),
@@ -192,24 +193,11 @@ impl Script {
                 self.request("add", node, &[node, second(0), 0], command)?;
                 self.settle(&[1, 2, 3])
             }
-            "snapshot-ts" => self.input(
-                node,
-                Input::SnapshotTs {
-                    id: second(0),
-                    large: LargeCommits::Await,
-                },
-            ),
+            "snapshot-ts" => self.input(node, Input::SnapshotTs { id, large }),
             "snapshot-at" => {
                 self.promised = self.last_ts + arg(numbers, 2, command)? * 1000;
                 let ts = self.promised;
-                self.input(
-                    node,
-                    Input::SnapshotAt {
-                        id: second(0),
-                        ts,
-                        large: LargeCommits::Await,
-                    },
-                )
+                self.input(node, Input::SnapshotAt { id, ts, large })
             }
             "write" => self.write(node),
             "apply" => self.apply(node),

@@ -230,6 +230,7 @@ impl World {
             })
         };
         let plain = |task, waited| request(task, None, waited);
+        let id = question;
         let input = match what {
             What::Run {
                 task,
@@ -246,17 +247,10 @@ impl World {
                 };
                 plain(Task::Run(Arc::new(recalls)), waited)
             }
-            What::SnapshotTs(large) => Input::SnapshotTs {
-                id: question,
-                large,
-            },
+            What::SnapshotTs(large) => Input::SnapshotTs { id, large },
             What::Promise(ts, large) => {
                 self.watch.asks(question, ts);
-                Input::SnapshotAt {
-                    id: question,
-                    ts,
-                    large,
-                }
+                Input::SnapshotAt { id, ts, large }
             }
             What::Page(far, request) => {
                 let page = self.page(far, &request);
@@ -267,11 +261,8 @@ impl World {
             What::SnapshotAt { ts, rows } => {
                 self.watch.asks(question, ts);
                 self.links.promised.insert(question, (ts, rows));
-                Input::SnapshotAt {
-                    id: question,
-                    ts,
-                    large: LargeCommits::Await,
-                }
+                let large = LargeCommits::Await;
+                Input::SnapshotAt { id, ts, large }
             }
         };
         self.input(node, group, input)

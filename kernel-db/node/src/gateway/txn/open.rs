@@ -60,6 +60,12 @@ pub(super) struct Request {
     pub stream: Option<Arc<dyn RowStream>>,
 }
 
+impl Request {
+    fn stream_of(&self, plan: &CachedPlan) -> Option<Arc<dyn RowStream>> {
+        self.stream.clone().filter(|_| plan.prepared.can_stream())
+    }
+}
+
 impl OpenTxn {
     pub fn new(txn: Explicit, env: TxnEnv, history_s: u64, protocol: u32) -> Self {
         Self {
@@ -261,10 +267,6 @@ impl Gateway {
         }
         let report = plan.is_dynamic().then(|| new_report(&open.access));
         let scope = self.scope([(&*plan.prepared, &*request.params)], &open.env)?;
-        let stream = request
-            .stream
-            .clone()
-            .filter(|_| plan.prepared.can_stream());
         let job = Job {
             scope: Arc::clone(&scope),
             read_only: request.read_only,
@@ -278,8 +280,8 @@ impl Gateway {
                 answers: request.calls.borrow().answers(),
                 committed: Arc::clone(&committed),
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
-                group: only_group(&plan, &scope).filter(|_| stream.is_none()),
-                stream,
+                group: only_group(&plan, &scope),
+                stream: request.stream_of(&plan),
             },
         };
         let result = open.txn.run(job, isolation).await;

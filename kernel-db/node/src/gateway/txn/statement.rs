@@ -72,7 +72,7 @@ impl Body for Statement {
     }
 
     fn group(&self) -> Option<u32> {
-        self.group
+        self.group.filter(|_| self.stream.is_none())
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
