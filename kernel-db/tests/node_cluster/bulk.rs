@@ -225,4 +225,48 @@ async fn a_refresh_reads_the_snapshot_of_its_transaction() {
     assert_eq!(query(&client, refreshed).await, "0");
     query(&client, "COMMIT").await;
     assert_eq!(query(&client, refreshed).await, "20");
+
+    let other = cluster.connect(1).await;
+    query(&other, "CREATE UNIQUE INDEX ON total (sum)").await;
+    query(
+        &client,
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM small",
+    )
+    .await;
+    query(
+        &other,
+        "UPDATE small SET n = 2; REFRESH MATERIALIZED VIEW CONCURRENTLY total",
+    )
+    .await;
+    assert_eq!(query(&client, "SELECT * FROM total").await, "20");
+    assert_eq!(
+        query(&other, "SELECT count(*) FROM total WHERE sum = 20").await,
+        "0"
+    );
+    assert_eq!(rows(&other, "SELECT * FROM total").await.unwrap(), ["40"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn copy_to_sends_no_row_from_after_a_revoke_and_outlasts_a_comment() {
+    let (cluster, client) = start(1, 1).await;
+    query(&client, "CREATE ROLE reader; GRANT SELECT ON t TO reader").await;
+    let reader = cluster.connect(1).await;
+    query(&reader, "SET ROLE reader").await;
+    let load = "BEGIN; REVOKE SELECT ON t FROM reader;
+                INSERT INTO t SELECT g, 1, g, repeat('x', 900) FROM generate_series(1, 25000) g";
+    client.batch_execute(load).await.unwrap();
+    let copy = async || {
+        if let Ok(lines) = reader.copy_out("COPY t TO STDOUT").await {
+            let first = std::pin::pin!(lines).try_next().await;
+            assert!(!matches!(first, Ok(Some(_))));
+        }
+    };
+    beside(async { drop(query(&client, "COMMIT").await) }, copy).await;
+
+    query(&reader, "RESET ROLE").await;
+    let (lines, _) = tokio::join!(copy_out(&reader, "t", Duration::from_millis(500)), async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        query(&client, "COMMENT ON TABLE t IS 'changed'").await
+    });
+    assert_eq!(lines.map(|lines| lines.len()), Ok(25_000));
 }

@@ -44,6 +44,7 @@ impl Gateway {
         let mut env = self.cluster.txn_env(Some(txn.context()));
         let groups = self.groups_as_of(txn, &env)?;
         let mut read = self.open_as_of(ts, groups.to_vec(), &mut env, txn).await?;
+        self.check_before_stream(txn).await?;
         env.wall_us = i64::try_from(ts).unwrap_or(i64::MAX);
         env.clock = env.clock.in_the_past();
         env.budget =

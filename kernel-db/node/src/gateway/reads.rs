@@ -111,6 +111,7 @@ impl Gateway {
             }
             None => self.open_present(groups, large, (cancel, deadline)).await?,
         };
+        self.check_before_stream(txn).await?;
         let (run_limit, stream) = (self.config.run_limit_steps, txn.stream.clone());
         let unsent = Arc::clone(&self.peers.unsent);
         let timed = past.as_ref().and(txn.plans.first().cloned());
@@ -181,6 +182,15 @@ impl Gateway {
             groups,
             then,
         })
+    }
+
+    /// Rows that were sent cannot be taken back, so their plan must be current before they are read.
+    pub(super) async fn check_before_stream(&self, txn: &Txn) -> Result<()> {
+        if txn.stream.is_some() {
+            self.schema.refresh(txn.deadline).await?;
+            self.check_plans(&txn.plans, 0).await?;
+        }
+        Ok(())
     }
 
     /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns

@@ -296,14 +296,17 @@ impl Prepared {
         matches!(self.plan, Plan::Query(_)) && !self.writes && !self.is_dynamic()
     }
 
-    /// Runs a query of an earlier time, with or without `dbos.as_of`, into a stream.
+    /// Runs a query of an earlier time, with or without `dbos.as_of`, into a stream. The caller
+    /// has checked the plan against the newest schema.
     pub fn stream_past(
         &self,
         mut ctx: ExecCtx<'_>,
         params: &[Value],
         stream: &Arc<dyn RowStream>,
     ) -> Result<StatementResult> {
-        (ctx.stream, ctx.reads_past) = (Some(Arc::clone(stream)), !self.is_timed());
+        let (rows, planned) = (Arc::clone(stream), None);
+        ctx.stream = Some(Box::new(exec::Stream { rows, planned }));
+        ctx.reads_past = !self.is_timed();
         let outcome = self.run_plan(&mut ctx, params);
         with_notices(&mut ctx, outcome)
     }

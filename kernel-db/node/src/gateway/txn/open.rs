@@ -61,6 +61,28 @@ pub(super) struct Request {
 }
 
 impl Request {
+    /// True if a run in the catalogue `then` must be repeated `now`.
+    fn is_outdated(
+        &self,
+        plan: &CachedPlan,
+        outcome: Result<&StatementResult, &Error>,
+        (then, now): (&Arc<Catalog>, &Arc<Catalog>),
+    ) -> bool {
+        if Arc::ptr_eq(then, now) {
+            return false;
+        }
+        let mut keys = plan.prepared.dependencies.keys();
+        let is_outdated = match (outcome, self.stream_of(plan)) {
+            (Err(error), Some(_)) if error.is_retry(sqlstate::SCHEMA_CHANGED) => true,
+            // The stream has checked the plan for its snapshot. Only dropped rows can be missing.
+            (Ok(done), Some(_)) if done.count > done.rows.len() as u64 => keys
+                .filter_map(Key::oid)
+                .any(|oid| has_lost_storage(oid, then, now)),
+            _ => keys.any(|key| then.differs(now, key)),
+        };
+        is_outdated || !then.routes_like(now)
+    }
+
     fn stream_of(&self, plan: &CachedPlan) -> Option<Arc<dyn RowStream>> {
         self.stream.clone().filter(|_| plan.prepared.can_stream())
     }
@@ -297,9 +319,8 @@ impl Gateway {
         if !result.as_ref().is_err_and(is_final) {
             let met = self.version_met(open, &scope)?;
             self.schema.catch_up(met, deadline).await?;
-            let (now, mut keys) = (self.schema.catalog(), plan.prepared.dependencies.keys());
-            is_stale |= !Arc::ptr_eq(&committed, &now) && keys.any(|k| committed.differs(&now, k));
-            is_stale |= !committed.routes_like(&now);
+            let outcome = result.as_ref().map(|(outcome, ..)| outcome);
+            is_stale |= request.is_outdated(&plan, outcome, (&committed, &self.schema.catalog()));
         }
         if is_stale {
             return Ok(None);
@@ -436,6 +457,17 @@ impl Gateway {
             self.schema.publish(rows).await;
         }
         Ok(ended)
+    }
+}
+
+/// True if `oid` was a table whose rows or indexes have been dropped since.
+fn has_lost_storage(oid: u32, then: &Catalog, now: &Catalog) -> bool {
+    match (then.table_by_oid(oid), now.table_by_oid(oid)) {
+        (Some(old), Some(new)) => {
+            let mut indexes = old.indexes.iter();
+            old.id != new.id || indexes.any(|old| new.indexes.iter().all(|new| new.id != old.id))
+        }
+        (old, _) => old.is_some(),
     }
 }
 

@@ -23,7 +23,7 @@ use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies};
 use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
-use kernel_sql::exec::{ExecCtx, StatementResult, TxnCounters, TxnState};
+use kernel_sql::exec::{ExecCtx, StatementResult, Stream, TxnCounters, TxnState};
 use kernel_sql::schema::SchemaAccess;
 use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::Outcomes;
@@ -87,7 +87,9 @@ impl Body for Statement {
         if let Some(schema) = &mut ctx.state.schema {
             schema.use_handle(&self.plan.catalog);
         }
-        (ctx.schema_access, ctx.stream) = (access.as_mut(), self.stream.clone());
+        ctx.schema_access = access.as_mut();
+        let planned = Some(self.committed.version);
+        ctx.stream = (self.stream.clone()).map(|rows| Box::new(Stream { rows, planned }));
         let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
         let Some((_, report)) = &self.dynamic else {
             return Ok((run()?, ctx.state, ctx.answers));

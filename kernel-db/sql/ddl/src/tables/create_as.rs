@@ -43,7 +43,7 @@ pub(super) fn create_from_query(
         return Ok(None);
     }
     let (rules, params) = (RowRules::of(&change.definition(oid)?), change.params());
-    change.with_executor(|ctx| rebuild::store_query(query, &params, &rules, ctx).map(Some))
+    change.with_executor(|ctx| rebuild::store_query(&prepared, &params, &rules, ctx).map(Some))
 }
 
 /// Runs a query that has an INTO clause, and returns the command tag.

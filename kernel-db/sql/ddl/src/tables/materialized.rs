@@ -14,7 +14,6 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{self, view::check};
 use kernel_sql_engine::catalog::{Catalog, Index, Materialized, Object, Table};
 use kernel_sql_engine::exec::rebuild;
-use kernel_sql_engine::plan::Plan;
 use kernel_sql_engine::prepare::prepare;
 use kernel_sql_syntax::ddl::namespace::{CreateView, Refresh};
 use kernel_sql_syntax::ddl::tables::{CreateTable, Name, TableQuery};
@@ -99,7 +98,13 @@ pub(crate) fn refresh(change: &mut Change<'_>, refresh: &Refresh) -> Result<()> 
         check_concurrent(&table, refresh)?;
     }
     change.lock_table(&table)?;
-    empty_table(change, &table);
+    if refresh.concurrently {
+        let catalog = change.shared().as_owner_of(&table);
+        let rules = bind::table_rules(&catalog, &table)?;
+        change.with_executor_in(&catalog, |ctx| rebuild::remove_rows(&rules, ctx))?;
+    } else {
+        empty_table(change, &table);
+    }
     change.revise(oid, |table| {
         table
             .materialized
@@ -112,7 +117,7 @@ pub(crate) fn refresh(change: &mut Change<'_>, refresh: &Refresh) -> Result<()> 
     Ok(())
 }
 
-/// PostgreSQL's conditions. Every refresh lets queries go on, so CONCURRENTLY has no other effect.
+/// PostgreSQL's conditions for CONCURRENTLY.
 fn check_concurrent(table: &Table, refresh: &Refresh) -> Result<()> {
     if !refresh.with_data {
         return Err(Error::syntax(
@@ -148,16 +153,16 @@ fn fill(change: &mut Change<'_>, oid: u32) -> Result<u64> {
     // The result of a function may have changed since the view was created.
     let types = prepared.columns.iter().map(|own| own.data_type);
     let fits = types.eq(table.visible_columns().iter().map(|own| own.data_type));
-    let (Plan::Query(query), true) = (&prepared.plan, fits) else {
+    if !fits {
         let message = format!(
             "the query of materialized view \"{}\" has other columns now",
             table.name
         );
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
-    };
+    }
     let rules = bind::table_rules(&catalog, &table)?;
     change.with_executor_in(&catalog, |ctx| {
-        rebuild::store_query(query, &[], &rules, ctx)
+        rebuild::store_query(&prepared, &[], &rules, ctx)
     })
 }
 

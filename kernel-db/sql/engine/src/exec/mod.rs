@@ -74,12 +74,12 @@ pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, StoreKind, TxnEnv};
 pub use kernel_sql_types::reply::{StatementResult, row_bytes};
-use kernel_sql_types::stream::RowStream;
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
 pub use sorted_index::{IndexPart, run as sort_index};
 pub use state::{TxnCounters, TxnState};
+pub use stream::Stream;
 pub use triggers::set_copying;
 
 /// Calls of functions within functions.
@@ -135,7 +135,7 @@ pub struct ExecCtx<'a> {
     /// Present while a call is replayed.
     pub trace: Option<Box<replay::Trace>>,
     /// Takes the rows of the next statement, which must be a query, in the general executor.
-    pub stream: Option<Arc<dyn RowStream>>,
+    pub stream: Option<Box<Stream>>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -387,7 +387,7 @@ fn run_statement(
     match plan {
         Plan::Query(query) => {
             if let Some(stream) = ctx.stream.take() {
-                return stream::run(query, params, &*stream, ctx);
+                return stream::run(query, params, *stream, ctx);
             }
             let (mut rows, mut bytes) = (Vec::new(), 0);
             query::run(query, &Frame::new(params), ctx, &mut |ctx, row| {

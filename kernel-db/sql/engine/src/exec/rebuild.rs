@@ -13,7 +13,8 @@ use super::truth::truth;
 use super::violations::{self, UniqueKey};
 use super::{ExecCtx, Frame, cost, keys, query, write};
 use crate::catalog::{Index, Table};
-use crate::plan::{Expr, Query, RowRules};
+use crate::plan::{Expr, Plan, RowRules};
+use crate::prepare::Prepared;
 use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
@@ -162,24 +163,37 @@ pub fn copy_rows(
 
 /// Fills the empty table of `rules`, which has a hidden row id. Returns the number of rows.
 pub fn store_query(
-    query: &Query,
+    prepared: &Prepared,
     params: &[Value],
     rules: &RowRules,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<u64> {
+    let Plan::Query(query) = &prepared.plan else {
+        return Err(Error::internal("a table is filled from no query"));
+    };
     if let Some(scans) = ctx.store.pushdown() {
         scans.quota().lift();
     }
     let mut count = 0;
-    query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
-        row.push(row_id(count));
-        count += 1;
-        write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx).map(|()| true)
+    ctx.with_snapshot(prepared.snapshot.as_ref(), false, |ctx| {
+        query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
+            row.push(row_id(count));
+            count += 1;
+            write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx)
+                .map(|()| true)
+        })
     })?;
     for index in &rules.table.indexes {
         check_unique(rules, index, ctx)?;
     }
     Ok(count.unsigned_abs())
+}
+
+/// Deletes all rows. Unlike a new storage id, this leaves older snapshots valid.
+pub fn remove_rows(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    each_row(&rules.table, ctx, &mut |ctx, row| {
+        write::remove_row(rules, row, ctx)
+    })
 }
 
 /// The hidden id of the n-th row of a bulk load. Consecutive ids spread over the partitions, and

@@ -1,19 +1,33 @@
 //! Runs a query whose rows go to a [`RowStream`].
+//!
+//! The gateway checks a plan against the schema after its run. Rows that were sent cannot be taken
+//! back, so a stream checks before its first batch that the snapshot has no newer schema.
+
+use std::sync::Arc;
 
 use kernel_base::error::Result;
+use kernel_base::schema_version::version_of;
 use kernel_sql_types::stream::{BATCH_BYTES, RowStream};
 
 use super::{Done, ExecCtx, Frame, query, row_bytes};
 use crate::Value;
 use crate::plan::Query;
+use crate::transaction::{schema_changed, schema_version_key};
+
+pub struct Stream {
+    pub rows: Arc<dyn RowStream>,
+    /// A schema version in which the plan is valid. None if the caller has checked the plan since
+    /// the time of the snapshot.
+    pub planned: Option<u64>,
+}
 
 pub(super) fn run(
     query: &Query,
     params: &[Value],
-    stream: &dyn RowStream,
+    mut stream: Stream,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Done> {
-    stream.begin()?;
+    stream.rows.begin()?;
     if let Some(scans) = ctx.store.pushdown() {
         scans.quota().lift();
     }
@@ -21,7 +35,14 @@ pub(super) fn run(
     query::run(query, &Frame::new(params), ctx, &mut |ctx, row| {
         if bytes >= BATCH_BYTES {
             ctx.env.budget.leave_event_loop()?;
-            stream.send(std::mem::take(&mut rows))?;
+            if let Some(planned) = stream.planned.take() {
+                let row = ctx.store.get_unrecorded(&schema_version_key(), None)?;
+                let version = version_of(row.as_deref());
+                if version > planned {
+                    return Err(schema_changed(planned, version));
+                }
+            }
+            stream.rows.send(std::mem::take(&mut rows))?;
             bytes = 0;
         }
         (bytes, count) = (bytes + row_bytes(&row), count + 1);
