@@ -360,7 +360,7 @@ impl TxnManager {
         events
     }
 
-    /// A statement that only reads a snapshot scans inside the partitions, as it does alone.
+    /// A statement on a snapshot scans inside the partitions, if [`Body::pushes_down`] allows it.
     fn snapshot_scans<B: Body>(&self, view: &View, job: &Job<B>) -> Option<Box<dyn SnapshotScans>> {
         let View::Snapshot(at) = view else {
             return None;

@@ -155,7 +155,7 @@ pub(super) struct Known {
     pushes_down: bool,
     needs: Vec<Need>,
     ask: Option<Fetcher>,
-    /// Present while a thread runs a statement that only reads a snapshot.
+    /// Present while a thread runs a statement that may push its scans down.
     pub scans: Option<Box<dyn SnapshotScans>>,
     /// What a SERIALIZABLE transaction has looked at, by group.
     spans: BTreeMap<u32, BTreeSet<Span>>,
