@@ -165,6 +165,8 @@ pub struct ConnInfo {
     /// Transactions of the connection take effect in their order, whatever happens to one of them. Else only while all goes well, and
     /// those of different partitions do not wait for each other. Set by `SET dbos.pipeline_order`.
     pub ordered: Cell<bool>,
+    /// The transaction that is being submitted has [`Lane::Alone`]. The backend resets it.
+    pub is_alone: Cell<bool>,
     pub access: Cell<Access>,
     /// Transactions submitted since the start.
     pub submitted: Cell<u64>,
@@ -192,6 +194,7 @@ impl ConnInfo {
             statement_timeout_ms: Cell::new(0),
             lock_timeout_ms: Cell::new(0),
             ordered: Cell::new(true),
+            is_alone: Cell::new(false),
             access: Cell::default(),
             submitted: Cell::new(0),
             hung_up: Arc::default(),

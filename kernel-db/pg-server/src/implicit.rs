@@ -268,6 +268,7 @@ impl Reader {
     }
 
     fn submit_behind(&mut self, part: Part, txn: Vec<Bound>, lane: Lane) {
+        self.info.is_alone.set(lane == Lane::Alone);
         let submitted = self.submit(txn);
         self.queue.push_running(part, lane, submitted);
     }

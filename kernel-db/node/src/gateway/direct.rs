@@ -211,7 +211,9 @@ impl Calls {
             .event_loop
             .role(group)
             .is_some_and(|role| role.is_leader);
-        (is_led_here && !runs_at_gateway(plans, lock_wait(&self.info))).then_some(group)
+        let leaves_event_loop =
+            runs_at_gateway(plans, lock_wait(&self.info)) || gateway.reads_columns(plans, group);
+        (is_led_here && !leaves_event_loop).then_some(group)
     }
 
     fn start(&self, gateway: &Gateway, work: Work, group: u32, session: Option<(u128, u64)>) {

@@ -74,6 +74,7 @@ impl Gateway {
         let lane = |plans: &[Arc<CachedPlan>]| match self.target(plans, params, None) {
             Ok(Target::Here) => Lane::Any,
             Ok(Target::Group(_)) if runs_at_gateway(plans, lock_wait(info)) => Lane::Several,
+            Ok(Target::Group(group)) if self.reads_columns(plans, group) => Lane::Alone,
             Ok(Target::Group(group)) => Lane::Partition(group),
             Ok(Target::Several(_)) => Lane::Several,
             _ => Lane::Alone,
@@ -92,6 +93,7 @@ impl Gateway {
         bound: Vec<Bound>,
         session: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
+        let is_alone = info.is_alone.take();
         let described = match &bound[..] {
             [one] => described(one),
             _ => None,
@@ -123,7 +125,7 @@ impl Gateway {
         });
         let ticket = connection.order.enter();
         // Submitted now, unless an older one of this connection is waiting for its second attempt.
-        let first = (!ticket.is_held()).then(|| self.attempt(&txn, &ticket));
+        let first = (!ticket.is_held()).then(|| self.first_attempt(&txn, &ticket, is_alone));
         let gateway = self.own();
         async move { gateway.finish(txn, first, ticket).await.map_err(failed) }.boxed_local()
     }
@@ -276,6 +278,19 @@ impl Gateway {
         }
         txn.work = work_of(&txn.plans, txn.params().map(<[_]>::to_vec), txn.context());
         Ok(())
+    }
+
+    /// A snapshot has no place in a partition's order, so only a statement in [`Lane::Alone`] may
+    /// leave the event loop for a batch plan.
+    fn first_attempt(&self, txn: &Rc<Txn>, ticket: &Ticket, is_alone: bool) -> Attempt {
+        if is_alone
+            && !matches!(txn.access, Access::Past(_))
+            && let Ok(Target::Group(group)) = self.target(&txn.plans, txn.params(), txn.session)
+            && self.reads_columns(&txn.plans, group)
+        {
+            return Attempt::Other(self.read(vec![group], txn));
+        }
+        self.attempt(txn, ticket)
     }
 
     /// One attempt; submitted when this returns.

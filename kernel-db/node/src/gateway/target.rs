@@ -92,6 +92,15 @@ impl Gateway {
         })
     }
 
+    /// True if a statement for `group` should run as a batch plan at a snapshot, because it aggregates
+    /// many rows. The limit on rows that only a snapshot has must not make it fail.
+    #[inline]
+    pub(super) fn reads_columns(&self, plans: &[Arc<CachedPlan>], group: u32) -> bool {
+        matches!(plans, [only] if only.prepared.scan_size.is_large())
+            && self.config.read_rows_max >= self.config.run_limit_steps
+            && (self.event_loop.role(group)).is_some_and(|role| role.is_leader)
+    }
+
     /// The partition that remembers a request which runs at the gateway (I11): the same for the
     /// same request, so that a retry finds it, and if possible one that the request writes in
     /// anyway. Procedures are mostly called with a partition key as their first argument.

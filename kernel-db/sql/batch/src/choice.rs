@@ -28,8 +28,8 @@ const ROW_BYTES_GUESS: u64 = 100;
 /// Of a table without a replica on this node.
 const REMOTE_ROWS_GUESS: u64 = 100_000;
 
-/// Passes the rows of the query's FROM, or of its groups, to `sink`. Returns false, before any row, if the
-/// row executor must do that.
+/// Passes the rows of the query's FROM, or of its groups, to `sink`, with the results of the window
+/// functions. Returns false, before any row, if the row executor must do that.
 pub fn input_rows(
     query: &Query,
     frame: &Frame<'_>,
@@ -43,7 +43,9 @@ pub fn input_rows(
         return Ok(false);
     }
     let is_done = match tables_of(query, is_forced, ctx) {
-        Some(tables) if is_forced => run_batches(query, &tables, frame, ctx, sink)?,
+        Some(tables) if is_forced || ctx.batch.expects_many => {
+            run_batches(query, &tables, frame, ctx, sink)?
+        }
         Some(tables) => choose(query, &tables, frame, ctx, sink)?,
         None => false,
     };
@@ -56,7 +58,10 @@ pub fn input_rows(
 /// The stored tables of a query that a batch plan may run, and that may run twice.
 pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Option<Vec<Arc<Table>>> {
     let QueryBody::Select {
-        steps, grouping, ..
+        steps,
+        grouping,
+        windows,
+        ..
     } = &query.body
     else {
         return None;
@@ -69,7 +74,9 @@ pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Optio
     let gains = match (&steps[..], grouping) {
         ([], _) => false,
         (_, Some(grouping)) => !grouping.first_rows,
-        ([step], None) => match &step.source {
+        ([step], None) if windows.is_empty() => match &step.source {
+            // The row plan computes all columns of a view or a subquery before it checks a condition.
+            Source::Query(inner) if step.on.is_some() && keeps_all_rows(inner) => true,
             Source::Table {
                 access: Access::Range(range),
                 ..
@@ -93,6 +100,13 @@ pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Optio
     let is_partial = grouping.iter().any(|g| pushdown::is_aggregated(steps, g));
     let is_remote = is_partial && replicas(ctx).iter().any(Option::is_none);
     (!is_remote).then_some(tables)
+}
+
+/// True if the query neither groups nor limits the rows of its FROM. Otherwise its own plan is better,
+/// because the partitions may do a part of that work.
+fn keeps_all_rows(query: &Query) -> bool {
+    let is_ungrouped = matches!(query.body, QueryBody::Select { grouping: None, .. });
+    is_ungrouped && query.limit.is_none() && query.sort.is_empty() && !query.distinct
 }
 
 /// Returns false if the query has effects, or reads the rows of a recursive query's last round.

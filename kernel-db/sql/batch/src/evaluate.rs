@@ -1,7 +1,7 @@
 //! The values of an expression for all rows of a batch.
 //!
-//! An expression here reads only places of the batch and constants. AND, OR and CASE evaluate an operand
-//! only for the rows that reach it, so no row fails that would not fail alone. What has no kernel is
+//! An expression here reads only places of the batch and constants. AND, OR, CASE and COALESCE evaluate an
+//! operand only for the rows that reach it, so no row fails that would not fail alone. What has no kernel is
 //! evaluated by the row executor, once for each distinct input.
 
 use kernel_base::error::{Error, Result};
@@ -19,6 +19,8 @@ use kernel_sql_types::{Value, array};
 const VECTOR_BYTES_MAX: usize = 64 << 20;
 /// A longer list of constants is searched, and not compared one by one.
 const COMPARED_MAX: usize = 8;
+/// Bounds the recursion over the operands of COALESCE.
+const COALESCED_MAX: usize = 8;
 /// A simple condition is evaluated for all rows if more than one of so many needs it.
 const SPARSE: usize = 8;
 
@@ -47,8 +49,12 @@ pub fn values(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
                 let (left, right) = (values(left, batch, ctx)?, values(right, batch, ctx)?);
                 kernels::arithmetic((symbol, function.ret), (&left, &right), batch.rows)
             }
+            ("starts_with", [text, Expr::Const(Value::Text(prefix))]) => {
+                kernels::starts_with(&values(text, batch, ctx)?, prefix).map(Vector::from)
+            }
             _ => None,
         },
+        Expr::Coalesce(list) if list.len() <= COALESCED_MAX => Some(coalesce(list, batch, ctx)?),
         Expr::Cast {
             expr,
             to,
@@ -100,6 +106,30 @@ fn in_row_order(parts: Vec<Part>, rows: usize) -> Result<Vector> {
         vectors.push((vector, own.len()));
     }
     Vector::concat(&vectors)?.take(&order)
+}
+
+fn coalesce(list: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
+    let Some((first, rest)) = list.split_first() else {
+        return Ok(Vector::Constant(Value::Null));
+    };
+    let own = values(first, batch, ctx)?;
+    if rest.is_empty() || !own.may_have_nulls() {
+        return Ok(own);
+    }
+    let rows = 0..batch.rows as u32;
+    let missing = Vec::from_iter(rows.clone().filter(|row| own.is_null(*row as usize)));
+    if missing.is_empty() {
+        return Ok(own);
+    }
+    if missing.len() == batch.rows {
+        return coalesce(rest, batch, ctx);
+    }
+    let others = coalesce(rest, &batch.only(&places_of(rest)).take(&missing)?, ctx)?;
+    let mut order = Vec::from_iter(rows.clone());
+    for (row, other) in missing.iter().zip(rows.end..) {
+        order[*row as usize] = other;
+    }
+    Vector::concat(&[(own, batch.rows), (others, missing.len())])?.take(&order)
 }
 
 fn narrowed(expr: &Expr, batch: &Batch, rows: &[u32]) -> Result<Batch> {

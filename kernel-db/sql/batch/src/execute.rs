@@ -19,6 +19,7 @@ use super::plan::{Group, Join, Node, Operator, Scan};
 use super::sort::sorted;
 use super::sources::{self, Collected};
 use super::threads::{self, Sink, Source, Surroundings};
+use super::window;
 
 /// The probing side is read first if the other one has this many times its rows.
 const PROBE_FIRST_RATIO: f64 = 2.0;
@@ -36,7 +37,14 @@ impl Memory {
     }
 
     pub fn charge(&self, bytes: usize) -> Result<()> {
-        if self.bytes.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64 > self.bytes_max {
+        self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.check(0)
+    }
+
+    /// Fails unless there is room for `bytes` that an operator needs only for a while.
+    #[inline]
+    pub fn check(&self, bytes: usize) -> Result<()> {
+        if self.bytes.load(Ordering::Relaxed) + bytes as u64 > self.bytes_max {
             let message = format!("a batch plan needs more than {} bytes", self.bytes_max);
             return Err(Error::limit_exceeded(message));
         }
@@ -146,13 +154,21 @@ impl Executor<'_, '_> {
             Operator::Project(input, all) => {
                 let exprs = Vec::from_iter(all.iter().filter(|(at, _)| needed.contains(at)));
                 let read = union(&needed, &places_of(exprs.iter().map(|(_, expr)| expr)));
-                let keys = renamed(keys, all.iter().map(|(place, expr)| (*place, expr)));
+                let is_passed_on = |(place, _): &(usize, _)| input.places.contains(place);
+                let (mut keys, own): (KeyFilters, _) = keys.into_iter().partition(is_passed_on);
+                keys.extend(renamed(own, all.iter().map(|(place, expr)| (*place, expr))));
                 let mut pipeline = self.pipeline(input, &read, keys)?;
                 pipeline.stages.push(Stage::Project { exprs, needed });
                 pipeline
             }
             Operator::Join(join) => self.join(join, needed, keys)?,
             Operator::Group(group) => Pipeline::of_batches(vec![self.group(group, &needed, keys)?]),
+            // A filter on keys must not take rows out of a frame.
+            Operator::Window(window) => {
+                let read = union(&needed, &window.inputs());
+                let batch = self.collect(&window.input, &read, Vec::new())?;
+                Pipeline::of_batches(vec![window::extend(window, batch, self)?.only(&needed)])
+            }
         };
         pipeline.stages.push(Stage::Count(&node.actual));
         Ok(pipeline)
@@ -278,7 +294,7 @@ impl Executor<'_, '_> {
         if let Some(order) = &group.order {
             let mut sink = new_sink();
             self.in_order(&group.input, (&read, order), keys, &mut sink)?;
-            return sink.groups.finish(group.base, needed);
+            return sink.groups.finish(group.base, needed, self.ctx);
         }
         let Pipeline { source, stages } = self.pipeline(&group.input, &read, keys)?;
         let mut all: Option<Groups<'_>> = None;
@@ -289,7 +305,7 @@ impl Executor<'_, '_> {
             }
         }
         all.unwrap_or_else(|| new_sink().groups)
-            .finish(group.base, needed)
+            .finish(group.base, needed, self.ctx)
     }
 
     /// Passes the places `read` of a node's rows to one sink, sorted by the places `order`. A sum of

@@ -8,7 +8,7 @@ use kernel_sql_engine::plan::{Query, QueryBody, Source};
 
 use super::choice::{FIRST_TRIAL_STEPS, size, tables_of};
 use super::hash_join::JoinType;
-use super::plan::{Node, Operator, Planner};
+use super::plan::{BatchPlan, Node, Operator, Planner};
 
 /// Adds the batch plans of a query that has not run, and of the queries in it, if their tables are large.
 pub fn expected_plans(
@@ -29,7 +29,7 @@ pub fn expected_plans(
                 .any(|own| size(own, ctx).0 > FIRST_TRIAL_STEPS))
         && let Some(plan) = Planner::new(frame, ctx, true).plan(query)
     {
-        return plans.set_batch_plan(query, describe(&plan.root, false));
+        return plans.set_batch_plan(query, describe(&plan, false));
     }
     query.inner_queries(&mut |inner| expected_plans(inner, frame, ctx, plans));
     if let QueryBody::SetOperation { left, right, .. } = &query.body {
@@ -38,9 +38,12 @@ pub fn expected_plans(
     }
 }
 
-pub fn describe(root: &Node<'_>, has_run: bool) -> Vec<BatchLine> {
+pub fn describe(plan: &BatchPlan<'_>, has_run: bool) -> Vec<BatchLine> {
     let mut lines = Vec::new();
-    add(root, 0, has_run, &mut lines);
+    add(&plan.root, 0, has_run, &mut lines);
+    if let Some(root) = lines.first_mut() {
+        root.has_windows = plan.windows.is_empty();
+    }
     lines
 }
 
@@ -65,6 +68,7 @@ fn add(node: &Node<'_>, depth: usize, has_run: bool, lines: &mut Vec<BatchLine>)
         Operator::Project(input, _) => return add(input, depth, has_run, lines),
         Operator::Group(group) if group.keys.is_empty() => ("Aggregate".into(), vec![&group.input]),
         Operator::Group(group) => ("HashAggregate".into(), vec![&group.input]),
+        Operator::Window(window) => ("Window".into(), vec![&window.input]),
         Operator::Join(join) => {
             let kind = match join.kind {
                 JoinType::Inner if join.probe_keys.is_empty() => "Cross Join",
@@ -81,6 +85,7 @@ fn add(node: &Node<'_>, depth: usize, has_run: bool, lines: &mut Vec<BatchLine>)
         title,
         estimate: node.rows.round() as u64,
         rows: has_run.then(|| node.actual.load(Ordering::Relaxed)),
+        has_windows: false,
     });
     for input in inputs {
         add(input, depth + 1, has_run, lines);

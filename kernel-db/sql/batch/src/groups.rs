@@ -9,14 +9,18 @@ use kernel_sql_types::Value;
 
 use super::accumulator::{Accumulator, is_mergeable};
 use super::evaluate::{self, Part, all_values, is_too_large, places_of};
+use super::ordered_set::{SortedValues, Within};
+use super::sort::SORT_ROW_BYTES;
 
-/// A call of a mergeable aggregate, or a sum or an average of floating-point numbers.
+/// A call of a mergeable aggregate, a sum or an average of floating-point numbers, or an aggregate
+/// with WITHIN GROUP.
 pub struct Call {
     pub aggregate: Aggregate,
     /// None for `count(*)`.
     pub arg: Option<Expr>,
     pub filter: Option<Expr>,
     pub distinct: bool,
+    pub within: Option<Within>,
 }
 
 /// The places that the keys and the calls read.
@@ -38,12 +42,14 @@ pub struct Groups<'p> {
     /// The values of the keys, in the order of the groups' numbers. Their places are their positions.
     values: Vec<Batch>,
     accumulators: Vec<(Accumulator<'p>, Option<Seen>)>,
+    /// For each call: the values that it keeps for WITHIN GROUP, with their groups.
+    kept: Vec<Vec<(Vec<u32>, Vector)>>,
     /// If the batches have their rows' keys: the least one of each group.
     firsts: Vec<Vec<u8>>,
     /// The number of the last batch that had a row of each group.
     last_batches: Vec<u32>,
     batches: u32,
-    /// Of `values`, `firsts` and the pairs that were seen.
+    /// Of `values`, `firsts`, `kept` and the pairs that were seen.
     bytes: usize,
 }
 
@@ -60,6 +66,7 @@ impl<'p> Groups<'p> {
             table: KeyTable::for_groups(keys.len()),
             values: Vec::new(),
             accumulators: calls.iter().map(accumulator).collect(),
+            kept: vec![Vec::new(); calls.len()],
             firsts: Vec::new(),
             last_batches: Vec::new(),
             batches: 0,
@@ -80,7 +87,14 @@ impl<'p> Groups<'p> {
 
     pub fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let evaluated = all_values(self.keys, batch, ctx).and_then(|keys| {
-            let args = self.calls.iter().map(|call| arguments(call, batch, ctx));
+            let args = self
+                .calls
+                .iter()
+                .enumerate()
+                .map(|(at, call)| match &call.within {
+                    Some(within) if within.keeper != at => Ok(Vec::new()),
+                    _ => arguments(call, batch, ctx),
+                });
             Ok((keys, args.collect::<Result<Vec<_>>>()?))
         });
         let (keys, args) = match evaluated {
@@ -138,6 +152,12 @@ impl<'p> Groups<'p> {
     }
 
     fn accumulate(&mut self, call: usize, values: &Vector, groups: &[u32]) -> Result<()> {
+        if self.calls[call].within.is_some() {
+            let values = values.expanded(groups.len())?.compact();
+            self.bytes += values.bytes() + size_of_val(groups) + groups.len() * SORT_ROW_BYTES;
+            self.kept[call].push((groups.to_vec(), values));
+            return Ok(());
+        }
         let (count, (accumulator, seen)) = (self.table.count(), &mut self.accumulators[call]);
         let Some(seen) = seen else {
             return accumulator.add(values, groups, count);
@@ -161,6 +181,12 @@ impl<'p> Groups<'p> {
         }
         if !other.firsts.is_empty() {
             self.note_firsts(&groups, |group| &other.firsts[group]);
+        }
+        for (kept, parts) in self.kept.iter_mut().zip(other.kept) {
+            for (mut own, values) in parts {
+                (own.iter_mut()).for_each(|group| *group = groups[*group as usize]);
+                kept.push((own, values));
+            }
         }
         for (call, (accumulator, seen)) in other.accumulators.into_iter().enumerate() {
             let Some(seen) = seen else {
@@ -196,18 +222,28 @@ impl<'p> Groups<'p> {
 
     /// The keys and then the results, at the places from `first_place` on. Without keys there is always
     /// one group.
-    pub fn finish(mut self, first_place: usize, needed: &Places) -> Result<Batch> {
+    pub fn finish(
+        mut self,
+        first_place: usize,
+        needed: &Places,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Batch> {
         if self.keys.is_empty() {
             self.number(Vec::new(), 1)?;
         }
         let mut batch = self.key_values()?;
         (batch.columns.iter_mut()).for_each(|(place, _)| *place += first_place);
-        for ((accumulator, _), place) in self
-            .accumulators
-            .iter()
-            .zip(first_place + self.keys.len()..)
-        {
-            batch.columns.push((place, accumulator.finish(batch.rows)?));
+        let mut sorted = Vec::with_capacity(self.calls.len());
+        for (at, (call, kept)) in self.calls.iter().zip(&mut self.kept).enumerate() {
+            let keeps = call.within.as_ref().is_some_and(|own| own.keeper == at);
+            let own = keeps.then(|| SortedValues::new(std::mem::take(kept), batch.rows, ctx));
+            sorted.push(own.transpose()?);
+            let within = call.within.as_ref();
+            let results = match within.and_then(|own| Some((own, sorted[own.keeper].as_ref()?))) {
+                Some((within, values)) => values.results(within, ctx)?,
+                None => self.accumulators[at].0.finish(batch.rows)?,
+            };
+            (batch.columns).push((first_place + self.keys.len() + at, results));
         }
         if needed.contains(&KEY) {
             let firsts = (0..batch.rows).map(|group| Value::bytea(self.first(group).to_vec()));

@@ -1,9 +1,9 @@
-//! The batch executor: joins, groupings and subqueries over columns, for queries that read many rows.
+//! The batch executor: joins, groupings, windows and subqueries over columns, for queries that read many rows.
 //!
 //! The row executor can run every plan, and is the faster one for few rows. So a query that only reads starts
 //! there, as a *trial* with a bounded number of steps (`choice.rs`). If the trial runs out, the planner in
-//! `plan/` makes a tree of operators of the query's FROM, WHERE and GROUP BY, in an order that statistics
-//! choose. `execute.rs` runs that tree. Its rows return to the row executor for the select list, windows,
+//! `plan/` makes a tree of operators of the query's FROM, WHERE, GROUP BY and windows, in an order that
+//! statistics choose. `execute.rs` runs that tree. Its rows return to the row executor for the select list,
 //! DISTINCT and ORDER BY (`output.rs`).
 //!
 //! No row leaves before the whole tree has run. If it fails, for lack of memory or on a row that another join
@@ -19,6 +19,7 @@ mod execute;
 mod explain;
 mod groups;
 mod hash_join;
+mod ordered_set;
 mod output;
 mod pipeline;
 mod plan;
@@ -27,6 +28,7 @@ mod sort;
 mod sources;
 mod statistics;
 mod threads;
+mod window;
 
 use std::ops::ControlFlow;
 

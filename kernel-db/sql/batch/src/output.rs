@@ -2,17 +2,19 @@
 //!
 //! Threads finish in any order, so the rows are sorted: by the primary keys of the tables in their written
 //! order, or by the keys of the groups. The groups of a single table come in the order of their first rows.
+//! After window functions, the rows are in the order of the last window.
 
 use std::ops::ControlFlow;
 
 use kernel_base::error::Result;
 use kernel_sql_columns::Batch;
-use kernel_sql_engine::exec::group::{self, Input};
+use kernel_sql_engine::exec::group::{self, Input, Produce};
 use kernel_sql_engine::exec::limit::Limit;
+use kernel_sql_engine::exec::query::with_windows;
 use kernel_sql_engine::exec::steps::RowSink;
 use kernel_sql_engine::exec::truth::truth;
 use kernel_sql_engine::exec::{ExecCtx, Frame};
-use kernel_sql_engine::plan::{Expr, Grouping, Query};
+use kernel_sql_engine::plan::{Expr, Grouping, Query, WindowCall};
 use kernel_sql_types::Value;
 
 use super::evaluate::places_of;
@@ -29,6 +31,7 @@ pub struct Output<'q> {
     order: Vec<u32>,
     conditions: Vec<&'q Expr>,
     grouping: Option<&'q Grouping>,
+    windows: &'q [WindowCall],
 }
 
 impl<'q> Output<'q> {
@@ -49,7 +52,7 @@ impl<'q> Output<'q> {
         let batch = executor.collect(&plan.root, &needed, Vec::new())?;
         let order = order(&plan, &batch, limit.map(|own| own.rows()), &mut executor)?;
         if let Some(actuals) = ctx.statement.as_mut().and_then(|own| own.actuals.as_mut()) {
-            actuals.set_batch_plan(query, describe(&plan.root, true));
+            actuals.set_batch_plan(query, describe(&plan, true));
         }
         Ok(Some(Self {
             batch: batch.only(&plan.needed),
@@ -58,11 +61,25 @@ impl<'q> Output<'q> {
             order,
             conditions: plan.conditions,
             grouping: plan.grouping,
+            windows: plan.windows,
         }))
     }
 
     pub fn emit(
         self,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        sink: &mut RowSink<'_>,
+    ) -> Result<()> {
+        if self.windows.is_empty() {
+            return self.rows_or_groups(frame, ctx, sink);
+        }
+        let rows: &Produce<'_> = &|ctx, add| self.rows_or_groups(frame, ctx, add);
+        with_windows(rows, self.windows, frame, ctx, sink)
+    }
+
+    fn rows_or_groups(
+        &self,
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
         sink: &mut RowSink<'_>,

@@ -17,7 +17,7 @@ use memchr::memmem::Finder;
 use crate::{Kind, Vector};
 use kernel_sql_types::compare::compare_floats;
 use kernel_sql_types::numeric::small::SCALE_MAX;
-use kernel_sql_types::{DataType, Value};
+use kernel_sql_types::{DataType, Value, time};
 
 const DAY_US: i64 = 86_400_000_000;
 /// Dates within so many days of 1970 are valid timestamps.
@@ -62,6 +62,12 @@ impl Operand {
             self.array = numeric::mul(&self.array, &factor).ok()?;
         }
         Some(self)
+    }
+
+    fn int(&self) -> impl Fn(usize) -> i64 {
+        let values = self.array.as_primitive::<Int64Type>().values();
+        let stride = usize::from(!self.is_scalar);
+        move |row| values[row * stride]
     }
 
     fn float(&self) -> impl Fn(usize) -> f64 {
@@ -119,7 +125,7 @@ pub fn compare(
     kernel(&left, &right).ok()
 }
 
-/// The operator `symbol` of two numbers, whose result has the type `result`.
+/// The operator `symbol` of two numbers or timestamps, whose result has the type `result`.
 pub fn arithmetic(
     (symbol, result): (&str, DataType),
     (left, right): (&Vector, &Vector),
@@ -128,6 +134,9 @@ pub fn arithmetic(
     let (left, right) = Operand::pair(left, right)?;
     if (left.kind, right.kind, result) == (Kind::Float8, Kind::Float8, DataType::Float8) {
         return float_arithmetic(symbol, &left, &right, rows);
+    }
+    if (symbol, result) == ("-", DataType::Interval) {
+        return elapsed(&left, &right, rows);
     }
     let is_numeric = result == DataType::Numeric;
     let scales = (left.kind.scale()?, right.kind.scale()?);
@@ -150,6 +159,21 @@ pub fn arithmetic(
         return (scale <= SCALE_MAX).then_some(Vector::Array(Kind::Decimal(scale), array.ok()?));
     }
     as_integers(array.ok()?, result)
+}
+
+/// The intervals between timestamps. None if one of them is infinite.
+fn elapsed(left: &Operand, right: &Operand, rows: usize) -> Option<Vector> {
+    let is_timestamp = matches!(left.kind, Kind::Timestamp | Kind::Timestamptz);
+    (is_timestamp && left.kind == right.kind).then_some(())?;
+    let (a, b, nulls) = (left.int(), right.int(), nulls_of(left, right));
+    let one = |row: usize| match &nulls {
+        Some(nulls) if nulls.is_null(row) => Some(Value::Null),
+        _ => time::difference(a(row), b(row)).ok(),
+    };
+    (0..rows)
+        .map(one)
+        .collect::<Option<_>>()
+        .map(Vector::Values)
 }
 
 /// None unless every element fits the integer type.
@@ -241,6 +265,15 @@ pub fn like(vector: &Vector, pattern: &str, escape: Option<char>) -> Option<Bool
     };
     Some(BooleanArray::from_unary(texts, |text| {
         matches(text).is_some()
+    }))
+}
+
+pub fn starts_with(vector: &Vector, prefix: &str) -> Option<BooleanArray> {
+    let Some((Kind::Text, texts)) = vector.byte_strings() else {
+        return None;
+    };
+    Some(BooleanArray::from_unary(texts, |text| {
+        text.starts_with(prefix.as_bytes())
     }))
 }
 

@@ -58,6 +58,7 @@ pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
 pub mod provenance;
+pub mod scan_size;
 pub mod schema;
 #[doc(hidden)]
 pub mod subject;

@@ -18,6 +18,7 @@ use super::exec::{self, Done, ExecCtx, Notice, StatementResult, SystemTables};
 use super::extensions::{DdlPlan, SchemaChange};
 use super::plan::{Expr, Origin, Plan, Routing, Tables};
 use super::{DataType, Value};
+use crate::scan_size::ScanSize;
 use crate::settings::Moment;
 use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
@@ -149,6 +150,8 @@ pub struct Prepared {
     pub is_plain_read: bool,
     /// The newest run of it took more steps than an event loop allows: the next one probably does.
     pub is_long: AtomicBool,
+    /// Whether a batch plan would be faster than the event loop.
+    pub scan_size: ScanSize,
 }
 
 /// An expression ready to be evaluated: procedures' conditions and assignments.
@@ -358,7 +361,10 @@ impl Prepared {
         system: Option<&dyn SystemTables>,
     ) -> Result<StatementResult> {
         let mut ctx = ExecCtx::new(store, env, catalog, system);
+        ctx.batch.expects_many = self.scan_size.is_large();
+        let before = ctx.env.budget.used();
         let outcome = self.run_plan(&mut ctx, params);
+        self.scan_size.note(self, ctx.env.budget.used() - before);
         with_notices(&mut ctx, outcome)
     }
 

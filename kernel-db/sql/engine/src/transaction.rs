@@ -13,6 +13,7 @@ use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
 use super::exec::{ExecCtx, StatementResult, before_commit};
 use super::fingerprint::RequestHash;
 use super::prepare::Prepared;
+use crate::scan_size::LARGE_STEPS_MIN;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
@@ -132,6 +133,11 @@ impl Transaction for SqlTransaction {
         let lease = env.lease.as_ref().and_then(|lease| lease.asked.as_ref());
         if matches!(lease, Some(LeaseAsk::Recalls { .. })) {
             self.runs.waited.store(true, Ordering::Relaxed);
+        }
+        if env.budget.used() > LARGE_STEPS_MIN
+            && let [(only, _)] = &self.statements[..]
+        {
+            only.scan_size.note(only, env.budget.used());
         }
         self.runs.succeeded.store(result.is_ok(), Ordering::Relaxed);
         result

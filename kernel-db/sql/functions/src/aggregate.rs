@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use kernel_sql_types::numeric::Decimal;
 
-use super::{Accumulator, does_not_exist, is_collecting, resolve_collecting};
+use super::{Accumulator, OrderedSet, does_not_exist, is_collecting, resolve_collecting};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::compare::compare;
 use kernel_sql_types::errors::float_overflow;
@@ -37,6 +37,8 @@ pub struct Aggregate {
     pub ret: DataType,
     /// The body of a `Collect` aggregate.
     body: Option<Accumulator>,
+    /// Some if it is called with WITHIN GROUP.
+    pub ordered_set: Option<OrderedSet>,
 }
 
 /// Whether a name is an aggregate's, whatever its arguments.
@@ -66,6 +68,7 @@ pub fn count_star() -> Aggregate {
         args: Vec::new(),
         ret: DataType::Int8,
         body: None,
+        ordered_set: None,
     }
 }
 
@@ -124,6 +127,7 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
         args: vec![arg],
         ret,
         body: None,
+        ordered_set: None,
     }))
 }
 
@@ -145,6 +149,7 @@ fn string_agg(text: DataType, separator: DataType) -> Option<Aggregate> {
         args: vec![arg, arg],
         ret: arg,
         body: None,
+        ordered_set: None,
     })
 }
 
@@ -171,6 +176,7 @@ fn collecting(name: &str, args: &[DataType]) -> Result<Option<Aggregate>> {
         args,
         ret,
         body: Some(body),
+        ordered_set: OrderedSet::named(name),
     }))
 }
 
@@ -335,6 +341,24 @@ pub enum State {
 }
 
 impl State {
+    /// True if [`State::remove`] gives the same state as leaving a row out.
+    pub fn can_remove(&self) -> bool {
+        matches!(self, State::Count(_) | State::Int { .. })
+    }
+
+    /// Takes back the arguments of a row that the state has seen.
+    pub fn remove(&mut self, args: &[Value]) {
+        match (self, args.first()) {
+            (_, Some(Value::Null)) => {}
+            (State::Count(count), _) => *count -= 1,
+            (State::Int { sum, count }, value) => {
+                *sum -= i128::from(value.and_then(Value::as_int).unwrap_or(0));
+                *count -= 1;
+            }
+            _ => debug_assert!(false, "this state cannot remove a row"),
+        }
+    }
+
     fn update(&mut self, value: &Value, separator: Option<&Value>) -> Result<()> {
         match (self, value) {
             (State::Count(count), _) => *count += 1,

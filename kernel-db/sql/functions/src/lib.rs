@@ -22,6 +22,7 @@ mod misc;
 mod missing;
 mod number_template;
 mod operators;
+mod ordered_set;
 pub mod overload;
 mod polymorphic;
 pub mod regex;
@@ -39,6 +40,7 @@ pub use json::{NAMED_RECORD, named_record};
 pub use misc::{WAIT_SECONDS_MAX, record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};
 pub use operators::{resolve_operator, resolve_unary, wider};
+pub use ordered_set::{OrderedSet, is_ordered_set};
 pub use overload::Accumulator;
 pub use registry::register;
 pub use resolve::{
@@ -46,7 +48,6 @@ pub use resolve::{
     resolve_function,
 };
 pub use split::match_each;
-pub use statistics::is_ordered_set;
 pub use subscripts::{array_element, array_slice, array_with_element, name_byte};
 
 use std::any::Any;

@@ -5,14 +5,14 @@
 
 use kernel_sql_types::numeric::Decimal;
 
+use super::ordered_set::{continuous, discrete, mode};
 use super::overload::{ANY_ARRAY, ANY_ELEMENT, Overload, collect, fold};
 use super::{Args, mismatch};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_sql_types::DataType::{self, Float4, Float8, Int2, Int4, Int8, Interval, Numeric};
 use kernel_sql_types::cast::{CastContext, cast, to_float};
-use kernel_sql_types::compare::not_distinct;
 use kernel_sql_types::errors::float_overflow;
-use kernel_sql_types::{Value, array, interval, numeric};
+use kernel_sql_types::{Value, numeric};
 
 const PAIR: &[DataType] = &[Float8, Float8];
 const FRACTIONS: DataType = Float8.array_of();
@@ -74,11 +74,6 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     collect("percentile_cont", &[FRACTIONS, Float8], FRACTIONS, continuous),
     collect("percentile_cont", &[FRACTIONS, Interval], Interval.array_of(), continuous),
 ];
-
-/// Whether an aggregate is called with WITHIN GROUP.
-pub fn is_ordered_set(name: &str) -> bool {
-    matches!(name, "mode" | "percentile_disc" | "percentile_cont")
-}
 
 /// The count, the sums, and the sums of squares and products of the deviations from the mean.
 #[derive(Clone, Copy)]
@@ -241,79 +236,4 @@ fn add_reals(state: &mut Vec<Value>, args: &[Value]) -> Result<()> {
 
 fn only(state: &[Value]) -> Result<Value> {
     Ok(state.first().cloned().unwrap_or(Value::Null))
-}
-
-/// Of equally frequent values, the first in the sort order.
-fn mode(sorted: &[Value]) -> Result<Value> {
-    let runs = sorted
-        .chunk_by(not_distinct)
-        .filter(|run| !run[0].is_null());
-    only(
-        runs.min_by_key(|run| std::cmp::Reverse(run.len()))
-            .unwrap_or(&[]),
-    )
-}
-
-/// Each row is the fraction, or an array of them, and a value.
-fn percentiles(rows: &[Value], pick: fn(&[&Value], f64) -> Result<Value>) -> Result<Value> {
-    let sorted: Vec<&Value> = rows
-        .iter()
-        .skip(1)
-        .step_by(2)
-        .filter(|v| !v.is_null())
-        .collect();
-    let one = |fraction: &Value| match fraction {
-        Value::Float8(fraction) if !(0.0..=1.0).contains(fraction) => {
-            let message = format!("percentile value {fraction} is not between 0 and 1");
-            Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message))
-        }
-        Value::Float8(fraction) if !sorted.is_empty() => pick(&sorted, *fraction),
-        _ => Ok(Value::Null),
-    };
-    match (&rows[0], sorted.first()) {
-        (list @ Value::Array { .. }, Some(first)) => array::map(list, first.data_type(), one),
-        (fraction, _) => one(fraction),
-    }
-}
-
-fn discrete(rows: &[Value]) -> Result<Value> {
-    percentiles(rows, |sorted, fraction| {
-        let rank = (fraction * sorted.len() as f64).ceil() as usize;
-        Ok(sorted[rank.clamp(1, sorted.len()) - 1].clone())
-    })
-}
-
-fn continuous(rows: &[Value]) -> Result<Value> {
-    percentiles(rows, |sorted, fraction| {
-        let position = fraction * (sorted.len() - 1) as f64;
-        let (low, high) = (
-            sorted[position.floor() as usize],
-            sorted[position.ceil() as usize],
-        );
-        match (low, high, position.fract()) {
-            (_, _, 0.0) => Ok(low.clone()),
-            (Value::Float8(low), Value::Float8(high), part) => {
-                Ok((low + part * (high - low)).into())
-            }
-            (_, _, part) => {
-                let distance =
-                    interval::add(parts(high)?, parts(&interval::negate(parts(low)?)?)?)?;
-                interval::add(
-                    parts(&interval::multiply(parts(&distance)?, part)?)?,
-                    parts(low)?,
-                )
-            }
-        }
-    })
-}
-
-fn parts(value: &Value) -> Result<(i32, i32, i64)> {
-    match *value {
-        Value::Interval {
-            months,
-            days,
-            micros,
-        } => Ok((months, days, micros)),
-        _ => Err(mismatch(std::slice::from_ref(value))),
-    }
 }

@@ -1,6 +1,7 @@
 //! Batch plans and the column cache on real nodes.
 
 mod cache;
+mod one_partition;
 mod planning;
 
 use kernel_db::node::{Durability, NodeConfig};
@@ -65,6 +66,14 @@ async fn batch_plans_agree_with_postgresql_on_local_and_remote_partitions() {
             let plan = analysed(&client, sql).await;
             let is_partial = nodes > 1 && plan.contains("partial aggregate");
             assert!(plan.contains("Batch Plan") || is_partial, "{sql}\n{plan}");
+            let batches = plan.split_once("Batch Plan").map_or("", |(_, rest)| rest);
+            for (clause, operator) in [(" OVER ", "Window"), (" WITHIN GROUP ", "Aggregate")] {
+                let is_in_batches = batches.contains(operator) && !plan.contains("WindowAgg");
+                assert!(
+                    is_in_batches || is_partial || !sql.contains(clause),
+                    "{sql}\n{plan}"
+                );
+            }
         }
     }
 }
@@ -123,6 +132,14 @@ async fn the_row_executor_decides_errors_and_takes_over_when_memory_is_short() {
         "SELECT count(*) FROM (SELECT FROM item GROUP BY repeat(md5(sale || '/' || line), 9)) t";
     assert_eq!(query(&client, large).await, "7250");
     assert!(!analysed(&client, large).await.contains("Batch Plan"));
+    let ranks = "SELECT max(n) FROM (SELECT row_number() OVER (ORDER BY repeat(md5(sale || '/' || line), 9)) \
+        FROM item) t (n)";
+    assert_eq!(query(&client, ranks).await, "7250");
+    assert!(analysed(&client, ranks).await.contains("WindowAgg"));
+    let tiles = "SELECT ntile(0) OVER (ORDER BY id) FROM buyer";
+    assert_eq!(state(&client, tiles).await, "22014");
+    let fraction = "SELECT percentile_disc(2) WITHIN GROUP (ORDER BY id) FROM buyer";
+    assert_eq!(state(&client, fraction).await, "22003");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -43,3 +43,24 @@ SELECT sum(amount) FROM item a, sale s WHERE s.id = sale AND buyer < 9 AND amoun
 SELECT id FROM sale s WHERE (SELECT count(*) + 1 FROM item WHERE sale = s.id AND good > 20) = 1
 SELECT count(*) FROM sale WHERE (SELECT coalesce(land, 99) FROM buyer b WHERE b.id = buyer) > 10
 SELECT count(*) FROM sale WHERE id > (SELECT avg(sale) FROM item) AND buyer IN (SELECT id FROM buyer ORDER BY credit, id LIMIT 20)
+
+-- Conditions on computed columns.
+SELECT id, label FROM (SELECT id, state || '/' || id AS label, coalesce(note, 'none') AS note, coalesce(buyer, id % 7, 1) AS who FROM sale) t WHERE starts_with(note, 'n') AND who < 9 AND label <> 'O/3'
+SELECT a FROM (SELECT a, b + 1 AS b FROM (SELECT sale * 2 AS a, good - line AS b FROM item) x) y WHERE b > 400 AND a % 3 = 0 AND b < 490 AND a > 9 AND a + b <> 1000
+
+-- Windows.
+SELECT sale, line, row_number() OVER w, rank() OVER (PARTITION BY line ORDER BY good DESC), lag(amount, 2, 0) OVER w, lead(sent) OVER w, ntile(7) OVER w FROM item WINDOW w AS (PARTITION BY gift ORDER BY sent, sale, line)
+SELECT id, dense_rank() OVER w, percent_rank() OVER w, cume_dist() OVER w, count(buyer) OVER w, max(day) FILTER (WHERE rate > 0) OVER w, sum(id) OVER () FROM sale WINDOW w AS (PARTITION BY state ORDER BY note NULLS FIRST, rate DESC)
+SELECT sale, line, sum(good) OVER w, avg(good) FILTER (WHERE gift) OVER w, count(good) OVER w, min(amount) OVER w, first_value(loose) OVER w, last_value(good) OVER w, nth_value(sent, 2) OVER w FROM item WINDOW w AS (PARTITION BY sale % 3 ORDER BY sale, line ROWS BETWEEN 3 PRECEDING AND 2 FOLLOWING)
+SELECT id, sum(buyer) OVER (ORDER BY day RANGE BETWEEN interval '9 days' PRECEDING AND interval '2 days' PRECEDING), count(*) OVER (ORDER BY buyer GROUPS BETWEEN 1 PRECEDING AND 1 FOLLOWING EXCLUDE TIES), sum(buyer) OVER (ORDER BY id ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING) FROM sale
+SELECT name, sum(amount), rank() OVER (ORDER BY sum(amount) DESC) FROM item JOIN sale s ON s.id = sale JOIN buyer b ON b.id = buyer GROUP BY name HAVING count(*) > 20 ORDER BY 3, 1 LIMIT 30
+SELECT good, sum(count(*)) OVER (ORDER BY good) FROM item GROUP BY good
+SELECT buyer, id FROM (SELECT buyer, id, row_number() OVER (PARTITION BY buyer ORDER BY day DESC, id) AS n FROM sale) t WHERE n <= 2
+SELECT b.id, sum(n) FROM buyer b JOIN (SELECT buyer, rank() OVER (ORDER BY day) AS n FROM sale) t ON buyer = b.id WHERE credit < -60 GROUP BY 1
+SELECT id, count(*) OVER (), lag(id) OVER (ORDER BY id) FROM sale WHERE id + 1 < 0
+
+-- Percentiles.
+SELECT percentile_cont(ARRAY[0.5, 0.99]) WITHIN GROUP (ORDER BY sent::timestamp - timestamp '2020-06-01 03:00'), mode() WITHIN GROUP (ORDER BY good), count(*) FROM item
+SELECT line, gift, percentile_cont(0.25) WITHIN GROUP (ORDER BY amount), percentile_cont(0.75) WITHIN GROUP (ORDER BY amount DESC), percentile_disc(0.5) WITHIN GROUP (ORDER BY good) FILTER (WHERE sale % 3 = 0 AND line > 1), sum(good) FROM item GROUP BY 1, 2
+SELECT buyer, percentile_disc(ARRAY[0, 0.3, NULL, 1]) WITHIN GROUP (ORDER BY note DESC), mode() WITHIN GROUP (ORDER BY state DESC), avg(rate) FROM sale GROUP BY 1
+SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY good), mode() WITHIN GROUP (ORDER BY good) FROM item WHERE good + 1 < 0

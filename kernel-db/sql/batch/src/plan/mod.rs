@@ -1,4 +1,4 @@
-//! Plans the FROM, WHERE and GROUP BY of a query as a tree of batch operators.
+//! Plans the FROM, WHERE, GROUP BY and windows of a query as a tree of batch operators.
 //!
 //! The planner runs with the statement, so it knows the parameters and the present statistics. It starts from
 //! the row plan, and turns its access paths back into conditions (`tables.rs`). Subqueries become joins
@@ -14,12 +14,13 @@ mod order;
 mod queries;
 mod subqueries;
 mod tables;
+mod windows;
 
 use std::collections::HashMap;
 
 use kernel_sql_columns::{KEY, Places};
 use kernel_sql_engine::exec::{ExecCtx, Frame};
-use kernel_sql_engine::plan::{Expr, Grouping, Query, QueryBody, Step};
+use kernel_sql_engine::plan::{Expr, Grouping, Query, QueryBody, Step, WindowCall};
 
 use super::evaluate::places_of;
 pub use node::{Group, Join, Node, Operator, RowSource, Scan};
@@ -36,9 +37,10 @@ pub struct BatchPlan<'q> {
     pub sort: Vec<(Expr, bool, bool)>,
     /// The places that order the rows otherwise.
     pub order: Vec<usize>,
-    /// What is left to the row executor: conditions on that row, and then a grouping.
+    /// What is left to the row executor: conditions on that row, a grouping, and then windows.
     pub conditions: Vec<&'q Expr>,
     pub grouping: Option<&'q Grouping>,
+    pub windows: &'q [WindowCall],
 }
 
 /// Where the rows that an expression can see have their places.
@@ -91,7 +93,10 @@ impl<'p, 'c> Planner<'p, 'c> {
 
     pub fn plan<'q>(mut self, query: &'q Query) -> Option<BatchPlan<'q>> {
         let QueryBody::Select {
-            steps, grouping, ..
+            steps,
+            grouping,
+            windows,
+            ..
         } = &query.body
         else {
             return None;
@@ -121,11 +126,15 @@ impl<'p, 'c> Planner<'p, 'c> {
             order: from.order,
             conditions,
             grouping: grouping.as_ref(),
+            windows,
         };
         if let Some(grouping) = grouping.as_ref().filter(|_| plan.conditions.is_empty()) {
             plan = self.grouped(plan, grouping, scope);
-        } else if grouping.is_none() {
+        } else if grouping.is_none() && windows.is_empty() {
             plan = self.distinct(plan, query);
+        }
+        if !windows.is_empty() && plan.grouping.is_none() && plan.conditions.is_empty() {
+            plan = self.windowed(plan, query);
         }
         self.add_sort(&mut plan, query)?;
         Some(plan)
@@ -164,6 +173,28 @@ impl<'p, 'c> Planner<'p, 'c> {
         plan
     }
 
+    /// Moves the windows into the tree, if their expressions have a batch form.
+    fn windowed<'q>(&mut self, mut plan: BatchPlan<'q>, query: &Query) -> BatchPlan<'q> {
+        let (base, outer) = (plan.base, None);
+        let windowing = self.windowing(
+            plan.windows,
+            (&plan.root, plan.width),
+            Scope { base, outer },
+        );
+        let (Some(windowing), QueryBody::Select { project, .. }) = (windowing, &query.body) else {
+            return plan;
+        };
+        let mut read = places_of(project);
+        for set in &query.sets {
+            set.expressions(&mut |e| read.append(&mut places_of([e])));
+        }
+        (plan.base, plan.width) = (windowing.base, plan.width + plan.windows.len());
+        plan.needed = read.range(..plan.width).map(|at| plan.base + at).collect();
+        (plan.root, plan.order) = self.window((plan.root, plan.order), windowing);
+        plan.windows = &[];
+        plan
+    }
+
     /// Removes the duplicates of a `SELECT DISTINCT` of plain columns of one table.
     fn distinct<'q>(&mut self, mut plan: BatchPlan<'q>, query: &Query) -> BatchPlan<'q> {
         let mut is_plain = query.distinct && query.sets.is_empty() && query.presorted.is_empty();
@@ -185,10 +216,7 @@ impl<'p, 'c> Planner<'p, 'c> {
 
     /// None if the row plan relies on the order of an index, and this plan cannot sort so.
     fn add_sort(&mut self, plan: &mut BatchPlan<'_>, query: &Query) -> Option<()> {
-        let QueryBody::Select {
-            project, windows, ..
-        } = &query.body
-        else {
+        let QueryBody::Select { project, .. } = &query.body else {
             return None;
         };
         let (base, outer) = (plan.base, None);
@@ -197,7 +225,7 @@ impl<'p, 'c> Planner<'p, 'c> {
             Some((expr, key.desc, key.nulls_first))
         });
         // Otherwise the row executor makes other rows of these before it sorts.
-        let is_final = plan.grouping.is_none() && windows.is_empty() && query.sets.is_empty();
+        let is_final = plan.grouping.is_none() && plan.windows.is_empty() && query.sets.is_empty();
         let is_whole = plan.conditions.is_empty() && !query.distinct;
         if is_final && (is_whole || !query.presorted.is_empty()) {
             plan.sort = keys.collect::<Option<_>>().unwrap_or_default();

@@ -6,11 +6,15 @@ use kernel_sql_columns::Places;
 use kernel_sql_engine::catalog::Table;
 use kernel_sql_engine::plan::{Access, Expr, Query, Source, Step};
 
+use crate::evaluate::places_of;
 use crate::groups::Call;
 use crate::hash_join::JoinType;
+use crate::window::Window;
 
 /// The share of rows that pass a condition of which nothing is known.
 pub const SELECTIVITY_GUESS: f64 = 0.25;
+/// Bounds the filters that one list of conditions becomes, and so the depth of the tree.
+const SPLITS_MAX: usize = 4;
 
 pub struct Node<'q> {
     pub operator: Operator<'q>,
@@ -36,6 +40,7 @@ pub enum Operator<'q> {
     Project(Box<Node<'q>>, Vec<(usize, Expr)>),
     Join(Box<Join<'q>>),
     Group(Box<Group<'q>>),
+    Window(Box<Window<'q>>),
 }
 
 #[derive(Clone, Copy)]
@@ -117,20 +122,52 @@ impl<'q> Node<'q> {
         }
     }
 
-    pub fn filter(self, conditions: Vec<Expr>) -> Self {
+    /// A computed place is computed only for the rows that pass the conditions before its first use.
+    pub fn filter(mut self, conditions: Vec<Expr>) -> Self {
         if conditions.is_empty() {
             return self;
         }
-        let (places, rows) = (self.places.clone(), self.rows * SELECTIVITY_GUESS);
-        Self::new(
-            Operator::Filter(Box::new(self), conditions),
-            places,
-            rows,
-            true,
-        )
+        let rows = (self.rows * SELECTIVITY_GUESS).max(1.0);
+        let mut splits_left = SPLITS_MAX;
+        let mut conditions = conditions.into_iter();
+        while let Some(first) = conditions.next() {
+            let mut own = vec![first];
+            splits_left -= 1;
+            if splits_left == 0 {
+                own.extend(&mut conditions);
+            }
+            let mut late = Vec::new();
+            self = self.computing_only(places_of(&own), &mut late);
+            if let Operator::Filter(_, earlier) = &mut self.operator {
+                earlier.append(&mut own);
+            } else {
+                let places = self.places.clone();
+                self = Self::new(Operator::Filter(Box::new(self), own), places, rows, true);
+            }
+            self.rows = rows;
+            self = late.into_iter().fold(self, Self::project);
+        }
+        self
+    }
+
+    /// Removes the expressions that `read` does not need from the projections at the top. `late` gets
+    /// them, the lowest projection first.
+    fn computing_only(self, mut read: Places, late: &mut Vec<Vec<(usize, Expr)>>) -> Self {
+        let Operator::Project(input, exprs) = self.operator else {
+            return self;
+        };
+        let (early, others): (Vec<_>, _) =
+            (exprs.into_iter()).partition(|(place, _)| read.contains(place));
+        read.append(&mut places_of(early.iter().map(|(_, expr)| expr)));
+        let input = input.computing_only(read, late);
+        late.push(others);
+        input.project(early)
     }
 
     pub fn project(self, exprs: Vec<(usize, Expr)>) -> Self {
+        if exprs.is_empty() {
+            return self;
+        }
         let (mut places, rows, is_reduced) = (self.places.clone(), self.rows, self.is_reduced);
         places.extend(exprs.iter().map(|(place, _)| *place));
         Self::new(

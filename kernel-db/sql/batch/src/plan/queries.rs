@@ -1,4 +1,4 @@
-//! A SELECT as a node: its FROM and WHERE, its grouping and its select list.
+//! A SELECT as a node: its FROM and WHERE, its grouping, its windows and its select list.
 
 use kernel_sql_columns::KEY;
 use kernel_sql_engine::aggregate::AggregateKind;
@@ -11,6 +11,7 @@ use super::tables::Ordered;
 use super::{Group, Node, Operator, Planner, Scope, width_of};
 use crate::accumulator::is_mergeable;
 use crate::groups::{Call, inputs};
+use crate::ordered_set::Within;
 
 /// The rows of a query's FROM, or of its groups.
 pub(super) struct Selected<'q> {
@@ -123,6 +124,7 @@ impl Planner<'_, '_> {
         ignores_order: bool,
     ) -> Option<Selected<'q>> {
         let QueryBody::Select {
+            steps,
             grouping,
             windows,
             project,
@@ -134,10 +136,22 @@ impl Planner<'_, '_> {
         let is_unordered = ignores_order || query.sort.is_empty() && query.presorted.is_empty();
         let is_whole = query.limit.is_none() && query.offset.is_none() && query.shared.is_none();
         let is_plain = !query.distinct && query.distinct_on.is_empty() && query.sets.is_empty();
-        (is_unordered && is_whole && is_plain && windows.is_empty()).then_some(())?;
+        (is_unordered && is_whole && is_plain).then_some(())?;
         let (mut selected, mut scope) = self.from(query, outer, None)?;
         if let Some(grouping) = grouping {
             (selected, scope) = self.groups(selected, grouping, scope)?;
+        }
+        if !windows.is_empty() {
+            // A window would also see the rows of other outer rows.
+            selected.correlated.is_empty().then_some(())?;
+            let of_groups = grouping
+                .as_ref()
+                .map(|own| own.keys.len() + own.calls.len());
+            let input = (&selected.node, of_groups.unwrap_or(width_of(steps)));
+            let windowing = self.windowing(windows, input, scope)?;
+            scope.base = windowing.base;
+            let input = (selected.node, selected.order);
+            (selected.node, selected.order) = self.window(input, windowing);
         }
         for expr in &project[..query.columns.len()] {
             let Condition { mut expr, joins } = self.value(expr, scope)?;
@@ -207,8 +221,8 @@ impl Planner<'_, '_> {
         Some((selected, scope))
     }
 
-    /// None for grouping sets, and for aggregates that collect their rows. `order` is that of
-    /// the rows, as in [`Ordered`].
+    /// None for grouping sets, and for aggregates that need their rows in an order, other than
+    /// `mode` and the percentiles. `order` is that of the rows, as in [`Ordered`].
     pub(super) fn aggregation<'q>(
         &mut self,
         grouping: &'q Grouping,
@@ -232,15 +246,24 @@ impl Planner<'_, '_> {
         let (keys, mut calls) = (values(&grouping.keys)?, Vec::new());
         for call in &grouping.calls {
             let is_sum = matches!(call.aggregate.kind, AggregateKind::Sum | AggregateKind::Avg);
-            ((is_sum || is_mergeable(&call.aggregate)) && call.order.is_empty()).then_some(())?;
-            calls.push(Call {
+            let is_plain = (is_sum || is_mergeable(&call.aggregate)) && call.order.is_empty();
+            (is_plain || call.aggregate.ordered_set.is_some()).then_some(())?;
+            let mut args = values(&call.args)?;
+            let mut own = Call {
                 aggregate: call.aggregate.clone(),
-                arg: values(&call.args)?.pop(),
+                arg: args.pop(),
                 filter: values(call.filter.as_slice())?.pop(),
                 distinct: call.distinct,
-            });
+                within: None,
+            };
+            if let (Some(set), [(_, desc, _)]) = (call.aggregate.ordered_set, &call.order[..]) {
+                own.within = Some(Within::new((set, args.pop(), *desc), &own, &calls)?);
+            }
+            (is_plain || own.within.is_some()).then_some(())?;
+            calls.push(own);
         }
-        let is_ordered = calls.iter().any(|call| !is_mergeable(&call.aggregate));
+        let is_ordered = |call: &Call| !is_mergeable(&call.aggregate) && call.within.is_none();
+        let is_ordered = calls.iter().any(is_ordered);
         let order = is_ordered.then(|| order.to_vec());
         Some(Aggregation {
             keys,

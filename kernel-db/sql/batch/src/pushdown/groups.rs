@@ -74,6 +74,7 @@ fn bind(grouping: &Grouping, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option
             arg: bind(&call.args)?.pop(),
             filter: bind(call.filter.as_slice())?.pop(),
             distinct: false,
+            within: None,
         })
     });
     let calls = calls.collect::<Option<_>>()?;

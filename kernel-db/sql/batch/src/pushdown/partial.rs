@@ -71,6 +71,7 @@ pub fn call_of(signature: &[Value], arg: Option<Expr>, filter: Option<Expr>) -> 
         arg,
         filter,
         distinct: false,
+        within: None,
     })
 }
 

@@ -11,6 +11,7 @@ use super::fragment::{Fragment, Top};
 use super::malformed;
 use super::slice::{Operator, filtered, isolating_errors, key_of, put_row};
 use crate::evaluate::{all_values, values};
+use crate::sort::sorted;
 
 /// A cached row group may stand for rows of any size.
 const COPIED_BYTES_MAX: usize = 256 << 20;
@@ -53,7 +54,7 @@ impl<'f> TopRows<'f> {
             .map(|(key, ..)| values(key, batch, ctx));
         let keys = keys.collect::<Result<Vec<_>>>()?;
         let mut sort_key = Vec::new();
-        for row in self.promising(&keys, batch.rows) {
+        for row in self.first_of(self.promising(&keys, batch.rows), &keys, ctx)? {
             sort_key.clear();
             for (values, (_, desc, nulls_first)) in keys.iter().zip(&self.top.keys) {
                 put_sort_key(
@@ -93,6 +94,20 @@ impl<'f> TopRows<'f> {
             Some(behind) => selected(&!&kernels::rows_where(&behind, true)),
             None => (0..rows as u32).collect(),
         }
+    }
+
+    /// The rows that sort first, in their original order. Without this step, every row would become a
+    /// candidate if the rows come in the reverse of the wanted order, as when a query asks for the newest.
+    fn first_of(&self, rows: Vec<u32>, keys: &[Vector], ctx: &mut ExecCtx<'_>) -> Result<Vec<u32>> {
+        if rows.len() / 2 <= self.top.count {
+            return Ok(rows);
+        }
+        let keys = keys.iter().zip(&self.top.keys);
+        let keys = keys.map(|(own, (_, desc, first))| Ok((own.take(&rows)?, *desc, *first)));
+        let keys = keys.collect::<Result<Vec<_>>>()?;
+        let mut first = sorted(&keys, rows.len(), Some(self.top.count), ctx)?;
+        first.sort_unstable();
+        Ok(first.into_iter().map(|at| rows[at as usize]).collect())
     }
 
     fn offer(&mut self, sort_key: Vec<u8>, key: &[u8], first: Value) {

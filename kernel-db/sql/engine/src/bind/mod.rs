@@ -416,6 +416,7 @@ impl<'a> Binder<'a> {
             hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
             is_long: AtomicBool::new(false),
+            scan_size: Default::default(),
         }
     }
 }

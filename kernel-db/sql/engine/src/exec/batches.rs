@@ -15,7 +15,8 @@ use kernel_base::error::{Error, Result};
 /// The parts of a query that can run over batches. A method that returns false or None has passed
 /// on no row, and the row executor then runs that part.
 pub trait BatchExtension: Sync {
-    /// Passes the rows of the query's FROM, or of its groups, to `sink`.
+    /// Passes the rows of the query's FROM, or of its groups, to `sink`. Each is followed by the
+    /// results of the window functions.
     fn input_rows(
         &self,
         query: &Query,
@@ -78,6 +79,8 @@ pub struct State {
     pub trial: Option<(u32, u64)>,
     /// The reader of the running query may want only its first rows.
     pub may_stop: bool,
+    /// The statement aggregates one range of keys, which had many rows in its last run.
+    pub expects_many: bool,
 }
 
 impl ExecCtx<'_> {

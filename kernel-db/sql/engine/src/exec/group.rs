@@ -176,7 +176,7 @@ impl Memory {
 type GroupSink<'s> = dyn FnMut(&mut ExecCtx<'_>, &GroupingSet, Vec<Value>) -> Result<bool> + 's;
 
 /// Passes rows to its sink.
-type Produce<'p> = dyn Fn(&mut ExecCtx<'_>, &mut steps::RowSink<'_>) -> Result<()> + 'p;
+pub type Produce<'p> = dyn Fn(&mut ExecCtx<'_>, &mut steps::RowSink<'_>) -> Result<()> + 'p;
 
 /// The rows that are grouped.
 #[derive(Clone, Copy)]

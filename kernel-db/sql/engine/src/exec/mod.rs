@@ -52,7 +52,7 @@ mod triggers;
 pub mod truth;
 pub mod verify;
 mod violations;
-mod window;
+pub mod window;
 mod window_frame;
 mod with;
 pub mod write;

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use super::eval::{eval, eval_all};
+use super::group::Produce;
 use super::kept::Kept;
 use super::limit::Limit;
 use super::spill::{OrderBy, Windows};
@@ -14,7 +15,7 @@ use crate::Value;
 use crate::compare::{GroupKey, compare};
 use crate::explain::Operator;
 use crate::extensions::batches;
-use crate::plan::{Query, QueryBody, SetKind, SortKey};
+use crate::plan::{Query, QueryBody, SetKind, SortKey, WindowCall};
 use kernel_base::error::{Error, Result};
 
 /// Free stack for one level of subqueries, with its joins and expressions.
@@ -226,24 +227,13 @@ fn body(
             all,
         } => set_operation(left, right, *kind, *all, frame, ctx, sink),
         QueryBody::Recursive(query) => recursive::run(query, frame, ctx, sink),
-        QueryBody::Select { windows, .. } if windows.is_empty() => {
-            input_rows(query, frame, ctx, &mut |ctx, row| {
-                project(query, row, frame, ctx, sink)
-            })
-        }
-        QueryBody::Select { windows, .. } => {
-            let mut input = Windows::new(windows);
-            input_rows(query, frame, ctx, &mut |ctx, row| {
-                input.push(row, frame, ctx).map(ControlFlow::Continue)
-            })?;
-            input.finish(frame, ctx, &mut |ctx, row| {
-                project(query, row, frame, ctx, sink)
-            })
-        }
+        QueryBody::Select { .. } => input_rows(query, frame, ctx, &mut |ctx, row| {
+            project(query, row, frame, ctx, sink)
+        }),
     }
 }
 
-/// Rows of FROM, or of its groups.
+/// Rows of FROM, or of its groups, each followed by the results of the window functions.
 #[inline]
 fn input_rows(
     query: &Query,
@@ -259,7 +249,38 @@ fn input_rows(
 }
 
 /// As `input_rows`, in the row executor.
+#[inline]
 pub fn input_by_rows(
+    query: &Query,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut steps::RowSink<'_>,
+) -> Result<()> {
+    match &query.body {
+        QueryBody::Select { windows, .. } if !windows.is_empty() => {
+            let rows: &Produce<'_> = &|ctx, add| rows_or_groups(query, frame, ctx, add);
+            with_windows(rows, windows, frame, ctx, sink)
+        }
+        _ => rows_or_groups(query, frame, ctx, sink),
+    }
+}
+
+/// Passes on each of `rows`, followed by the results of the calls.
+pub fn with_windows(
+    rows: &Produce<'_>,
+    calls: &[WindowCall],
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut steps::RowSink<'_>,
+) -> Result<()> {
+    let mut input = Windows::new(calls);
+    rows(ctx, &mut |ctx, row| {
+        input.push(row, frame, ctx).map(ControlFlow::Continue)
+    })?;
+    input.finish(frame, ctx, sink)
+}
+
+fn rows_or_groups(
     query: &Query,
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,

@@ -1,8 +1,11 @@
 //! Window functions over rows that were kept: each call sorts them by partition and order, and adds one value to each.
 //!
-//! A frame that begins with its partition is carried on from row to row; one whose start moves is read anew for each row,
-//! every row read being a step of the budget. Rows leave in the order of the last call's window; until then they stand as they
-//! came, so that equal windows have equal rows in the same order.
+//! An aggregate carries its state from row to row while its frame only grows. Counts and sums of
+//! integers also subtract the rows that leave the frame. Any other frame is read anew for each row,
+//! and every row read is a step of the budget. Rows leave in the order of the last call's window.
+//! Until then they stay in their original order, so that equal windows order their peers equally.
+//!
+//! The batch executor sorts its own columns, and computes the values with [`Partition`] too.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -10,7 +13,8 @@ use std::ops::Range;
 use super::eval::{eval, eval_all};
 use super::query::compare_key;
 use super::truth::truth;
-use super::window_frame::{Bounds, FrameRows};
+pub use super::window_frame::Bounds;
+use super::window_frame::FrameRows;
 use super::{ExecCtx, Frame};
 use crate::Value;
 use crate::aggregate::Aggregate;
@@ -19,14 +23,40 @@ use kernel_base::error::{Error, Result};
 
 /// Most bytes that `string_agg` and `array_agg` may make for the rows of one query: over a growing frame each row has a longer text. As much as
 /// a result may have (`result_bytes_max`) unless that is configured otherwise.
-pub(super) const BYTES_MAX: usize = 256 << 20;
+pub const BYTES_MAX: usize = 256 << 20;
+
+/// What a call reads of the sorted rows of one partition.
+pub trait PartitionRows {
+    /// The first key of ORDER BY.
+    fn key(&self, row: usize) -> Value;
+    fn arg(&self, row: usize, index: usize) -> Value;
+    /// True if FILTER lets the row through.
+    fn counts(&self, row: usize) -> bool;
+}
+
+/// Receives the value of each row of a partition, in their order.
+pub type Results<'r> = dyn FnMut(Value) -> Result<()> + 'r;
+
+impl PartitionRows for &[Entry] {
+    fn key(&self, row: usize) -> Value {
+        self[row].order[0].clone()
+    }
+
+    fn arg(&self, row: usize, index: usize) -> Value {
+        self[row].args[index].clone()
+    }
+
+    fn counts(&self, row: usize) -> bool {
+        self[row].counts
+    }
+}
 
 /// What a call needs of a row.
-pub(super) struct Entry {
+struct Entry {
     /// Which row.
     at: usize,
     partition: Vec<Value>,
-    pub order: Vec<Value>,
+    order: Vec<Value>,
     args: Vec<Value>,
     /// FILTER lets it through.
     counts: bool,
@@ -54,8 +84,8 @@ pub fn extend(
         while from < entries.len() {
             let same = |e: &Entry| by_partition(e, &entries[from]).is_eq();
             let length = entries[from..].iter().take_while(|e| same(e)).count();
-            let partition = Partition::new(call, &entries[from..from + length]);
-            partition.values(&bounds, ctx, &mut values, &mut left)?;
+            let partition = &entries[from..from + length];
+            values.append(&mut values_of(call, partition, &bounds, &mut left, ctx)?);
             from += length;
         }
         for (entry, value) in entries.iter().zip(values) {
@@ -93,8 +123,7 @@ pub fn extend_partition(
                 counts,
             });
         }
-        let mut values = Vec::with_capacity(rows.len());
-        Partition::new(call, &entries).values(&bounds, ctx, &mut values, bytes_left)?;
+        let values = values_of(call, &entries, &bounds, bytes_left, ctx)?;
         rows.iter_mut()
             .zip(values)
             .for_each(|(row, value)| row.push(value));
@@ -141,61 +170,105 @@ fn by_order(call: &WindowCall, a: &Entry, b: &Entry) -> Ordering {
     orders.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
 }
 
-/// Rows of one partition, in order.
-pub(super) struct Partition<'a> {
-    pub call: &'a WindowCall,
-    pub rows: &'a [Entry],
-    /// For each row where its peers begin and end.
-    pub peers: Vec<Range<usize>>,
-    /// For each row how many groups of peers begin at it or before it.
-    pub groups: Vec<i64>,
+fn values_of(
+    call: &WindowCall,
+    rows: &[Entry],
+    bounds: &Bounds,
+    bytes_left: &mut usize,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<Value>> {
+    let (mut peers, mut values) = (Peers::default(), Vec::with_capacity(rows.len()));
+    peers.find(rows.len(), |row| {
+        by_order(call, &rows[row - 1], &rows[row]).is_ne()
+    });
+    Partition::new(call, &rows, &peers).values(bounds, bytes_left, ctx, &mut |value| {
+        values.push(value);
+        Ok(())
+    })?;
+    Ok(values)
+}
+
+/// The groups of rows in a partition that ORDER BY does not tell apart.
+#[derive(Default)]
+pub struct Peers {
+    /// The group of each row, counted from 0.
+    groups: Vec<u32>,
+    /// The first row of each group.
+    starts: Vec<u32>,
+}
+
+impl Peers {
+    /// Replaces the groups by those of `count` rows. `differs` compares a row with the previous one.
+    pub fn find(&mut self, count: usize, differs: impl Fn(usize) -> bool) {
+        self.groups.clear();
+        self.starts.clear();
+        for row in 0..count {
+            if row == 0 || differs(row) {
+                self.starts.push(row as u32);
+            }
+            self.groups.push(self.starts.len() as u32 - 1);
+        }
+    }
+
+    /// The number of rows.
+    pub(super) fn count(&self) -> usize {
+        self.groups.len()
+    }
+
+    pub(super) fn group(&self, row: usize) -> i64 {
+        self.groups[row].into()
+    }
+
+    /// The first row of a group, or the nearer end of the partition if it has no such group.
+    pub(super) fn start(&self, group: i64) -> usize {
+        let start = self.starts.get(group.max(0) as usize);
+        start.map_or(self.count(), |start| *start as usize)
+    }
+
+    /// The row with its peers.
+    pub(super) fn of(&self, row: usize) -> Range<usize> {
+        self.start(self.group(row))..self.start(self.group(row) + 1)
+    }
+}
+
+/// One call over the rows of one partition.
+pub struct Partition<'a> {
+    pub(super) call: &'a WindowCall,
+    pub(super) rows: &'a dyn PartitionRows,
+    pub(super) peers: &'a Peers,
     /// ntile: the first row that says how many buckets there are. Those before it are in none.
     tiled_from: usize,
 }
 
 impl<'a> Partition<'a> {
-    fn new(call: &'a WindowCall, rows: &'a [Entry]) -> Self {
-        let mut peers = Vec::with_capacity(rows.len());
-        let mut groups = Vec::with_capacity(rows.len());
-        let (mut from, mut group) = (0, 0);
-        while from < rows.len() {
-            let same = |e: &&Entry| by_order(call, e, &rows[from]).is_eq();
-            let to = from + rows[from..].iter().take_while(same).count();
-            group += 1;
-            for _ in from..to {
-                peers.push(from..to);
-                groups.push(group);
-            }
-            from = to;
-        }
-        let says = |e: &Entry| !e.args.first().is_none_or(Value::is_null);
+    pub fn new(call: &'a WindowCall, rows: &'a dyn PartitionRows, peers: &'a Peers) -> Self {
+        let says = |row: &usize| !rows.arg(*row, 0).is_null();
         let tiled_from = match call.function {
-            WindowFunction::Ntile => rows.iter().position(says).unwrap_or(rows.len()),
+            WindowFunction::Ntile => (0..peers.count()).find(says).unwrap_or(peers.count()),
             _ => 0,
         };
         Self {
             call,
             rows,
             peers,
-            groups,
             tiled_from,
         }
     }
 
-    /// `left`: bytes that texts may still take.
-    fn values(
+    /// `bytes_left` is what remains of [`BYTES_MAX`].
+    pub fn values(
         &self,
         bounds: &Bounds,
+        bytes_left: &mut usize,
         ctx: &mut ExecCtx<'_>,
-        out: &mut Vec<Value>,
-        left: &mut usize,
+        out: &mut Results<'_>,
     ) -> Result<()> {
         if let WindowFunction::Aggregate(aggregate) = &self.call.function {
-            return self.aggregates(aggregate, bounds, ctx, out, left);
+            return self.aggregates(aggregate, bounds, bytes_left, ctx, out);
         }
-        for i in 0..self.rows.len() {
+        for i in 0..self.peers.count() {
             ctx.step()?;
-            out.push(self.own(i, bounds, ctx)?);
+            out(self.own(i, bounds, ctx)?)?;
         }
         Ok(())
     }
@@ -204,31 +277,40 @@ impl<'a> Partition<'a> {
         &self,
         aggregate: &Aggregate,
         bounds: &Bounds,
-        ctx: &mut ExecCtx<'_>,
-        out: &mut Vec<Value>,
         left: &mut usize,
+        ctx: &mut ExecCtx<'_>,
+        out: &mut Results<'_>,
     ) -> Result<()> {
-        let mut state = aggregate.start();
+        let (mut state, mut args) = (aggregate.start(), Vec::new());
         let mut done = FrameRows::default();
         let mut last: Option<Value> = None;
-        for i in 0..self.rows.len() {
+        for i in 0..self.peers.count() {
             ctx.step()?;
             let frame = self.frame(bounds, i, ctx)?;
             if let Some(last) = last.as_ref().filter(|_| frame == done) {
-                out.push(last.clone());
+                out(last.clone())?;
                 continue;
             }
-            let added = match frame.added_to(&done) {
-                Some(added) => FrameRows([added, 0..0, 0..0]),
-                None => {
+            let moved = frame.moved_from(&done);
+            let (removed, added) = match moved {
+                Some((removed, added)) if removed.is_empty() || state.can_remove() => {
+                    (removed, FrameRows([added, 0..0, 0..0]))
+                }
+                _ => {
                     state = aggregate.start();
-                    frame.clone()
+                    (0..0, frame.clone())
                 }
             };
-            for row in added.iter().map(|at| &self.rows[at]) {
+            for row in removed {
                 ctx.step()?;
-                if row.counts {
-                    aggregate.update(&mut state, &row.args)?;
+                if self.read_args(row, &mut args) {
+                    state.remove(&args);
+                }
+            }
+            for row in added.iter() {
+                ctx.step()?;
+                if self.read_args(row, &mut args) {
+                    aggregate.update(&mut state, &args)?;
                 }
             }
             done = frame;
@@ -237,29 +319,39 @@ impl<'a> Partition<'a> {
                 *left = left.checked_sub(size(&value)).ok_or_else(too_long)?;
             }
             last = Some(value.clone());
-            out.push(value);
+            out(value)?;
         }
         Ok(())
+    }
+
+    /// False if FILTER rejects the row.
+    fn read_args(&self, row: usize, args: &mut Vec<Value>) -> bool {
+        let counts = self.rows.counts(row);
+        if counts {
+            args.clear();
+            args.extend((0..self.call.args.len()).map(|index| self.rows.arg(row, index)));
+        }
+        counts
     }
 
     /// What the functions that are no aggregates give for row `i`.
     fn own(&self, i: usize, bounds: &Bounds, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         use WindowFunction as W;
-        let count = self.rows.len();
-        let first = self.peers[i].start;
+        let count = self.peers.count();
+        let first = self.peers.of(i).start;
         Ok(match &self.call.function {
             W::RowNumber => number(i + 1),
             W::Rank => number(first + 1),
-            W::DenseRank => Value::Int8(self.groups[i]),
+            W::DenseRank => Value::Int8(self.peers.group(i) + 1),
             W::PercentRank if count == 1 => Value::Float8(0.0),
             W::PercentRank => Value::Float8(first as f64 / (count - 1) as f64),
-            W::CumeDist => Value::Float8(self.peers[i].end as f64 / count as f64),
+            W::CumeDist => Value::Float8(self.peers.of(i).end as f64 / count as f64),
             W::Ntile => self.ntile(i)?,
             W::Lag => self.beside(i, -1),
             W::Lead => self.beside(i, 1),
             W::FirstValue => self.of_frame(self.frame(bounds, i, ctx)?.iter().next()),
             W::LastValue => self.of_frame(self.frame(bounds, i, ctx)?.iter().next_back()),
-            W::NthValue => match self.rows[i].args[1].as_int() {
+            W::NthValue => match self.rows.arg(i, 1).as_int() {
                 None => Value::Null,
                 Some(n) if n < 1 => {
                     let message = "argument of nth_value must be greater than zero";
@@ -278,13 +370,13 @@ impl<'a> Partition<'a> {
     }
 
     fn of_frame(&self, row: Option<usize>) -> Value {
-        row.map_or(Value::Null, |row| self.rows[row].args[0].clone())
+        row.map_or(Value::Null, |row| self.rows.arg(row, 0))
     }
 
     /// lag and lead: the value so many rows away, or the default.
     fn beside(&self, i: usize, sign: i64) -> Value {
-        let args = &self.rows[i].args;
-        let offset = match args.get(1) {
+        let arg = |index: usize| (index < self.call.args.len()).then(|| self.rows.arg(i, index));
+        let offset = match arg(1) {
             None => Some(1),
             Some(given) => given.as_int(),
         };
@@ -296,10 +388,10 @@ impl<'a> Partition<'a> {
             .and_then(|i| i.checked_add(sign * offset));
         let row = at
             .and_then(|at| usize::try_from(at).ok())
-            .and_then(|at| self.rows.get(at));
+            .filter(|at| *at < self.peers.count());
         match row {
-            Some(row) => row.args[0].clone(),
-            None => args.get(2).cloned().unwrap_or(Value::Null),
+            Some(row) => self.rows.arg(row, 0),
+            None => arg(2).unwrap_or(Value::Null),
         }
     }
 
@@ -309,7 +401,7 @@ impl<'a> Partition<'a> {
         let Some(i) = i.checked_sub(self.tiled_from) else {
             return Ok(Value::Null);
         };
-        let Some(buckets) = self.rows[self.tiled_from].args[0].as_int() else {
+        let Some(buckets) = self.rows.arg(self.tiled_from, 0).as_int() else {
             return Err(Error::internal("ntile of no integer"));
         };
         let Some(buckets) = usize::try_from(buckets).ok().filter(|n| *n > 0) else {
@@ -319,7 +411,7 @@ impl<'a> Partition<'a> {
                 message,
             ));
         };
-        let (size, longer) = (self.rows.len() / buckets, self.rows.len() % buckets);
+        let (size, longer) = (self.peers.count() / buckets, self.peers.count() % buckets);
         let of_longer = longer * (size + 1);
         let bucket = match i < of_longer {
             true => i / (size + 1),

@@ -18,7 +18,8 @@ enum Edge {
     Offset { by: Value, preceding: bool },
 }
 
-pub(super) struct Bounds {
+/// The ends of a call's frames.
+pub struct Bounds {
     start: Edge,
     end: Edge,
 }
@@ -33,12 +34,14 @@ impl FrameRows {
         before.chain(current).chain(after)
     }
 
-    /// The rows that this frame adds at the end of `earlier`; none if it is no such extension.
-    pub fn added_to(&self, earlier: &Self) -> Option<Range<usize>> {
+    /// The rows that leave `earlier` at its start, and those that this frame adds at its end. None if
+    /// the frames differ in another way.
+    pub fn moved_from(&self, earlier: &Self) -> Option<(Range<usize>, Range<usize>)> {
         let whole = |frame: &Self| frame.0[1].is_empty() && frame.0[2].is_empty();
         let (old, new) = (&earlier.0[0], &self.0[0]);
-        let extends = whole(self) && whole(earlier) && old.start == new.start && old.end <= new.end;
-        extends.then_some(old.end..new.end)
+        let follows = (old.start..=old.end).contains(&new.start) && old.end <= new.end;
+        (whole(self) && whole(earlier) && follows)
+            .then_some((old.start..new.start, old.end..new.end))
     }
 }
 
@@ -89,21 +92,21 @@ impl Partition<'_> {
         let (gap, stays) = match self.call.frame.exclusion {
             Exclusion::NoOthers => return Ok(FrameRows([start..end, 0..0, 0..0])),
             Exclusion::CurrentRow => (within(i..i + 1), 0..0),
-            Exclusion::Group => (within(self.peers[i].clone()), 0..0),
-            Exclusion::Ties => (within(self.peers[i].clone()), within(i..i + 1)),
+            Exclusion::Group => (within(self.peers.of(i)), 0..0),
+            Exclusion::Ties => (within(self.peers.of(i)), within(i..i + 1)),
         };
         Ok(FrameRows([start..gap.start, stays, gap.end..end]))
     }
 
     /// The index of the frame's first row, or with `is_end` the one behind its last row.
     fn edge(&self, edge: &Edge, i: usize, is_end: bool, ctx: &mut ExecCtx<'_>) -> Result<usize> {
-        let count = self.rows.len();
+        let count = self.peers.count();
         let side = |rows: &Range<usize>| if is_end { rows.end } else { rows.start };
         let units = self.call.frame.units;
         let (by, preceding) = match edge {
             Edge::Unbounded => return Ok(side(&(0..count))),
             Edge::Current if units == FrameUnits::Rows => return Ok(side(&(i..i + 1))),
-            Edge::Current => return Ok(side(&self.peers[i])),
+            Edge::Current => return Ok(side(&self.peers.of(i))),
             Edge::Offset { by, preceding } => (by, *preceding),
         };
         let moved = |from: i64| {
@@ -116,12 +119,9 @@ impl Partition<'_> {
                 let at = moved(i64::try_from(i).unwrap_or(i64::MAX)).max(0);
                 Ok(usize::try_from(at).unwrap_or(usize::MAX).min(count))
             }
-            FrameUnits::Groups => {
-                let first = moved(self.groups[i]);
-                Ok(self.groups.partition_point(|group| *group < first))
-            }
+            FrameUnits::Groups => Ok(self.peers.start(moved(self.peers.group(i)))),
             // The frame of a NULL key is its peers.
-            FrameUnits::Range if self.rows[i].order[0].is_null() => Ok(side(&self.peers[i])),
+            FrameUnits::Range if self.rows.key(i).is_null() => Ok(side(&self.peers.of(i))),
             FrameUnits::Range => self.range_edge(i, by, preceding, is_end, ctx),
         }
     }
@@ -144,7 +144,7 @@ impl Partition<'_> {
         } else {
             &shift.subtract
         };
-        let operands = [self.rows[i].order[0].clone(), by.clone()];
+        let operands = [self.rows.key(i), by.clone()];
         let frame = Frame::new(&[]);
         let mut limit = eval(shifted, &frame.with_row(&operands), ctx)?;
         if is_nan(&limit) && !is_nan(&operands[0]) {
@@ -157,10 +157,17 @@ impl Partition<'_> {
             };
             limit = eval(outwards, &frame.with_row(&from_zero), ctx)?;
         }
-        Ok(self.rows.partition_point(|row| {
-            let order = compare_key(&row.order[0], &limit, *desc, *nulls_first);
-            order.is_lt() || is_end && order.is_eq()
-        }))
+        let (mut low, mut high) = (0, self.peers.count());
+        while low < high {
+            let middle = low.midpoint(high);
+            let order = compare_key(&self.rows.key(middle), &limit, *desc, *nulls_first);
+            if order.is_lt() || is_end && order.is_eq() {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(low)
     }
 }
 

@@ -142,12 +142,13 @@ impl Writer<'_> {
         else {
             return Some(depth);
         };
-        if !windows.is_empty() {
+        let batch_plan = self.actuals.unwrap_or(self.expected).batch_plan(query);
+        let has_run = batch_plan.first().filter(|_| self.actuals.is_some());
+        if !windows.is_empty() && has_run.is_none_or(|root| !root.has_windows) {
             self.line(depth, "WindowAgg", body);
             depth += 1;
         }
-        let batch_plan = self.actuals.unwrap_or(self.expected).batch_plan(query);
-        if self.actuals.is_some() && !batch_plan.is_empty() {
+        if has_run.is_some() {
             self.batch_plan(batch_plan, depth);
             return None;
         }
