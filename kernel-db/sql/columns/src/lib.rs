@@ -11,6 +11,7 @@ pub mod kernels;
 mod key_filter;
 mod key_index;
 mod key_table;
+mod packed;
 mod reader;
 mod sample;
 mod vector;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow_array::{Array, BinaryViewArray};
 use bytes::Bytes;
 
+use crate::packed::Packed;
 use crate::{Batch, Builder, Kind, Vector};
 use kernel_base::column_cache::{Found, RowGroup, TableCache};
 use kernel_base::error::{Error, Result};
@@ -55,7 +56,7 @@ type TakeRow<'t> = dyn FnMut(&[u8], &[u8]) -> Result<bool> + 't;
 struct Decoded {
     keys: BinaryViewArray,
     /// In the order of their fields.
-    columns: Vec<(Column, Vector)>,
+    columns: Vec<(Column, Arc<Packed>)>,
 }
 
 pub struct TableReader<'r> {
@@ -108,15 +109,16 @@ impl<'r> TableReader<'r> {
             }
         };
         let [start, stop] = [from, to].map(|key| position(&decoded.keys, key));
-        let keys = Vector::Array(Kind::Bytea, Arc::new(decoded.keys.clone()));
+        let rows = stop - start;
+        let keys = Vector::Array(Kind::Bytea, Arc::new(decoded.keys.slice(start, rows)));
         let mut columns = vec![(KEY, keys)];
         for column in self.columns {
             let missing = || Error::internal("a row group lacks a column");
-            columns.push((column.place, decoded.get(column).ok_or_else(missing)?));
+            let packed = decoded.get(column).ok_or_else(missing)?;
+            columns.push((column.place, packed.unpack(start, rows)?));
         }
-        let rows = decoded.keys.len();
         let resume = (end[..] < *to).then(|| Bytes::copy_from_slice(from.max(&end)));
-        Ok((Batch { rows, columns }.slice(start, stop - start), resume))
+        Ok((Batch { rows, columns }, resume))
     }
 
     /// The rows of a cached group at the reader's snapshot, and the end of their range.
@@ -159,17 +161,26 @@ impl<'r> TableReader<'r> {
         let cached = cached.filter(|cached| cached.keys.len() == self.stored.rows().len());
         let is_new = |own: &&Column| cached.is_none_or(|cached| cached.get(own).is_none());
         let new: Vec<&Column> = self.columns.iter().filter(is_new).collect();
-        let mut decoded = decode(&self.stored, &new)?;
+        let is_kept = self.cache.is_some() && limit >= ROW_GROUP_ROWS;
+        let (keys, vectors) = decode(&self.stored, &new)?;
+        let packed = vectors.iter().map(|vector| match is_kept {
+            true => Packed::new(vector),
+            false => Packed::Plain(vector.compact()),
+        });
+        let columns = new.iter().copied().cloned().zip(packed.map(Arc::new));
+        let mut decoded = Decoded {
+            keys: strings_of(&keys.compact()),
+            columns: columns.collect(),
+        };
         if let Some(cached) = cached {
             // A column with another type or default has replaced the cached one.
-            let is_current =
-                |(old, _): &&(Column, Vector)| new.iter().all(|c| c.field != old.field);
+            let is_current = |(old, _): &&(Column, _)| new.iter().all(|c| c.field != old.field);
             let others = cached.columns.iter().filter(is_current);
             decoded.columns.extend(others.cloned());
             decoded.columns.sort_by_key(|(column, _)| column.field);
         }
         let decoded = Arc::new(decoded);
-        if limit >= ROW_GROUP_ROWS {
+        if is_kept {
             self.keep((from, &end), &decoded);
         }
         Ok((end, decoded))
@@ -206,21 +217,18 @@ impl<'r> TableReader<'r> {
             }
         }
         order.extend(next as u32..count as u32);
-        let new = decode(&rows, &Vec::from_iter(old.columns.iter().map(|(c, _)| c)))?;
+        let (keys, new) = decode(&rows, &Vec::from_iter(old.columns.iter().map(|(c, _)| c)))?;
         let merged = |old: Vector, new: Vector| -> Result<Vector> {
             let both = Vector::concat(&[(old, count), (new, rows.rows().len())])?;
-            Ok(both.take(&order)?.compact())
+            both.take(&order)
         };
         let mut columns = Vec::with_capacity(old.columns.len());
-        for ((column, old), (_, new)) in old.columns.iter().zip(new.columns) {
-            columns.push((column.clone(), merged(old.clone(), new)?));
+        for ((column, old), new) in old.columns.iter().zip(new) {
+            let packed = Packed::new(&merged(old.unpack(0, count)?, new)?);
+            columns.push((column.clone(), Arc::new(packed)));
         }
-        let [old, new] = [old.keys.clone(), new.keys].map(|own| Arc::new(own) as _);
-        let keys = merged(
-            Vector::Array(Kind::Bytea, old),
-            Vector::Array(Kind::Bytea, new),
-        )?;
-        let keys = strings_of(&keys);
+        let old_keys = Vector::Array(Kind::Bytea, Arc::new(old.keys.clone()));
+        let keys = strings_of(&merged(old_keys, keys)?.compact());
         Ok(Decoded { keys, columns })
     }
 
@@ -273,9 +281,9 @@ impl<'r> TableReader<'r> {
 }
 
 impl Decoded {
-    fn get(&self, column: &Column) -> Option<Vector> {
+    fn get(&self, column: &Column) -> Option<&Packed> {
         let found = self.columns.iter().find(|(own, _)| own.is_same(column));
-        found.map(|(_, vector)| vector.clone())
+        found.map(|(_, packed)| &**packed)
     }
 }
 
@@ -302,7 +310,8 @@ fn strings_of(keys: &Vector) -> BinaryViewArray {
     strings.unwrap_or_else(|| BinaryViewArray::new_null(0))
 }
 
-fn decode(rows: &RowBatch, columns: &[&Column]) -> Result<Decoded> {
+/// The keys, and a vector for each column.
+fn decode(rows: &RowBatch, columns: &[&Column]) -> Result<(Vector, Vec<Vector>)> {
     let mut keys = Builder::default();
     let mut builders: Vec<Builder> = columns.iter().map(|_| Builder::default()).collect();
     for (key, mut rest) in rows.rows() {
@@ -321,9 +330,6 @@ fn decode(rows: &RowBatch, columns: &[&Column]) -> Result<Decoded> {
             }
         }
     }
-    let vectors = builders.into_iter().map(|own| own.finish().compact());
-    Ok(Decoded {
-        keys: strings_of(&keys.finish().compact()),
-        columns: columns.iter().map(|c| (*c).clone()).zip(vectors).collect(),
-    })
+    let vectors = builders.into_iter().map(Builder::finish);
+    Ok((keys.finish(), vectors.collect()))
 }
