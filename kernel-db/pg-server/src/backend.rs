@@ -302,6 +302,17 @@ pub trait ExplicitTxn {
     fn commit(&self) -> LocalBoxFuture<'static, Result<()>>;
 }
 
+/// Does the part of an INSERT that needs no transaction, on any thread.
+pub trait RowEncoder: Send + Sync {
+    /// `next` appends the parameters of one row to an empty list, or returns false. The result
+    /// replaces [`Statement::handle`]. That statement then inserts all rows, without parameters. It
+    /// fails with 55000 if the table has changed, and its errors do not name a row.
+    fn encode(
+        &self,
+        next: &mut dyn FnMut(&mut Vec<Value>) -> Result<bool>,
+    ) -> Result<Arc<dyn Any + Send + Sync>>;
+}
+
 /// The node behind the protocol. Everything happens on the event loop, so futures need not be
 /// `Send`.
 pub trait Backend {
@@ -379,6 +390,11 @@ pub trait Backend {
     /// Temporary files for the results of large cursors.
     fn scratch(&self) -> Scratch {
         scratch::in_memory()
+    }
+
+    /// An encoder for an INSERT of one row of parameters, if its table allows one.
+    fn row_encoder(&self, _conn: &ConnInfo, _insert: &Statement) -> Option<Arc<dyn RowEncoder>> {
+        None
     }
 
     /// True for an INSERT that fires a trigger.

@@ -52,7 +52,7 @@ mod utility;
 pub use activity::Activity;
 pub use backend::{
     Access, Admission, Backend, Bound, Column, ConnInfo, Effect, ExplicitTxn, Failed, Isolation,
-    Lane, Login, Method, Notice, Outcome, Running, Statement, TxnMode,
+    Lane, Login, Method, Notice, Outcome, RowEncoder, Running, Statement, TxnMode,
 };
 pub use budget::Budget;
 pub use direct::{DirectCalls, DirectReply};

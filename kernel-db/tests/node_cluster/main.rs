@@ -11,6 +11,7 @@ mod clocks;
 mod cluster;
 mod commit_path;
 mod connections;
+mod copy_from;
 mod cores;
 mod databases;
 mod ddl;

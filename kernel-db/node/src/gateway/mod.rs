@@ -51,6 +51,7 @@ use kernel_sql::errors::result_type_changed;
 use kernel_sql::functions::is_missing_built_in;
 use plans::{CachedPlan, PlanCache};
 pub use standing::stand;
+pub use txn::encoded::row_encoder;
 
 /// See the module's documentation.
 pub struct Gateway {

@@ -1,6 +1,7 @@
 //! Passes each request of the PostgreSQL server to the part that serves it.
 
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
@@ -112,6 +113,14 @@ impl Backend for Parts {
 
     fn scratch(&self) -> Scratch {
         crate::disk::scratch::for_reads(&self.cluster.config)
+    }
+
+    fn row_encoder(
+        &self,
+        conn: &ConnInfo,
+        insert: &pg::Statement,
+    ) -> Option<Arc<dyn pg::RowEncoder>> {
+        gateway::row_encoder(conn, insert)
     }
 
     fn inserts_with_triggers(&self, statement: &pg::Statement) -> bool {

@@ -26,13 +26,13 @@ pub fn split<'r>(record: &'r [u8], options: &Options, count_max: usize) -> Vec<F
     let mut start = 0;
     while start <= record.len() && out.len() < count_max {
         let rest = &record[start..];
-        let (length, decoded) = match options.format {
+        let (length, bytes) = match options.format {
             Format::Csv => csv(rest, options),
             _ => text(rest, options.delimiter),
         };
         out.push(Field {
             is_null: &rest[..length] == options.null.as_bytes(),
-            bytes: decoded.map_or_else(|| Cow::Borrowed(&rest[..length]), Cow::Owned),
+            bytes,
         });
         start += length + 1;
     }
@@ -59,11 +59,12 @@ fn plain(data: &[u8], delimiter: u8, special: u8) -> (usize, bool) {
     }
 }
 
-/// The length of the first field, and its value if that differs from its bytes.
-fn text(data: &[u8], delimiter: u8) -> (usize, Option<Vec<u8>>) {
+/// The length of the first field, and its value.
+#[inline]
+fn text(data: &[u8], delimiter: u8) -> (usize, Cow<'_, [u8]>) {
     let (mut at, has_escapes) = plain(data, delimiter, b'\\');
     if !has_escapes {
-        return (at, None);
+        return (at, data[..at].into());
     }
     let mut value = data[..at].to_vec();
     while let Some(&byte) = data.get(at).filter(|&&byte| byte != delimiter) {
@@ -76,7 +77,7 @@ fn text(data: &[u8], delimiter: u8) -> (usize, Option<Vec<u8>>) {
             at += length;
         }
     }
-    (at, Some(value))
+    (at, value.into())
 }
 
 /// The byte that the sequence after a backslash stands for, and the length of the sequence.
@@ -105,11 +106,20 @@ fn unescape(data: &[u8]) -> (u8, usize) {
 }
 
 /// As `text`, for CSV. As in PostgreSQL, a quote may open anywhere in a field.
-fn csv(data: &[u8], options: &Options) -> (usize, Option<Vec<u8>>) {
+#[inline]
+fn csv<'r>(data: &'r [u8], options: &Options) -> (usize, Cow<'r, [u8]>) {
     let Options { quote, escape, .. } = *options;
     let (mut at, has_quotes) = plain(data, options.delimiter, quote);
     if !has_quotes {
-        return (at, None);
+        return (at, data[..at].into());
+    }
+    // Mostly the quotes enclose the whole field, and it has no escape.
+    if at == 0
+        && let Some(length) = memchr::memchr2(quote, escape, &data[1..])
+        && data[length + 1] == quote
+        && (data.get(length + 2)).is_none_or(|&next| next == options.delimiter && next != escape)
+    {
+        return (length + 2, data[1..=length].into());
     }
     let mut value = Vec::with_capacity(data.len().min(QUOTED_BYTES_GUESS));
     value.extend_from_slice(&data[..at]);
@@ -127,5 +137,5 @@ fn csv(data: &[u8], options: &Options) -> (usize, Option<Vec<u8>>) {
         }
         at += 1;
     }
-    (at, Some(value))
+    (at, value.into())
 }

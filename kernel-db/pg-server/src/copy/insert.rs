@@ -1,10 +1,13 @@
 //! Runs COPY FROM on a connection: inserts the decoded rows while the data arrives.
 //!
-//! All batches belong to one transaction, which is the client's or an implicit one. A batch is an
-//! INSERT with a power of two of rows, so a load plans at most eleven statements.
+//! All batches belong to one transaction, which is the client's or an implicit one. A batch that the
+//! backend has encoded is one statement. Any other batch, and one that has failed, becomes INSERT
+//! statements with a power of two of rows, so a load plans at most eleven.
 
+use std::any::Any;
 use std::fmt::Write;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use pg_wire::frame::Frontend;
 
@@ -13,7 +16,8 @@ use kernel_sql_types::Value;
 use kernel_sql_types::cast::{self, CastContext};
 use kernel_sql_types::settings::write_in_the_past;
 
-use super::load::Load;
+use super::decode::{Decoder, Rows};
+use super::load::{Decoding, Load};
 use crate::backend::{Access, Bound, Column, Statement};
 use crate::errors::{from_wire, protocol};
 use crate::explicit::done;
@@ -21,6 +25,9 @@ use crate::queue::Reply;
 use crate::reader::Reader;
 use kernel_sql_syntax::quote;
 use kernel_sql_syntax::utility::copy::Options;
+
+/// Parameters of one INSERT. This bounds the time that it takes on the event loop.
+const INSERT_VALUES_MAX: usize = 8192;
 
 impl Reader {
     /// Asks the client for the data. Its next messages go to `load_message`.
@@ -42,16 +49,17 @@ impl Reader {
             return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
         let held = self.remembered.hold(0)?;
-        let mut load = Load::new(table.to_vec(), columns, Rc::clone(options), held);
+        let mut load = Load::new(table.to_vec(), &columns, Rc::clone(options), held);
         // A table that takes no inserts is refused before the client sends any data.
         let insert = self.plan_insert(&mut load, 1).await?;
         load.has_triggers = self.backend.inserts_with_triggers(&insert);
+        load.encoder = self.backend.row_encoder(&self.info, &insert);
         if load.has_triggers {
             self.set_mode(&mut load, "copy_triggers DEFERRED").await?;
         }
         self.part.replies.push(Reply::CopyIn {
             options: Rc::clone(options),
-            columns: load.columns.len(),
+            columns: columns.len(),
         });
         self.flush_part().await;
         self.load = Some(Box::new(load));
@@ -68,7 +76,7 @@ impl Reader {
             Frontend::CopyData(data) => {
                 load.records.push(&data);
                 self.insert_records(load, false).await?;
-                load.held.resize(load.records.buffered_bytes())?;
+                load.hold_memory()?;
                 Ok(false)
             }
             Frontend::CopyDone => {
@@ -94,12 +102,14 @@ impl Reader {
 
     async fn insert_records(&mut self, load: &mut Load, is_last: bool) -> Result<()> {
         loop {
-            let style = kernel_sql_types::time::style::enter(Some(&self.info.context()));
             let filled = load.fill(is_last);
-            drop(style);
-            // An error in an earlier row of the batch is reported before a bad record.
-            if is_last || filled != Ok(false) {
-                self.insert_batch(load).await?;
+            // An error in an earlier row is reported before a bad record.
+            let ends = filled.is_err() || is_last && filled == Ok(false);
+            if ends || filled == Ok(true) {
+                load.end_batch(self.info.context());
+            }
+            while let Some(decoding) = load.next_due(ends) {
+                self.insert_batch(load, decoding).await?;
             }
             if !filled? {
                 return Ok(());
@@ -108,13 +118,56 @@ impl Reader {
         }
     }
 
-    async fn insert_batch(&mut self, load: &mut Load) -> Result<()> {
-        let batch = std::mem::take(&mut load.batch);
-        let width = load.columns.len();
-        let (mut next, mut rows_max) = (0, batch.lines.len());
-        while next < batch.lines.len() {
-            let rows = 1 << rows_max.min(batch.lines.len() - next).ilog2();
-            let values = &batch.values[next * width..(next + rows) * width];
+    async fn insert_batch(&mut self, load: &mut Load, mut decoding: Decoding) -> Result<()> {
+        loop {
+            let Decoding { batch, rows } = decoding;
+            let rows = rows.await;
+            let handle = match rows.map_err(|_| Error::internal("a thread of COPY has panicked"))? {
+                Rows::Encoded(handle) => handle,
+                Rows::Values(values, ended) => {
+                    self.insert_values(load, &values, &batch.lines).await?;
+                    return ended;
+                }
+            };
+            match self.insert_encoded(load, handle).await {
+                Ok(()) => return Ok(()),
+                Err(error) if is_about_a_row(&error) => {}
+                Err(error) if error.sqlstate() == sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE => {
+                    load.inserts.clear();
+                    let insert = self.plan_insert(load, 1).await?;
+                    load.encoder = self.backend.row_encoder(&self.info, &insert);
+                }
+                Err(error) => return Err(error.context(load.decoder.context(batch.lines[0]))),
+            }
+            decoding = load.decode(batch, None, self.info.context());
+        }
+    }
+
+    async fn insert_encoded(
+        &mut self,
+        load: &mut Load,
+        handle: Arc<dyn Any + Send + Sync>,
+    ) -> Result<()> {
+        let insert = Statement::clone(&*self.plan_insert(load, 1).await?);
+        let bound = Bound {
+            statement: Rc::new(Statement { handle, ..insert }),
+            params: Vec::new(),
+        };
+        self.run_insert(load, bound).await
+    }
+
+    async fn insert_values(
+        &mut self,
+        load: &mut Load,
+        values: &[Value],
+        lines: &[u64],
+    ) -> Result<()> {
+        let width = load.decoder.columns.len();
+        let (mut next, count) = (0, values.len() / width);
+        let mut rows_max = (INSERT_VALUES_MAX / width).max(1);
+        while next < count {
+            let rows = 1 << rows_max.min(count - next).ilog2();
+            let values = &values[next * width..(next + rows) * width];
             match self.insert_rows(load, rows, values).await {
                 Ok(()) => next += rows,
                 // A row may refer to a later row of the same COPY.
@@ -128,10 +181,10 @@ impl Reader {
                 // A failed statement has no effect, so halving the batch finds the bad row.
                 Err(error) if is_about_a_row(&error) && rows > 1 => rows_max = rows / 2,
                 Err(error) if is_about_a_row(&error) => {
-                    let context = row_context(load, batch.lines[next], values, &error);
+                    let context = row_context(&load.decoder, lines[next], values, &error);
                     return Err(error.context(context));
                 }
-                Err(error) => return Err(error.context(load.context(batch.lines[next]))),
+                Err(error) => return Err(error.context(load.decoder.context(lines[next]))),
             }
         }
         Ok(())
@@ -153,7 +206,12 @@ impl Reader {
             statement: self.plan_insert(load, rows).await?,
             params: values.to_vec(),
         };
-        let text = format!("COPY {} FROM STDIN", load.table.join("."));
+        self.run_insert(load, bound).await
+    }
+
+    async fn run_insert(&mut self, load: &mut Load, bound: Bound) -> Result<()> {
+        let rows = bound.params.len() / load.decoder.columns.len();
+        let text = format!("COPY {} FROM STDIN", load.decoder.table.join("."));
         let outcome = self.run_in_explicit(bound, text.into()).await?;
         // A trigger may have skipped rows.
         let count = outcome.tag.rsplit(' ').next();
@@ -166,8 +224,9 @@ impl Reader {
         if let Some((_, statement)) = load.inserts.iter().find(|(count, _)| *count == rows) {
             return Ok(Rc::clone(statement));
         }
-        let names: Vec<String> = load.columns.iter().map(|c| c.name.clone()).collect();
-        let (table, columns) = (quote(&load.table, "."), quote(&names, ", "));
+        let Decoder { table, columns, .. } = &*load.decoder;
+        let names: Vec<String> = columns.iter().map(|c| c.name.clone()).collect();
+        let (table, columns) = (quote(table, "."), quote(&names, ", "));
         let mut sql = format!("INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE VALUES (");
         for n in 0..rows * names.len() {
             let separator = match n {
@@ -190,15 +249,15 @@ fn is_about_a_row(error: &Error) -> bool {
 }
 
 /// Names the line of a row that the table refused, and the column if the error concerns one.
-fn row_context(load: &Load, line: u64, row: &[Value], error: &Error) -> String {
+fn row_context(decoder: &Decoder, line: u64, row: &[Value], error: &Error) -> String {
     let named = error.subject().and_then(|subject| subject.column.as_ref());
     let is_cause = |(column, value): (&Column, &Value)| match named {
         Some(name) => column.name == *name,
         None => error.sqlstate().starts_with("22") && !fits(column, value),
     };
-    match load.columns.iter().zip(row).position(is_cause) {
-        Some(column) => load.column_context(line, column),
-        None => load.context(line),
+    match decoder.columns.iter().zip(row).position(is_cause) {
+        Some(column) => decoder.column_context(line, column),
+        None => decoder.context(line),
     }
 }
 

@@ -1,11 +1,12 @@
 //! COPY between a client and a table, in the text, CSV and binary formats.
 //!
-//! For COPY FROM, `records` cuts the client's data into records and
-//! `load` inserts them in batches inside one transaction. For COPY TO, `unload` streams the result of
-//! a query through `encode`. The backend sees only INSERT and SELECT.
+//! For COPY FROM, `records` cuts the client's data into records, and `load` collects them in batches.
+//! Threads `decode` the next batches while `insert` writes one, all in one transaction. For COPY TO,
+//! `unload` streams the result of a query through `encode`. The backend sees only INSERT and SELECT.
 //!
 //! Left out: files and programs on the server, WHERE, and encodings other than UTF-8.
 
+mod decode;
 mod encode;
 mod fields;
 mod insert;

@@ -40,13 +40,16 @@ fn columns() -> Rc<[Column]> {
 /// The values that `data` loads when it arrives in pieces of `piece` bytes.
 fn load(format: &str, data: &[u8], piece: usize) -> Result<Vec<Value>> {
     let held = Rc::new(Share::of(&Budget::new(0))).hold(0)?;
-    let mut load = Load::new(vec!["t".into()], columns(), options(format), held);
-    for piece in data.chunks(piece) {
-        load.records.push(piece);
-        assert!(!load.fill(false)?);
+    let mut load = Load::new(vec!["t".into()], &columns(), options(format), held);
+    let mut filled = Ok(false);
+    for piece in data.chunks(piece).map(Some).chain([None]) {
+        load.records.push(piece.unwrap_or_default());
+        filled = filled.and_then(|_| load.fill(piece.is_none()));
     }
-    load.fill(true)?;
-    Ok(load.batch.values)
+    match load.decoder.decode(&load.batch, None, &Default::default()) {
+        decode::Rows::Values(values, ended) => ended.and(filled).map(|_| values),
+        decode::Rows::Encoded(_) => panic!("there is no encoder"),
+    }
 }
 
 /// The bytes of all CopyData messages that COPY TO sends for `rows`.

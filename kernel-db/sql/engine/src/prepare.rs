@@ -14,6 +14,7 @@ use sqlparser::ast;
 use super::bind::Binder;
 use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::exec::compiled::{self, Rows};
+use super::exec::encoded::EncodedRows;
 use super::exec::{self, Done, ExecCtx, Notice, StatementResult, SystemTables};
 use super::extensions::{DdlPlan, SchemaChange};
 use super::plan::{Expr, Origin, Plan, Routing, Tables};
@@ -385,6 +386,16 @@ impl Prepared {
     /// Runs as a statement of a transaction that is under way: its notices are with its outcome, or its error.
     pub fn run_alone(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
         let outcome = self.run(ctx, params);
+        with_notices(ctx, outcome)
+    }
+
+    /// As `run_alone`, for an INSERT whose rows are encoded already.
+    pub fn run_encoded(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        rows: &EncodedRows,
+    ) -> Result<StatementResult> {
+        let outcome = rows.insert(self, ctx).map(Done::into_outcome);
         with_notices(ctx, outcome)
     }
 

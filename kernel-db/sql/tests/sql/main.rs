@@ -4,6 +4,7 @@ mod audit;
 mod catalogue;
 mod compilation;
 mod duties;
+mod encoded;
 mod executors;
 mod explain;
 mod functions;

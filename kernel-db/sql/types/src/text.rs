@@ -186,6 +186,9 @@ pub(crate) fn float8(text: &str, to: DataType) -> Result<Value> {
 }
 
 pub(crate) fn decimal(text: &str, _: DataType) -> Result<Value> {
+    if text.as_bytes().last().is_some_and(u8::is_ascii_digit) {
+        return numeric::parse(text).map(Value::numeric);
+    }
     Ok(match trim(text).to_ascii_lowercase().as_str() {
         "nan" => Value::NonFinite(f64::NAN),
         "inf" | "+inf" | "infinity" | "+infinity" => Value::NonFinite(f64::INFINITY),
@@ -261,6 +264,9 @@ fn trim(text: &str) -> &str {
 }
 
 fn parse_int<T: TryFrom<i128>>(text: &str, to: DataType) -> Result<T> {
+    if let Ok(Ok(number)) = text.parse::<i64>().map(|plain| T::try_from(plain.into())) {
+        return Ok(number);
+    }
     let trimmed = trim(text);
     let digits = trimmed.strip_prefix(['+', '-']).unwrap_or(trimmed);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {

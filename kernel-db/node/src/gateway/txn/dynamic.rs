@@ -177,6 +177,7 @@ impl Gateway {
         for ((plan, params), calls) in dynamic.statements.iter().zip(&dynamic.calls) {
             open.env.seed = rand::random();
             let request = Request {
+                encoded: None,
                 stream: None,
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),

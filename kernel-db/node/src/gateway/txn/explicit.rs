@@ -10,6 +10,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::cancelled_by;
+use super::encoded::plan_and_rows;
 use super::open::{OpenTxn, Request};
 use super::stream::Earning;
 use crate::gateway::counting::elapsed_us;
@@ -24,6 +25,7 @@ use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
 use kernel_replication::txn_manager::{self, Bounds, Recorded, may_pass};
 use kernel_sql::Value;
+use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::fingerprint::RequestHash;
 use kernel_sql::prepare::{Kind, Prepared, Route};
 use kernel_sql::stream::RowStream;
@@ -77,7 +79,7 @@ impl Gateway {
         &self,
         (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
         mode: TxnMode,
-        (plan, described): (Arc<CachedPlan>, Described),
+        (plan, encoded, described): (Arc<CachedPlan>, Option<Arc<EncodedRows>>, Described),
         (params, stream): (Arc<[Value]>, Option<Arc<dyn RowStream>>),
         bounds: Bounds,
     ) -> Result<Outcome> {
@@ -104,6 +106,7 @@ impl Gateway {
         let mut request = Request {
             plan,
             params,
+            encoded,
             stream,
             system,
             isolation: match mode.isolation {
@@ -241,7 +244,8 @@ impl ExplicitTxn for GatewayTxn {
             self.hash.set(hash);
         }
         async move {
-            let plan = (plan_of(&statement)?, described(&statement));
+            let (plan, encoded) = plan_and_rows(&statement)?;
+            let plan = (plan, encoded, described(&statement));
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);

@@ -5,6 +5,7 @@
 
 mod body;
 mod dynamic;
+pub(super) mod encoded;
 mod explicit;
 mod implicit;
 mod open;

@@ -25,6 +25,7 @@ use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::advisory::SessionCall;
+use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::schema::{
@@ -52,6 +53,8 @@ pub(in crate::gateway) struct OpenTxn {
 pub(super) struct Request {
     pub plan: Arc<CachedPlan>,
     pub params: Arc<[Value]>,
+    /// The rows of an INSERT, in place of its parameters.
+    pub encoded: Option<Arc<EncodedRows>>,
     pub system: Arc<ClusterView>,
     pub isolation: Isolation,
     pub read_only: bool,
@@ -288,7 +291,7 @@ impl Gateway {
             Box::pin(self.provide_ids(open, request)).await?;
         }
         let report = plan.is_dynamic().then(|| new_report(&open.access));
-        let scope = self.scope([(&*plan.prepared, &*request.params)], &open.env)?;
+        let scope = self.scope_of(&plan, request, &open.env)?;
         let job = Job {
             scope: Arc::clone(&scope),
             read_only: request.read_only,
@@ -296,6 +299,7 @@ impl Gateway {
             body: Statement {
                 plan: Arc::clone(&plan),
                 params: Arc::clone(&request.params),
+                encoded: request.encoded.clone(),
                 system: request.system.clone(),
                 env: open.env.clone(),
                 state: open.state.clone(),
@@ -329,6 +333,13 @@ impl Gateway {
         request.calls.borrow_mut().finish(answers);
         open.state = state;
         Ok(Some(outcome))
+    }
+
+    fn scope_of(&self, plan: &CachedPlan, request: &Request, env: &TxnEnv) -> Result<Arc<[u32]>> {
+        match request.encoded {
+            Some(_) => Ok(self.placement.partition_groups().collect()),
+            None => self.scope([(&*plan.prepared, &*request.params)], env),
+        }
     }
 
     /// A schema version that is at least that of all rows that the last statement has read.
@@ -394,6 +405,7 @@ impl Gateway {
                 &[],
             )?,
             params: [].into(),
+            encoded: None,
             system: Arc::clone(&self.status.view),
             isolation: Isolation::ReadCommitted,
             read_only: false,

@@ -23,6 +23,7 @@ use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies};
 use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
+use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::{ExecCtx, StatementResult, Stream, TxnCounters, TxnState};
 use kernel_sql::schema::SchemaAccess;
 use kernel_sql::stream::RowStream;
@@ -34,6 +35,7 @@ pub(super) type Report = Arc<Mutex<(SchemaAccess, Dependencies)>>;
 pub(super) struct Statement {
     pub plan: Arc<CachedPlan>,
     pub params: Arc<[Value]>,
+    pub encoded: Option<Arc<EncodedRows>>,
     pub system: Arc<ClusterView>,
     pub env: TxnEnv,
     pub state: TxnState,
@@ -72,7 +74,8 @@ impl Body for Statement {
     }
 
     fn group(&self) -> Option<u32> {
-        self.group.filter(|_| self.stream.is_none())
+        self.group
+            .filter(|_| self.stream.is_none() && self.encoded.is_none())
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
@@ -90,7 +93,10 @@ impl Body for Statement {
         ctx.schema_access = access.as_mut();
         let planned = Some(self.committed.version);
         ctx.stream = (self.stream.clone()).map(|rows| Box::new(Stream { rows, planned }));
-        let mut run = || self.plan.prepared.run_alone(&mut ctx, &self.params);
+        let mut run = || match &self.encoded {
+            Some(rows) => self.plan.prepared.run_encoded(&mut ctx, rows),
+            None => self.plan.prepared.run_alone(&mut ctx, &self.params),
+        };
         let Some((_, report)) = &self.dynamic else {
             return Ok((run()?, ctx.state, ctx.answers));
         };
@@ -206,6 +212,7 @@ impl Gateway {
         Some(Statement {
             plan: self.plan(&scope, &sent.text, &sent.param_oids).ok()?,
             params: decode_values(sent.params).ok()?.into(),
+            encoded: None,
             system: Arc::clone(&self.status.view),
             env,
             state: encoded.counters.into(),

@@ -44,7 +44,8 @@ impl Entry {
         Ok(entry)
     }
 
-    fn compute(
+    /// As [`Entry::of`], without a check of the statement's route.
+    pub(super) fn compute(
         rules: &RowRules,
         index: &Index,
         row: &[Value],
@@ -109,7 +110,7 @@ impl Entry {
     }
 
     /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
-    pub fn put_new(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    pub fn put_new(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let value = self.value(ctx)?;
         ctx.put_new(&self.key, value, self.slot)
     }
@@ -209,11 +210,17 @@ pub(super) fn expect_rivals<'a>(
     let mut entries = Vec::new();
     for index in indexes.filter(|index| index.unique) {
         for row in rows {
-            let entry = Entry::of(rules, index, row, ctx)?.filter(|entry| entry.exclusive);
-            entries.extend(entry.map(|entry| (keys::end_of(entry.prefix()), entry)));
+            entries.extend(Entry::of(rules, index, row, ctx)?);
         }
     }
-    let scans: Vec<_> = entries.iter().map(|(end, e)| e.rivals(end)).collect();
+    expect_entries(&entries, ctx)
+}
+
+/// Announces calls of [`Entry::rival`] for all of `entries`.
+pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let exclusive = entries.iter().filter(|entry| entry.exclusive);
+    let ends: Vec<_> = exclusive.map(|e| (keys::end_of(e.prefix()), e)).collect();
+    let scans: Vec<_> = ends.iter().map(|(end, e)| e.rivals(end)).collect();
     ctx.store.expect_ranges(&scans)
 }
 

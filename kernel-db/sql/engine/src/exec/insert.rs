@@ -388,7 +388,7 @@ impl Writer<'_> {
 }
 
 /// A row id of this partition: its slot is one that this partition owns, now and after slots move.
-fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+pub(super) fn new_row_id(table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     let count = next_counter(table.id, ctx)?;
     let slot = u64::from(ctx.env.partition % u32::from(SLOTS));
     let id = count

@@ -14,6 +14,7 @@ pub(super) mod compiled;
 mod cost;
 mod counters;
 mod effects;
+pub mod encoded;
 pub mod entries;
 pub mod eval;
 mod foreign_keys;

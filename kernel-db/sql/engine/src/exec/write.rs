@@ -157,7 +157,7 @@ pub(super) fn check_type(column: &ColumnDef, value: &Value) -> Result<()> {
     )))
 }
 
-fn check_length(table: &Table, length: usize) -> Result<()> {
+pub(super) fn check_length(table: &Table, length: usize) -> Result<()> {
     if length <= ROW_BYTES_MAX {
         return Ok(());
     }

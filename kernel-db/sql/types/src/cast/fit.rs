@@ -13,10 +13,14 @@ pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
         // Bytes are never fewer than characters.
         Value::Text(text) if text.len() <= length => Ok(value),
         Value::Text(text) => cut(text, DataType::Varchar, length, context).map(Value::from),
+        Value::Bpchar(text) if text.len() == length && text.is_ascii() => Ok(value),
         Value::Bpchar(text) => {
             let kept = cut(text, DataType::Bpchar, length, context)?;
-            let blanks = " ".repeat(length - kept.chars().count());
-            Ok(Value::Bpchar([kept, &blanks].concat().into()))
+            let blanks = length - kept.chars().count();
+            let mut padded = String::with_capacity(kept.len() + blanks);
+            padded.push_str(kept);
+            padded.extend(std::iter::repeat_n(' ', blanks));
+            Ok(Value::Bpchar(padded.into()))
         }
         Value::Numeric(number) => {
             let (precision, scale) = precision_and_scale(modifier);

@@ -35,6 +35,20 @@ fn ten_to(exponent: i64) -> Option<i128> {
     POWERS.get(usize::try_from(exponent).ok()?).copied()
 }
 
+/// The lowest 19 digits, and the number above them.
+#[inline]
+fn low_digits(number: u128) -> (u64, u128) {
+    #[cold]
+    #[inline(never)]
+    fn split(number: u128, base: u128) -> (u64, u128) {
+        ((number % base) as u64, number / base)
+    }
+    match POWERS[19].unsigned_abs() {
+        base if number < base => (number as u64, 0),
+        base => split(number, base),
+    }
+}
+
 /// `a / b`, halves away from zero.
 pub(super) fn rounded_quotient(a: i128, b: i128) -> i128 {
     let quotient = a / b;
@@ -97,17 +111,20 @@ impl Scaled {
             at -= 1;
             buffer[at] = byte;
         };
-        for written in 0.. {
-            if written > self.scale && rest == 0 {
+        // A division of 128 bits is several times slower, so the digits are taken in parts of 19.
+        let mut part = 0;
+        for written in 0_u8.. {
+            if written > self.scale && part == 0 && rest == 0 {
                 break;
+            }
+            if written.is_multiple_of(19) {
+                (part, rest) = low_digits(rest);
             }
             if written > 0 && written == self.scale {
                 put(b'.');
             }
-            // A division of 128 bits is several times slower.
-            let tenth = u64::try_from(rest).map_or_else(|_| rest / 10, |rest| (rest / 10).into());
-            put(b'0' + (rest - tenth * 10) as u8);
-            rest = tenth;
+            put(b'0' + (part % 10) as u8);
+            part /= 10;
         }
         if self.digits() < 0 {
             put(b'-');
