@@ -9,7 +9,7 @@ use crate::database::Database;
 fn has_encoder(columns: &str, more: &str) -> bool {
     let db = Database::with(&format!(
         "CREATE TABLE parent (k int PRIMARY KEY);
-         CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 2 * n';
+         CREATE FUNCTION twice(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2 * n; END';
          CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
          CREATE TABLE t ({columns}); {more}"
     ));

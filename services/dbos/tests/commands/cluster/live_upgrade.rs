@@ -125,6 +125,23 @@ async fn assert_standing_calls_stay_on_their_node(cluster: &LocalCluster) {
     assert!(refused > 0, "node 1 leads all partitions");
 }
 
+/// A staged commit and a sorted index build, whose log entries depend on the active version.
+fn assert_large_commits_reach_all_nodes(cluster: &LocalCluster, table: &str) {
+    for setup in [
+        format!("CREATE TABLE {table} (k int4 PRIMARY KEY, v int4)"),
+        format!("INSERT INTO {table} SELECT g, g % 10 FROM generate_series(1, 60000) g"),
+        format!("CREATE INDEX ON {table} (v)"),
+    ] {
+        sql(cluster, 1, &setup).unwrap();
+    }
+    for (filter, expected) in [("true", 60_000), ("v = 3", 6000)] {
+        let count = format!("SELECT count(*) AS n FROM {table} WHERE {filter}");
+        for node in 1..=3 {
+            assert_eq!(sql(cluster, node, &count).unwrap()[0]["n"], expected);
+        }
+    }
+}
+
 /// Node 3 has the last release. Its fragments, which may carry joins, run in the partitions of the new
 /// nodes, and theirs in its partitions.
 fn assert_large_queries_agree(cluster: &LocalCluster) {
@@ -179,6 +196,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         assert!(refused.contains("needs protocol version 14"), "{refused}");
         assert_standing_calls_stay_on_their_node(&cluster).await;
         assert_large_queries_agree(&cluster);
+        assert_large_commits_reach_all_nodes(&cluster, "mixed");
         let create = "CREATE VIEW pairs AS \
             SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
         sql(&cluster, 1, create).unwrap();
@@ -191,6 +209,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
         assert_versions(&cluster, [new; 3]);
         sql(&cluster, 2, new_format).unwrap();
+        assert_large_commits_reach_all_nodes(&cluster, "upgraded");
         cluster.dbos(&["up", "--no-dashboard"]).unwrap();
         keep_working(&told);
         end(&told, workers).await;
