@@ -132,6 +132,14 @@ pub fn judge<'a, E: Event>(transaction: impl IntoIterator<Item = &'a E>) -> Vec<
     found
 }
 
+/// False if [`judge`] makes no `Read` of such an event, whatever else its transaction does.
+pub fn may_read(class: Class, kind: &str) -> bool {
+    matches!(
+        (class, kind),
+        (_, "read") | (Class::Mail, "delete") | (Class::Message { is_delivery: true }, _)
+    )
+}
+
 /// `is_taken`: the transaction gives the event's name to a file, so it replaces the former one.
 fn action(event: &impl Event, effects: &Effects, is_taken: bool) -> Option<Action> {
     use Class::{Block, DeadLetter, Entry, Job, Mail, Message, Publication, Row};

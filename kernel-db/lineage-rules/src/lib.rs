@@ -11,5 +11,5 @@ mod judge;
 mod level;
 
 pub use classify::{Class, Classified, Image, Images, actor, classify, is_hidden};
-pub use judge::{Access, Action, Event, judge};
+pub use judge::{Access, Action, Event, judge, may_read};
 pub use level::{Arrivals, Direction, Level};

@@ -1,7 +1,7 @@
 //! Accesses and lineage through the index of the journals.
 
 use super::started;
-use crate::cluster::query;
+use crate::cluster::{eventually, query};
 
 /// The accesses of the subjects, which are the items of an SQL array.
 fn accesses(subjects: &str) -> String {
@@ -49,4 +49,36 @@ async fn the_index_finds_what_the_events_hold_as_the_journal_grows() {
     )
     .await;
     assert_eq!(query(&client, &accesses(row)).await, expected);
+}
+
+#[tokio::test]
+async fn a_lineage_follows_an_actors_reads_and_writes_among_its_other_events() {
+    let (_cluster, client) = started("reads", |_| {}).await;
+    let row = |k: u32| format!(r#"row:public.t:{{"k": {k}}}"#);
+    for sql in [
+        "SET dbos.job = 'source'",
+        "INSERT INTO t VALUES (1, 'a')",
+        "SET dbos.job = 'copy'",
+        "INSERT INTO t SELECT g, repeat('x', 500) FROM generate_series(100, 599) g",
+        "SELECT v FROM t WHERE k = 1",
+        "INSERT INTO t VALUES (2, 'a')",
+        "SELECT count(v) FROM t WHERE k >= 100",
+    ] {
+        query(&client, sql).await;
+    }
+    let upstream = [("copy write", 2), ("copy read", 1), ("source write", 1)];
+    let downstream = [("copy read", 1), ("copy write", 2)];
+    for (start, forwards, edges) in [(2, false, &upstream[..]), (1, true, &downstream)] {
+        let trace = format!(
+            "SELECT string_agg(concat_ws(' ', actor, action, object), '; ' ORDER BY depth) \
+             FROM dbos_provenance_trace(ARRAY['{}'], '{{}}', {forwards}, '-infinity', \
+                                        60000000, 60000000, 9)",
+            row(start)
+        );
+        let edges = edges
+            .iter()
+            .map(|(edge, k)| format!("job:{edge} {}", row(*k)));
+        let expected = Vec::from_iter(edges).join("; ");
+        eventually(&client, &trace, |found| found == expected).await;
+    }
 }

@@ -6,11 +6,11 @@ use std::collections::hash_map::Entry;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use lineage_rules::{Class, Classified, Image, Images, actor, classify};
+use lineage_rules::{Class, Classified, Image, Images, actor, classify, may_read};
 
 use kernel_base::error::Result;
 use kernel_base::journal::{Mark, Page, damaged};
-use kernel_sql_engine::provenance::{CALL, Decoder, Event, Origin};
+use kernel_sql_engine::provenance::{CALL, Decoder, Event, EventKind, Origin};
 use kernel_sql_types::quote::qualified;
 use kernel_sql_types::{Value, text};
 
@@ -104,6 +104,32 @@ impl Agent {
 
 pub(super) fn transaction_subject(id: i64) -> String {
     format!("transaction:{id}")
+}
+
+/// The subject of the records in which `actor` may read, or else of those in which it may write.
+pub(super) fn flow_subject(actor: &str, reads: bool) -> String {
+    [if reads { "reader:" } else { "writer:" }, actor].concat()
+}
+
+/// The directions in which the events of a record may move data.
+#[derive(Default)]
+pub(super) struct Flows {
+    reads: bool,
+    writes: bool,
+}
+
+impl Flows {
+    pub fn add(&mut self, decoded: &Decoded) {
+        let kind = decoded.event.kind;
+        self.reads |= may_read(decoded.classified.class, kind.name());
+        self.writes |= kind != EventKind::Read;
+    }
+
+    pub fn subjects(&self, agent: &Agent) -> impl Iterator<Item = String> {
+        let reader = self.reads.then(|| flow_subject(&agent.actor, true));
+        let writer = self.writes.then(|| flow_subject(&agent.actor, false));
+        reader.into_iter().chain(writer)
+    }
 }
 
 /// How much of a table's events a reader sees.

@@ -10,7 +10,7 @@ use lineage_rules::{Action, Classified, judge};
 
 use super::super::events::may_see;
 use super::super::relations::{has_purpose, snapshot};
-use super::event::{Agent, Decoded, Record, Sight, Table, Tables, transaction_subject};
+use super::event::{Agent, Decoded, Flows, Record, Sight, Table, Tables, transaction_subject};
 use super::terms::{index_pages, term};
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Page, Reader, Span, TermIndexes};
@@ -103,16 +103,16 @@ impl Visit<'_> {
                 .get(own)
                 .is_some_and(|period| period.contains(&self.record.at))
         };
-        let mut found = Agent::of(&self.origin)
-            .subjects()
-            .any(|own| is_wanted(&own));
+        let (agent, mut flows) = (Agent::of(&self.origin), Flows::default());
+        let mut found = agent.subjects().any(|own| is_wanted(&own));
         if !found {
             self.events(|_, event| {
                 found |= event.subjects().any(|own| is_wanted(&own));
+                flows.add(&event);
                 Ok(())
             })?;
         }
-        Ok(found)
+        Ok(found || flows.subjects(&agent).any(|own| is_wanted(&own)))
     }
 }
 

@@ -1,8 +1,9 @@
-//! Adds new pages to the index. The terms of a record are the subjects of its agent and its events.
+//! Adds new pages to the index. The terms of a record are the subjects of its agent and its events,
+//! and its actor as a reader or as a writer.
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::event::{Agent, Record, Sight, Tables};
+use super::event::{Agent, Flows, Record, Sight, Tables};
 use kernel_base::error::Result;
 use kernel_base::journal::{IndexedRecord, Page, Reader, TermIndex, TermIndexes};
 
@@ -47,14 +48,14 @@ fn terms(record: &Record, tables: &Tables) -> Result<Vec<u32>> {
     let Some((origin, events)) = record.open()? else {
         return Ok(Vec::new());
     };
-    let mut terms: Vec<u32> = Agent::of(&origin)
-        .subjects()
-        .map(|own| term(&own))
-        .collect();
+    let (agent, mut flows, mut terms) = (Agent::of(&origin), Flows::default(), Vec::new());
     tables.decode(events, |_, event| {
         terms.extend(event.subjects().map(|own| term(&own)));
+        flows.add(&event);
         Ok(())
     })?;
+    let of_agent = agent.subjects().chain(flows.subjects(&agent));
+    terms.extend(of_agent.map(|own| term(&own)));
     terms.sort_unstable();
     terms.dedup();
     Ok(terms)

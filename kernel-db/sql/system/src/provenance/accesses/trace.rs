@@ -1,15 +1,19 @@
 //! The breadth-first search of `provenance.trace`. Each level loads only the transactions that touch
-//! its nodes in their periods.
+//! its nodes in their periods. Of an actor, it loads either those that read or those that write.
 
 use std::collections::{HashMap, HashSet};
 
 use lineage_rules::{Action, Arrivals, Direction, Level};
 
+use super::event::flow_subject;
 use super::finder::{Access, Finder, Wanted, too_many};
 use kernel_base::error::Result;
 use kernel_sql_engine::exec::ExecCtx;
 
 const EDGES_MAX: usize = 1_000_000;
+/// A read's record may be later than its access, which has at most the time of the commit. The two
+/// times come from different clocks, and the nodes tolerate this offset between them.
+const READ_LAG_US_MAX: i64 = 1_000_000;
 const ACTORS: [&str; 5] = ["job:", "workflow:", "mount:", "user:", "transaction:"];
 
 pub(super) struct Question {
@@ -158,7 +162,12 @@ impl Search<'_> {
         let level = self.level;
         let wanted = frontier.iter().map(|(node, arrivals)| {
             let (from, to) = level.period(arrivals, self.window(node));
-            (node.clone(), from..=to)
+            if level.leaves_objects {
+                return (node.clone(), from..=to);
+            }
+            let lag = if level.reads() { READ_LAG_US_MAX } else { 0 };
+            let period = from..=to.saturating_add(lag);
+            (flow_subject(node, level.reads()), period)
         });
         self.load(&wanted.collect(), ctx)?;
         let mut edges = Vec::new();
