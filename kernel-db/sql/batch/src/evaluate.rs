@@ -54,6 +54,9 @@ pub fn values(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
             }
             _ => None,
         },
+        Expr::Extreme { greatest, args } => {
+            kernels::extreme(*greatest, &all_values(args, batch, ctx)?, batch.rows)
+        }
         Expr::Coalesce(list) if list.len() <= COALESCED_MAX => Some(coalesce(list, batch, ctx)?),
         Expr::Cast {
             expr,

@@ -35,20 +35,6 @@ fn row_of(entry: Entry) -> usize {
     entry as u32 as usize
 }
 
-/// Compares two rows by all keys.
-pub fn comparator(keys: &[SortKey]) -> impl Fn(u32, u32) -> Ordering {
-    let all = keys
-        .iter()
-        .map(|(own, desc, first)| own.comparator(*desc, *first));
-    let all = Vec::from_iter(all);
-    move |a, b| {
-        let mut orders = all.iter().map(|compare| compare(a as usize, b as usize));
-        orders
-            .find(|order| order.is_ne())
-            .unwrap_or(Ordering::Equal)
-    }
-}
-
 fn word_of_int(int: i64) -> u64 {
     (int ^ i64::MIN).cast_unsigned()
 }
@@ -221,6 +207,20 @@ mod tests {
 
     use super::*;
     use crate::threads::Surroundings;
+
+    /// Compares two rows by all keys.
+    fn comparator(keys: &[SortKey]) -> impl Fn(u32, u32) -> Ordering {
+        let all = keys
+            .iter()
+            .map(|(own, desc, first)| own.comparator(*desc, *first));
+        let all = Vec::from_iter(all);
+        move |a, b| {
+            let mut orders = all.iter().map(|compare| compare(a as usize, b as usize));
+            orders
+                .find(|order| order.is_ne())
+                .unwrap_or(Ordering::Equal)
+        }
+    }
 
     fn run(
         keys: &[SortKey],

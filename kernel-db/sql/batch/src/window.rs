@@ -1,10 +1,12 @@
 //! Window functions over the columns of one batch.
 //!
-//! The rows stay where they are. For each window, the operator sorts their numbers, computes the calls
-//! partition by partition with the engine's [`Partition`], and puts the results back in the rows' order.
+//! The rows stay where they are. For each window, the operator sorts their numbers, and copies only the
+//! keys and the arguments into that order. It computes the calls partition by partition with the engine's
+//! [`Partition`], and puts the results back in the rows' order.
 
 use kernel_base::error::Result;
 use kernel_sql_columns::{Batch, Builder, Kind, Places, Vector};
+use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::exec::window::{BYTES_MAX, Bounds, Partition, PartitionRows, Peers};
 use kernel_sql_engine::plan::{Expr, WindowCall};
 use kernel_sql_types::Value;
@@ -12,7 +14,7 @@ use kernel_sql_types::Value;
 use super::evaluate::places_of;
 use super::execute::Executor;
 use super::plan::Node;
-use super::sort::{SORT_ROW_BYTES, SortKey, comparator, sorted};
+use super::sort::{SORT_ROW_BYTES, SortKey, sorted};
 
 /// For each row: its number in the sorted order and back, its group of peers, and a result.
 const ROW_BYTES: usize = 24;
@@ -56,27 +58,27 @@ impl Window<'_> {
     }
 }
 
-/// What a call reads, in the order of the batch.
+/// What a call reads, in the sorted order.
 struct Arguments {
     key: Vector,
     args: Vec<Vector>,
     filter: Option<Vector>,
 }
 
-/// The sorted rows of one partition.
-struct Rows<'r>(&'r Arguments, &'r [u32]);
+/// The partition that starts at a row.
+struct Rows<'r>(&'r Arguments, usize);
 
 impl PartitionRows for Rows<'_> {
     fn key(&self, row: usize) -> Value {
-        self.0.key.get(self.1[row] as usize)
+        self.0.key.get(self.1 + row)
     }
 
     fn arg(&self, row: usize, index: usize) -> Value {
-        self.0.args[index].get(self.1[row] as usize)
+        self.0.args[index].get(self.1 + row)
     }
 
     fn counts(&self, row: usize) -> bool {
-        let is_true = |own: &Vector| matches!(own.get(self.1[row] as usize), Value::Bool(true));
+        let is_true = |own: &Vector| matches!(own.get(self.1 + row), Value::Bool(true));
         self.0.filter.as_ref().is_none_or(is_true)
     }
 }
@@ -127,7 +129,6 @@ fn sort(
     let partition = executor.evaluate(&pass.partition, batch)?.into_iter();
     let mut keys: Vec<SortKey> = partition.map(|own| (own, false, false)).collect();
     let order = executor.evaluate(&pass.order, batch)?;
-    let key = order.first().cloned();
     let directions = pass.calls.iter().flat_map(|call| &call.written.order);
     let order = order.into_iter().zip(directions);
     keys.extend(order.map(|(own, (_, desc, first))| (own, *desc, *first)));
@@ -135,23 +136,44 @@ fn sort(
         keys.push((batch.column(*place)?.clone(), false, false));
     }
     let rows = sorted(&keys, batch.rows, None, executor.ctx)?;
-    let (partition, rest) = keys.split_at(pass.partition.len());
-    let (by_partition, by_order) = (comparator(partition), comparator(&rest[..pass.order.len()]));
-    let (mut ends, mut starts_peers) = (Vec::new(), vec![true]);
-    for pair in rows.windows(2) {
-        executor.ctx.step()?;
-        if by_partition(pair[0], pair[1]).is_ne() {
-            ends.push(starts_peers.len() as u32);
-        }
-        starts_peers.push(by_order(pair[0], pair[1]).is_ne());
-    }
-    ends.push(rows.len() as u32);
+    let partition = in_order(&pass.partition, (batch, &rows), executor)?;
+    let order = in_order(&pass.order, (batch, &rows), executor)?;
+    let starts = changes(&partition, rows.len(), executor.ctx)?;
+    let ends = (1..=rows.len()).filter(|row| starts.get(*row).is_none_or(|starts| *starts));
+    let ends = ends.map(|row| row as u32).collect();
+    let starts_peers = changes(&order, rows.len(), executor.ctx)?;
+    let key = order.into_iter().next();
     Ok(Sorted {
         rows,
         key: key.unwrap_or(Vector::Constant(Value::Null)),
         ends,
         starts_peers,
     })
+}
+
+/// For each row, whether one of the vectors differs from the row before.
+fn changes(vectors: &[Vector], rows: usize, ctx: &mut ExecCtx<'_>) -> Result<Vec<bool>> {
+    let mut changes = vec![false; rows];
+    for vector in vectors {
+        ctx.steps(rows as u64)?;
+        let compare = vector.comparator(false, false);
+        for (row, changed) in changes.iter_mut().enumerate().skip(1) {
+            *changed = *changed || compare(row - 1, row).is_ne();
+        }
+    }
+    Ok(changes)
+}
+
+/// The values of the expressions for `rows`. Reading them in sequence later saves many cache misses.
+fn in_order(
+    exprs: &[Expr],
+    (batch, rows): (&Batch, &[u32]),
+    executor: &mut Executor<'_, '_>,
+) -> Result<Vec<Vector>> {
+    let vectors = executor.evaluate(exprs, batch)?;
+    let bytes: usize = vectors.iter().map(Vector::bytes).sum();
+    executor.memory.check(bytes + rows.len() * ROW_BYTES)?;
+    vectors.iter().map(|own| own.take(rows)).collect()
 }
 
 /// The results of a call, in the sorted order.
@@ -164,14 +186,14 @@ fn results(
     let bounds = Bounds::of(call.written, executor.frame, executor.ctx)?;
     let arguments = Arguments {
         key: sorted.key.clone(),
-        args: executor.evaluate(&call.args, batch)?,
-        filter: executor.evaluate(call.filter.as_slice(), batch)?.pop(),
+        args: in_order(&call.args, (batch, &sorted.rows), executor)?,
+        filter: in_order(call.filter.as_slice(), (batch, &sorted.rows), executor)?.pop(),
     };
     let (mut results, mut peers, memory) = (Builder::default(), Peers::default(), executor.memory);
     let mut start = 0;
     for end in sorted.ends.iter().map(|end| *end as usize) {
         peers.find(end - start, |row| sorted.starts_peers[start + row]);
-        let rows = Rows(&arguments, &sorted.rows[start..end]);
+        let rows = Rows(&arguments, start);
         let partition = Partition::new(call.written, &rows, &peers);
         partition.values(&bounds, bytes_left, executor.ctx, &mut |value| {
             results.push(value);

@@ -214,6 +214,27 @@ fn float_arithmetic(symbol: &str, left: &Operand, right: &Operand, rows: usize) 
     Some(Vector::Array(Kind::Float8, Arc::new(array)))
 }
 
+/// GREATEST or LEAST of vectors of one kind of integers. They ignore NULLs.
+pub fn extreme(is_greatest: bool, operands: &[Vector], rows: usize) -> Option<Vector> {
+    let (mut kind, mut best) = (None, vec![None; rows]);
+    for operand in operands {
+        if matches!(operand, Vector::Constant(Value::Null)) {
+            continue;
+        }
+        let operand = operand.expanded(rows).ok()?;
+        let (own, ints) = operand.ints()?;
+        (*kind.get_or_insert(own) == own).then_some(())?;
+        for (best, int) in best.iter_mut().zip(ints) {
+            *best = match (*best, int) {
+                (Some(a), Some(b)) if is_greatest => Some(i64::max(a, b)),
+                (Some(a), Some(b)) => Some(i64::min(a, b)),
+                (a, b) => a.or(b),
+            };
+        }
+    }
+    Some(Vector::of_ints(kind?, best))
+}
+
 /// A cast to a type without a modifier.
 pub fn cast(vector: &Vector, to: DataType) -> Option<Vector> {
     let Vector::Array(from, array) = vector else {

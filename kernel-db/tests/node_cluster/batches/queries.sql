@@ -47,6 +47,7 @@ SELECT count(*) FROM sale WHERE id > (SELECT avg(sale) FROM item) AND buyer IN (
 -- Conditions on computed columns.
 SELECT id, label FROM (SELECT id, state || '/' || id AS label, coalesce(note, 'none') AS note, coalesce(buyer, id % 7, 1) AS who FROM sale) t WHERE starts_with(note, 'n') AND who < 9 AND label <> 'O/3'
 SELECT a FROM (SELECT a, b + 1 AS b FROM (SELECT sale * 2 AS a, good - line AS b FROM item) x) y WHERE b > 400 AND a % 3 = 0 AND b < 490 AND a > 9 AND a + b <> 1000
+SELECT sum(least(good, line * 99, NULL)), sum(greatest(good, sale, 700)), count(least(good, NULL)), max(least(sent, date '2021-01-01')), sum(greatest(amount, loose)) FROM item
 
 -- Windows.
 SELECT sale, line, row_number() OVER w, rank() OVER (PARTITION BY line ORDER BY good DESC), lag(amount, 2, 0) OVER w, lead(sent) OVER w, ntile(7) OVER w FROM item WINDOW w AS (PARTITION BY gift ORDER BY sent, sale, line)

@@ -95,7 +95,12 @@ impl Pattern {
             return Ok(None);
         };
         let found = captures.get_match().range();
-        let end = self.preferred_end(text, found.start)?.unwrap_or(found.end);
+        let end = if found.end == text.len() && !self.source.prefers_shortest {
+            // No match can be longer.
+            found.end
+        } else {
+            self.preferred_end(text, found.start)?.unwrap_or(found.end)
+        };
         if end != found.end {
             let to_end = match self.to_end.get() {
                 Some(built) => built,
