@@ -1,5 +1,6 @@
 //! `dbos governance` and `dbos forget`.
 
+mod column_cache;
 mod forget;
 mod moved_rows;
 mod purposes;
