@@ -1,6 +1,5 @@
 -- The 20 largest subdirectories of directory $2 of user $1, whose home is $3.
 -- The name '' stands for the files in $2 itself.
--- CASE runs on whole columns, and least() row by row.
 SELECT split_part(substr(parent, length(rtrim($2, '/')) + 2), '/', 1) AS name,
        sum(files)::int8 AS files, sum(bytes)::int8 AS bytes
 FROM (SELECT parent, count(*) AS files,

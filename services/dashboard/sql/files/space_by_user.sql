@@ -1,5 +1,4 @@
 -- The 50 users with the most stored bytes. Holes do not count, and a hard link counts once.
--- CASE runs on whole columns, and least() row by row.
 SELECT user_name, count(*) AS files,
        sum(CASE WHEN is_alias THEN 0 WHEN blocks * block_size < size THEN blocks * block_size
                 ELSE size END)::int8 AS bytes
