@@ -1,5 +1,8 @@
 //! Purposes, captured reads and `dbos forget` hold for batch plans and the column cache.
 
+use std::ops::Range;
+use std::time::Instant;
+
 use testkit::sql::{connect, eventually, query, state};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
@@ -144,6 +147,18 @@ async fn estimate(client: &Client) -> u32 {
     rows.unwrap_or_else(|| panic!("{plan}")).parse().unwrap()
 }
 
+/// A node whose followers lag plans with a guess, and not with its sample.
+async fn await_estimate(client: &Client, expected: Range<u32>) {
+    let deadline = Instant::now() + testkit::PATIENCE;
+    loop {
+        let rows = estimate(client).await;
+        if expected.contains(&rows) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{rows} rows, not {expected:?}");
+    }
+}
+
 #[tokio::test]
 async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
     let site = started(3);
@@ -155,7 +170,7 @@ async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
         let client = session(&site, node).await;
         query(&client, "ANALYZE person, visit").await;
         assert!(agreed_results(&client).await.contains("FORGOTTEN"));
-        assert!(estimate(&client).await > 10, "node {node}");
+        await_estimate(&client, 10..100).await;
         clients.push(client);
     }
     let now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::int8";
@@ -168,7 +183,7 @@ async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
     for (node, client) in (1..).zip(&clients) {
         assert_eq!(state(client, &past).await, "72000", "node {node}");
         // Only 1 % of the rows have changed, so the old sample would not be stale.
-        assert!(estimate(client).await < 10, "node {node}");
+        await_estimate(client, 0..10).await;
         let results = agreed_results(client).await;
         assert!(!results.contains("FORGOTTEN"), "node {node}");
         assert_eq!(result(client, COUNTS).await, "5000,4950,4950");
