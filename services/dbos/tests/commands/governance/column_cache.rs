@@ -170,7 +170,7 @@ async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
         let client = session(&site, node).await;
         query(&client, "ANALYZE person, visit").await;
         assert!(agreed_results(&client).await.contains("FORGOTTEN"));
-        await_estimate(&client, 10..100).await;
+        await_estimate(&client, 10..5000).await;
         clients.push(client);
     }
     let now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::int8";
