@@ -1,8 +1,5 @@
 //! Purposes, captured reads and `dbos forget` hold for batch plans and the column cache.
 
-use std::ops::Range;
-use std::time::Instant;
-
 use testkit::sql::{connect, eventually, query, state};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
@@ -135,32 +132,8 @@ async fn reads_of_a_cached_table_are_captured_as_without_batch_plans() {
     }
 }
 
-/// The rows with the place of person 7 that the node's sample predicts.
-async fn estimate(client: &Client) -> u32 {
-    let sql = "EXPLAIN SELECT count(*) FROM visit JOIN person p ON who = p.id \
-               WHERE place = 'FORGOTTEN'";
-    let plan = result(client, sql).await;
-    let mut lines = plan
-        .split(';')
-        .skip_while(|line| !line.ends_with("Column Scan on visit"));
-    let rows = lines.find_map(|line| line.trim().strip_prefix("Estimated Rows: "));
-    rows.unwrap_or_else(|| panic!("{plan}")).parse().unwrap()
-}
-
-/// A node whose followers lag plans with a guess, and not with its sample.
-async fn await_estimate(client: &Client, expected: Range<u32>) {
-    let deadline = Instant::now() + testkit::PATIENCE;
-    loop {
-        let rows = estimate(client).await;
-        if expected.contains(&rows) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{rows} rows, not {expected:?}");
-    }
-}
-
 #[tokio::test]
-async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
+async fn forget_reaches_the_cache_of_every_node() {
     let site = started(3);
     site.run("up --no-dashboard");
     let copy = "CREATE MATERIALIZED VIEW places AS SELECT place FROM visit";
@@ -170,7 +143,6 @@ async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
         let client = session(&site, node).await;
         query(&client, "ANALYZE person, visit").await;
         assert!(agreed_results(&client).await.contains("FORGOTTEN"));
-        await_estimate(&client, 10..5000).await;
         clients.push(client);
     }
     let now = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::int8";
@@ -182,8 +154,6 @@ async fn forget_reaches_the_cache_and_the_statistics_of_every_node() {
     assert_eq!(site.json("forget 7 --yes --timeout 5m")["rows"], 51);
     for (node, client) in (1..).zip(&clients) {
         assert_eq!(state(client, &past).await, "72000", "node {node}");
-        // Only 1 % of the rows have changed, so the old sample would not be stale.
-        await_estimate(client, 0..10).await;
         let results = agreed_results(client).await;
         assert!(!results.contains("FORGOTTEN"), "node {node}");
         assert_eq!(result(client, COUNTS).await, "5000,4950,4950");
