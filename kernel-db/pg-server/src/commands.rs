@@ -37,10 +37,10 @@ const TRANSACTION_MODES: [&str; 3] = [
 impl Reader {
     /// Takes effect at once, before anything that comes later on the connection is submitted.
     pub(super) async fn command(&mut self, command: &Command) -> Result<Outcome> {
-        self.catch_up().await?;
         if let Command::Transaction(command) = command {
             return self.transaction_command(command).await;
         }
+        self.catch_up().await?;
         if self.explicit_failed() {
             return Err(aborted());
         }

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use super::backend::{Access, Bound, Effect, Outcome};
 use super::outcome;
 use super::reader::{Reader, wait};
+use super::utility::cursor_query;
 use kernel_base::context::{Context, SettingChange};
 use kernel_base::error::Result;
 use kernel_base::sequence::Drawn;
@@ -35,6 +36,7 @@ impl Reader {
 
     /// Makes the context current. Called before a statement is planned or run.
     pub(super) async fn catch_up(&mut self) -> Result<()> {
+        cursor_query::finish(self).await?;
         // Only this connection sees its temporary tables, so their ON COMMIT actions can wait.
         if self.owes_commit_actions {
             Box::pin(self.run_internal(COMMIT_ACTIONS)).await?;

@@ -8,6 +8,7 @@ use pgwire::messages::response::TransactionStatus;
 use crate::backend::{Bound, Isolation, Outcome, TxnMode};
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::reader::{Reader, wait};
+use crate::utility::cursor_query;
 use futures::future::LocalBoxFuture;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::transaction::{Modes, TransactionCommand};
@@ -66,6 +67,15 @@ impl Reader {
         &mut self,
         command: &TransactionCommand,
     ) -> Result<Outcome> {
+        // COMMIT, ROLLBACK and ROLLBACK TO close a cursor whose query still runs.
+        if command.ends_failure()
+            && let Err(error) = cursor_query::stop(self).await
+            && matches!(command, TransactionCommand::Commit { .. })
+        {
+            Box::pin(self.rollback(false)).await?;
+            return Err(error);
+        }
+        self.catch_up().await?;
         if self.explicit_failed() && !command.ends_failure() {
             return Err(aborted());
         }
@@ -121,7 +131,7 @@ impl Reader {
     }
 
     /// True in an explicit transaction that the client has begun.
-    fn in_progress(&self) -> bool {
+    pub(super) fn in_progress(&self) -> bool {
         self.explicit.as_ref().is_some_and(|open| !open.is_hidden)
     }
 
@@ -246,6 +256,7 @@ impl Reader {
         if self.explicit_failed() {
             return Err(aborted());
         }
+        cursor_query::finish(self).await?;
         self.send_kept().await;
         let open = self.explicit.as_mut();
         let open = open.ok_or_else(|| Error::internal("a statement outside of a block"))?;

@@ -24,6 +24,7 @@ use super::outcome;
 use super::queue::{Cursor, Part, Reply};
 use super::reader::{Reader, wait};
 use crate::explicit::OpenExplicit;
+use crate::utility::cursor_query;
 use kernel_base::error::{Error, Result};
 
 /// Statements of one transaction.
@@ -183,6 +184,8 @@ impl Reader {
     /// Gives up the transaction. The client is shown what the statements before the error answer, as in PostgreSQL, which has
     /// run them by then; none of it is committed.
     pub(super) async fn fail(&mut self, error: Error) {
+        // The client is shown only the first error.
+        let _ = cursor_query::stop(self).await;
         let error = self.show_collected().await.err().unwrap_or(error);
         match &mut self.explicit {
             Some(open) => open.fail(),

@@ -10,6 +10,7 @@ use super::budget::Held;
 use super::format::Formats;
 use super::queue::{Cursor, Reply};
 use super::reader::{PREPARED_OVERHEAD, PreparedStatement, Reader, StatementKind, no_statement};
+use super::utility::cursor_query;
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::Value;
 
@@ -23,6 +24,16 @@ pub(super) struct Portal {
     pub held: Option<Held>,
     /// Savepoints that were there before it. It ends when the transaction returns to one of them.
     pub savepoints: usize,
+}
+
+impl Portal {
+    /// For the first Execute.
+    pub fn take_params(&mut self) -> Result<Vec<Value>> {
+        if let Some(held) = &mut self.held {
+            held.resize(PREPARED_OVERHEAD)?;
+        }
+        Ok(std::mem::take(&mut self.params))
+    }
 }
 
 /// See the module's documentation.
@@ -128,6 +139,9 @@ impl Reader {
     pub(super) async fn execute(&mut self, execute: Execute) -> Result<()> {
         let name = execute.name.unwrap_or_default();
         let max_rows = usize::try_from(execute.max_rows).unwrap_or(0);
+        if !name.is_empty() && max_rows > 0 {
+            Box::pin(self.stream_portal(&name, max_rows)).await?;
+        }
         if !name.is_empty() && self.cursors.get(&name).is_some() {
             return Box::pin(self.execute_cursor(&name, max_rows)).await;
         }
@@ -147,10 +161,7 @@ impl Reader {
             self.result(&prepared, cursor, formats, max_rows, false);
             return Ok(());
         }
-        let params = std::mem::take(&mut portal.params);
-        if let Some(held) = &mut portal.held {
-            held.resize(PREPARED_OVERHEAD)?;
-        }
+        let params = portal.take_params()?;
         let cursor = self.run_portal(&prepared, params, max_rows).await?;
         if let Some(cursor) = &cursor {
             cursor.keep_rest(max_rows, &self.remembered)?;
@@ -178,6 +189,7 @@ impl Reader {
             Box::pin(self.run_before_cursor(Some(&name))).await?;
             self.portals.remove(&name);
             self.cursors.close(Some(&name));
+            cursor_query::stop_if_closed(self).await?;
         }
         self.part.replies.push(Reply::CloseComplete);
         Ok(())

@@ -43,7 +43,11 @@ async fn copy_in(client: &Client, keys: impl Iterator<Item = u64>) -> Result<u64
     finished.map_err(|error| error.code().unwrap().code().to_string())
 }
 
-async fn copy_out(client: &Client, source: &str, pause: Duration) -> Result<Vec<String>, String> {
+pub async fn copy_out(
+    client: &Client,
+    source: &str,
+    pause: Duration,
+) -> Result<Vec<String>, String> {
     let code = |error: tokio_postgres::Error| error.code().unwrap().code().to_string();
     let stream = client.copy_out(&format!("COPY {source} TO STDOUT")).await;
     tokio::time::sleep(pause).await;
@@ -148,6 +152,8 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
     let step = async || {
         query(&other, "UPDATE small SET n = n + 1 WHERE k = 1").await;
         assert_eq!(query(&other, "SELECT count(*) FROM small").await, "20");
+        let lines = copy_out(&other, "small", Duration::ZERO).await;
+        assert_eq!(lines.map(|lines| lines.len()), Ok(20));
         let moved =
             "BEGIN; SELECT sum(n) FROM small; UPDATE small SET n = n + 1 WHERE k > 15; COMMIT";
         other.batch_execute(moved).await.unwrap();
@@ -164,6 +170,15 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
             assert!(seen == "0" || seen == "1000", "{seen}");
         }
         query(&reader, "COMMIT").await;
+    };
+    // This stream reaches `t` only after its first rows have left.
+    let streamer = cluster.connect(3).await;
+    let late =
+        "(SELECT repeat('x', 100000) FROM small UNION ALL SELECT pad FROM t WHERE k > 124000)";
+    let whole = async || {
+        let ((), lines) = tokio::join!(whole(), copy_out(&streamer, late, Duration::ZERO));
+        let count = lines.map(|lines| lines.len());
+        assert!(matches!(count, Ok(20 | 1020)), "{count:?}");
     };
     let steps = Cell::new(0);
     let commit = async { drop(query(&client, "COMMIT").await) };

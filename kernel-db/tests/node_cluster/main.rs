@@ -51,6 +51,7 @@ mod snapshots;
 mod space;
 mod standing;
 mod strangers;
+mod streams;
 mod users;
 mod waits;
 

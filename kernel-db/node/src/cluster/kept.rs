@@ -13,6 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -30,6 +31,12 @@ use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
 use kernel_sql::settings::Moment;
 use kernel_storage::{PINS_KEY, Pins, StateSnapshot};
+
+pub const HOLDS_MAX: usize = 64;
+/// A client's hold ends this long after its last renewal.
+pub const HOLD_TIME: Duration = Duration::from_secs(120);
+/// The protocol version from which stores have pins.
+pub const PINS_SINCE: u32 = 14;
 
 const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0snapshots");
 const CATALOGUES_CACHED: NonZeroUsize = NonZeroUsize::new(8).unwrap();
@@ -78,6 +85,28 @@ impl KeptList {
     pub fn at(&self, ts: u64) -> Option<&Kept> {
         let all = self.moments.iter().filter(|kept| kept.stamp == Some(ts));
         all.max_by_key(|kept| kept.is_whole)
+    }
+
+    /// Begins or renews the hold `id`. It is whole if the list has a whole moment with this stamp.
+    /// Returns whether it is. 54000 for a new hold if the list has `holds_max` already.
+    pub fn hold(&mut self, ts: u64, id: u64, until_us: u64, holds_max: usize) -> Result<bool> {
+        let hold = Kept {
+            id,
+            name: None,
+            stamp: Some(ts),
+            expires_us: Some(until_us),
+            is_scheduled: false,
+            ..self.at(ts).cloned().unwrap_or_default()
+        };
+        let holds = || self.moments.iter().filter(|kept| kept.name.is_none());
+        if holds().all(|kept| kept.id != id) && holds().count() >= holds_max {
+            let message = format!("{holds_max} earlier moments are in use already");
+            return Err(Error::limit_exceeded(message));
+        }
+        let is_whole = hold.is_whole;
+        (self.moments).retain(|kept| kept.name.is_some() || kept.id != id);
+        self.moments.push(hold);
+        Ok(is_whole)
     }
 
     pub fn has_whole(&self) -> bool {

@@ -5,9 +5,10 @@
 //! * `replicas` serves such work when it concerns a replica of this node.
 //! * `txn_env` is the transaction manager's way to the partitions.
 //! * [`Snapshots`] chooses a timestamp to read at, and [`ClusterStore`] reads all partitions at it.
-//! * `kept` is the list of named snapshots.
+//! * `kept` is the list of named snapshots. A [`SnapshotHold`] adds the snapshot of a long dump.
 //! * [`Schema`] is this loop's copy of the catalogue.
 
+mod hold;
 mod kept;
 mod replicas;
 mod scans;
@@ -35,7 +36,8 @@ use crate::monitor::{Event, EventKind};
 use crate::peers::placement::{Placement, SYSTEM};
 use crate::peers::{OnLoss, Peers};
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
-pub use kept::{Kept, KeptList, Schedule};
+pub use hold::SnapshotHold;
+pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, PINS_SINCE, Schedule};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Transaction, TxnEnv};

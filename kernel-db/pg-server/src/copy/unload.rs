@@ -48,7 +48,7 @@ impl RowStream for Unload {
         Ok(())
     }
 
-    fn send(&self, rows: Vec<Vec<Value>>) -> Result<()> {
+    fn send(&self, rows: Vec<Vec<Value>>) -> Result<bool> {
         let mut out = BytesMut::new();
         lock(&self.encoder).put(&mut out, rows.into_iter())?;
         let (mut batch, began) = (out.freeze(), Instant::now());
@@ -68,7 +68,8 @@ impl RowStream for Unload {
             std::thread::sleep(POLL);
         }
         // The receiver is gone if the statement or its connection has ended.
-        (self.batches.blocking_send(batch)).map_err(|_| Error::cancelled())
+        (self.batches.blocking_send(batch)).map_err(|_| Error::cancelled())?;
+        Ok(true)
     }
 }
 

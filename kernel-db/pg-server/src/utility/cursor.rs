@@ -1,22 +1,25 @@
 //! DECLARE, FETCH, MOVE and CLOSE.
 //!
-//! DECLARE runs the query, and streams a large result into a temporary file. A cursor is
-//! therefore insensitive, and can scroll. Its last rows count against `kept_bytes_max`.
+//! DECLARE starts the [query](cursor_query), which streams a large result into a temporary file. A
+//! cursor is therefore insensitive, and can scroll. Its last rows count against `kept_bytes_max`.
 //!
 //! Portals and cursors share their names, as in PostgreSQL. Execute reads from a cursor, and the
-//! first FETCH or MOVE turns a portal into a cursor.
+//! first FETCH or MOVE turns a portal into a cursor. So does a large result that the client
+//! executes in parts, which is how most drivers implement a fetch size.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use super::spool::{CursorRows, Spool};
+use super::cursor_query::{self, RunningQuery};
+use super::spool::CursorRows;
 use kernel_base::error::{Error, Result};
 
-use crate::backend::{Bound, Column, Notice, Outcome};
+use crate::backend::{Bound, Column, Effect, Notice, Outcome};
 use crate::budget::Held;
 use crate::explicit::{OpenExplicit, aborted, done};
 use crate::format::Formats;
+use crate::portals::Portal;
 use crate::queue::{Cursor, Reply};
 use crate::reader::{Reader, StatementKind, wait};
 use kernel_sql_syntax::utility::{Declare, Direction, Fetch};
@@ -39,10 +42,21 @@ pub(crate) struct OpenCursor {
     with_hold: bool,
     /// The savepoints that existed at DECLARE. `None` once its transaction has committed.
     savepoints: Option<usize>,
-    _held: Held,
+    /// Notices of the query that the next FETCH or MOVE reports.
+    notices: Vec<Notice>,
+    held: Held,
 }
 
 impl OpenCursor {
+    /// How many rows must be known before a move.
+    fn rows_needed(&self, direction: Direction) -> i64 {
+        match direction {
+            Direction::Rows(n) | Direction::Relative(n) => self.position.saturating_add(n),
+            Direction::Absolute(..0) => i64::MAX,
+            Direction::Absolute(n) => n,
+        }
+    }
+
     /// Moves the cursor, and returns the numbers of the rows that FETCH shows.
     fn advance(&mut self, direction: Direction) -> Result<RangeInclusive<i64>> {
         let (from, count) = (self.position, self.rows.count());
@@ -72,43 +86,63 @@ impl OpenCursor {
 
 /// The cursors of one connection.
 #[derive(Default)]
-pub(crate) struct Cursors(HashMap<String, OpenCursor>);
+pub(crate) struct Cursors {
+    by_name: HashMap<String, OpenCursor>,
+    /// The one query whose end the connection has not seen yet.
+    pub(super) running: Option<RunningQuery>,
+}
 
 impl Cursors {
     pub fn get(&self, name: &str) -> Option<&OpenCursor> {
-        self.0.get(name)
+        self.by_name.get(name)
     }
 
     fn open(&mut self, name: &str) -> Result<&mut OpenCursor> {
-        self.0.get_mut(name).ok_or_else(|| no_cursor(name))
+        self.by_name.get_mut(name).ok_or_else(|| no_cursor(name))
+    }
+
+    /// Replaces the rows of a cursor by a longer part of its result, unless it is closed.
+    pub(super) fn fill(
+        &mut self,
+        name: &str,
+        rows: CursorRows,
+        notices: Vec<Notice>,
+    ) -> Result<()> {
+        if let Some(cursor) = self.by_name.get_mut(name) {
+            cursor.held.resize(CURSOR_OVERHEAD + rows.memory())?;
+            cursor.rows = rows;
+            cursor.notices.extend(notices);
+        }
+        Ok(())
     }
 
     /// Closes one cursor, or all. Returns false if there is none of that name.
     pub fn close(&mut self, name: Option<&str>) -> bool {
         match name {
-            Some(name) => return self.0.remove(name).is_some(),
-            None => self.0.clear(),
+            Some(name) => return self.by_name.remove(name).is_some(),
+            None => self.by_name.clear(),
         }
         true
     }
 
     /// Only cursors WITH HOLD outlive their transaction, and only if it commits.
     pub fn end_transaction(&mut self, committed: bool) {
-        self.0.retain(|_, cursor| {
+        self.by_name.retain(|_, cursor| {
             cursor.savepoints.take().is_none() || committed && cursor.with_hold
         });
     }
 
     /// After RELEASE has left `count` savepoints.
     pub fn release(&mut self, count: usize) {
-        for savepoints in self.0.values_mut().flat_map(|c| &mut c.savepoints) {
+        for savepoints in self.by_name.values_mut().flat_map(|c| &mut c.savepoints) {
             *savepoints = count.min(*savepoints);
         }
     }
 
     /// Closes the cursors that were declared after the newest of the `count` savepoints.
     pub fn rollback_to(&mut self, count: usize) {
-        self.0.retain(|_, c| c.savepoints.is_none_or(|n| n < count));
+        self.by_name
+            .retain(|_, c| c.savepoints.is_none_or(|n| n < count));
     }
 }
 
@@ -131,28 +165,22 @@ impl Reader {
             )
         })?;
         self.enter_transaction().await?;
-        let (spool, text) = (
-            Spool::new(self.backend.scratch()),
-            declare.query.trim().into(),
-        );
-        let running = self
-            .start_in_explicit(query, text, Some(spool.clone()))
-            .await?;
-        let outcome = running.await;
-        let outcome = self.end_in_explicit(outcome)?;
-        let rows = spool.finish(outcome.rows);
+        let query = (query, declare.query.trim().into());
+        let (spool, outcome) = cursor_query::start(self, name, query, !declare.with_hold).await?;
+        let rows = CursorRows::spooled(&spool, outcome.rows);
         let cursor = OpenCursor {
             columns,
             is_binary: declare.is_binary,
             formats: Formats::All(declare.is_binary),
-            _held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
+            held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
             rows,
             position: 0,
             forward_only: declare.forward_only,
             with_hold: declare.with_hold,
             savepoints: Some(self.explicit.as_ref().map_or(0, OpenExplicit::savepoints)),
+            notices: Vec::new(),
         };
-        self.cursors.0.insert(name.clone(), cursor);
+        self.cursors.by_name.insert(name.clone(), cursor);
         Ok(Outcome {
             notices: outcome.notices,
             ..done("DECLARE CURSOR", None)
@@ -163,27 +191,26 @@ impl Reader {
     /// If one of them fails, a cursor WITH HOLD must stay as it is.
     pub(crate) async fn run_before_cursor(&mut self, name: Option<&str>) -> Result<()> {
         let exists = |name: &str| self.cursors.get(name).is_some();
-        if self.txn.is_empty() || !name.map_or(!self.cursors.0.is_empty(), exists) {
+        if self.txn.is_empty() || !name.map_or(!self.cursors.by_name.is_empty(), exists) {
             return Ok(());
         }
         self.run_schema_change().await
     }
 
     /// Replaces the portal `name`, if there is one, by a cursor at the same position.
-    async fn adopt_portal(&mut self, name: &str) -> Result<Vec<Notice>> {
-        let Some(portal) = self.portals.take_named(name) else {
-            return Ok(Vec::new());
+    async fn adopt_portal(&mut self, name: &str) -> Result<()> {
+        let Some(mut portal) = self.portals.take_named(name) else {
+            return Ok(());
         };
         let prepared = &portal.prepared;
-        let (StatementKind::Query(statement), Some(columns)) =
-            (&prepared.kind, &prepared.shape.columns)
+        let (StatementKind::Query(statement), Some(_)) = (&prepared.kind, &prepared.shape.columns)
         else {
             return Err(Error::unsupported(
                 "FETCH or MOVE in a portal that is not a query",
             ));
         };
         self.enter_transaction().await?;
-        let result = match portal.cursor {
+        let result = match portal.cursor.take() {
             Some(result) => {
                 // The responses to earlier Execute messages take their rows first.
                 self.flush_part().await;
@@ -192,40 +219,98 @@ impl Reader {
             }
             None => {
                 prepared.allow_reshape(false);
-                let (statement, params) = (Rc::clone(statement), portal.params);
+                let (statement, params) =
+                    (Rc::clone(statement), std::mem::take(&mut portal.params));
                 self.run_query(Bound { statement, params }, prepared.sql.clone())
                     .await?
             }
         };
         let (rest, notices) = result.take_rest()?;
         // The cursor cannot return to the rows that were sent.
-        let rows = CursorRows::after(result.sent.get() as i64, rest);
+        let sent = result.sent.get() as i64;
+        self.replace_portal(name, portal, (CursorRows::after(sent, rest), sent), notices)
+    }
+
+    fn replace_portal(
+        &mut self,
+        name: &str,
+        portal: Portal,
+        (rows, position): (CursorRows, i64),
+        notices: Vec<Notice>,
+    ) -> Result<()> {
         let cursor = OpenCursor {
-            columns: Rc::clone(columns),
+            columns: portal.prepared.shape.columns.clone().unwrap_or_default(),
             is_binary: false,
             formats: portal.formats,
-            _held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
+            held: self.remembered.hold(CURSOR_OVERHEAD + rows.memory())?,
             rows,
-            position: result.sent.get() as i64,
+            position,
             forward_only: true,
             with_hold: false,
             savepoints: Some(portal.savepoints),
+            notices,
         };
-        self.cursors.0.insert(name.to_owned(), cursor);
-        Ok(notices)
+        self.cursors.by_name.insert(name.to_owned(), cursor);
+        Ok(())
+    }
+
+    /// Before the first Execute of at most `max_rows` in an explicit transaction, runs the portal's
+    /// query as a stream. A small result stays with the portal, and a large one makes it a cursor.
+    pub(crate) async fn stream_portal(&mut self, name: &str, max_rows: usize) -> Result<()> {
+        let (Some(open), Some(portal)) = (&self.explicit, self.portals.get_mut(name)) else {
+            return Ok(());
+        };
+        let prepared = Rc::clone(&portal.prepared);
+        let (StatementKind::Query(statement), None) = (&prepared.kind, &portal.cursor) else {
+            return Ok(());
+        };
+        if !matches!(statement.effect, Effect::Reads | Effect::Past) || statement.columns.is_none()
+        {
+            return Ok(());
+        }
+        // A return to a savepoint stops the query, so it must close the cursor too.
+        let may_go_on = portal.savepoints == open.savepoints();
+        let (statement, params) = (Rc::clone(statement), portal.take_params()?);
+        prepared.allow_reshape(false);
+        let query = self.in_context(Bound { statement, params }).await?;
+        let query = (query, prepared.sql.clone());
+        let (spool, outcome) = cursor_query::start(self, name, query, may_go_on).await?;
+        let mut portal = (self.portals.take_named(name)).ok_or_else(|| no_cursor(name))?;
+        if spool.rows() > 0 {
+            let rows = CursorRows::spooled(&spool, outcome.rows);
+            return self.replace_portal(name, portal, (rows, 0), outcome.notices);
+        }
+        let result = portal.cursor.insert(Cursor::done(outcome));
+        result.keep_rest(max_rows, &self.remembered)?;
+        self.portals.insert(name, portal);
+        Ok(())
     }
 
     pub(super) async fn fetch(&mut self, fetch: &Fetch) -> Result<Outcome> {
-        self.run_before_cursor(Some(&fetch.name)).await?;
-        let notices = self.adopt_portal(&fetch.name).await?;
-        let outcome = if fetch.is_move {
-            let numbers = self.cursors.open(&fetch.name)?.advance(fetch.direction)?;
-            done(&format!("MOVE {}", numbers.size_hint().0), None)
-        } else {
-            self.read_cursor(&fetch.name, fetch.direction, "FETCH")
-                .await?
-        };
-        Ok(Outcome { notices, ..outcome })
+        let name = &fetch.name;
+        self.run_before_cursor(Some(name)).await?;
+        self.adopt_portal(name).await?;
+        if !fetch.is_move {
+            return self.read_cursor(name, fetch.direction, "FETCH").await;
+        }
+        let numbers = self.move_cursor(name, fetch.direction).await?;
+        Ok(Outcome {
+            notices: std::mem::take(&mut self.cursors.open(name)?.notices),
+            ..done(&format!("MOVE {}", numbers.size_hint().0), None)
+        })
+    }
+
+    /// As [`OpenCursor::advance`], once the query has come far enough.
+    async fn move_cursor(
+        &mut self,
+        name: &str,
+        direction: Direction,
+    ) -> Result<RangeInclusive<i64>> {
+        let needed = self.cursors.open(name)?.rows_needed(direction);
+        if (self.cursors.running.as_ref()).is_some_and(|query| query.cursor == name) {
+            cursor_query::await_rows(self, needed).await?;
+        }
+        self.cursors.open(name)?.advance(direction)
     }
 
     /// The message Execute on a cursor. With `max_rows` 0, it returns all remaining rows.
@@ -260,14 +345,14 @@ impl Reader {
         direction: Direction,
         verb: &str,
     ) -> Result<Outcome> {
+        let (first, last) = self.move_cursor(name, direction).await?.into_inner();
         let cursor = self.cursors.open(name)?;
-        let (first, last) = cursor.advance(direction)?.into_inner();
         let mut rows = cursor.rows.read(first, last, FETCH_BYTES_MAX).await?;
         if matches!(direction, Direction::Rows(..0)) {
             rows.reverse();
         }
         let mut outcome = done(&format!("{verb} {}", rows.len()), None);
-        outcome.rows = rows;
+        (outcome.rows, outcome.notices) = (rows, std::mem::take(&mut cursor.notices));
         Outcome::hold(std::slice::from_mut(&mut outcome), &self.queue.unsent)?;
         Ok(outcome)
     }
@@ -275,6 +360,7 @@ impl Reader {
     pub(super) async fn close_cursor(&mut self, name: Option<&str>) -> Result<Outcome> {
         self.run_before_cursor(name).await?;
         let was_cursor = self.cursors.close(name);
+        cursor_query::stop_if_closed(self).await?;
         let Some(name) = name else {
             self.portals.clear_named();
             return Ok(done("CLOSE CURSOR ALL", None));

@@ -1,6 +1,7 @@
 //! Statements that the connection builds from ordinary queries: COPY, cursors, PREPARE and VACUUM.
 
 mod cursor;
+pub(crate) mod cursor_query;
 mod prepare;
 mod run;
 mod spool;

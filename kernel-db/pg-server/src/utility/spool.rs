@@ -1,12 +1,14 @@
 //! The rows of a cursor: the first ones in a temporary file, and the last batch in memory.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_sql_types::Value;
 use kernel_sql_types::codec::value;
-use kernel_sql_types::stream::RowStream;
+use kernel_sql_types::stream::{BATCH_BYTES, RowStream};
+use tokio::sync::watch;
 
 use crate::queue::kept_bytes;
 
@@ -31,36 +33,62 @@ struct Pages {
 /// Takes the batches of a running query.
 pub(super) struct Spool {
     scratch: Scratch,
+    /// Threads hold this lock while they use the file, so the event loop reads `rows` instead.
     pages: Mutex<Pages>,
+    rows: watch::Sender<i64>,
+    /// The client may fetch rows before the query ends, so the query cannot start over.
+    is_read_early: bool,
+    is_closed: AtomicBool,
 }
 
 impl Spool {
-    pub fn new(scratch: Scratch) -> Arc<Self> {
-        let pages = Mutex::default();
-        Arc::new(Self { scratch, pages })
+    pub fn new(scratch: Scratch, is_read_early: bool) -> Arc<Self> {
+        Arc::new(Self {
+            scratch,
+            pages: Mutex::default(),
+            rows: watch::Sender::new(0),
+            is_read_early,
+            is_closed: AtomicBool::new(false),
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Pages> {
         self.pages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn finish(&self, last: Vec<Row>) -> CursorRows {
-        let pages = Arc::new(std::mem::take(&mut *self.lock()));
-        CursorRows {
-            skipped: pages.end().rows,
-            pages,
-            last,
-        }
+    pub fn rows(&self) -> i64 {
+        *self.rows.borrow()
+    }
+
+    /// Returns when the file has `count` rows, which may be never.
+    pub async fn reach(&self, count: i64) {
+        // The sender is alive, so the wait cannot fail.
+        let _ = self.rows.subscribe().wait_for(|rows| *rows >= count).await;
+    }
+
+    /// Makes the query end at its next batch.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
     }
 }
 
 impl RowStream for Spool {
     fn begin(&self) -> Result<()> {
+        if self.is_read_early && self.rows() > 0 {
+            let message =
+                "could not serialize access: a table changed while a cursor was reading it";
+            return Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+                .hint("run the transaction again"));
+        }
         *self.lock() = Pages::default();
+        self.rows.send_replace(0);
         Ok(())
     }
 
-    fn send(&self, rows: Vec<Row>) -> Result<()> {
+    fn send(&self, rows: Vec<Row>) -> Result<bool> {
+        if self.is_closed.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
         let mut pages = self.lock();
         let (start, mut encoded, mut page_start) = (pages.end(), Vec::new(), 0);
         for (row, count) in rows.iter().zip(1..) {
@@ -74,7 +102,9 @@ impl RowStream for Spool {
             }
         }
         let file = pages.file.take().map_or_else(|| (self.scratch)(), Ok)?;
-        pages.file.insert(file).append(&encoded)
+        pages.file.insert(file).append(&encoded)?;
+        self.rows.send_replace(pages.end().rows);
+        Ok(true)
     }
 }
 
@@ -121,7 +151,7 @@ impl Pages {
 }
 
 pub(super) struct CursorRows {
-    pages: Arc<Pages>,
+    spool: Option<Arc<Spool>>,
     /// The rows before `last`.
     skipped: i64,
     last: Vec<Row>,
@@ -130,9 +160,18 @@ pub(super) struct CursorRows {
 impl CursorRows {
     /// The rest of a result whose first rows are not needed again.
     pub fn after(skipped: i64, last: Vec<Row>) -> Self {
-        let pages = Arc::default();
         Self {
-            pages,
+            spool: None,
+            skipped,
+            last,
+        }
+    }
+
+    /// The rows that `spool` has now. `last` is empty unless the query has ended.
+    pub fn spooled(spool: &Arc<Spool>, last: Vec<Row>) -> Self {
+        let skipped = spool.rows();
+        Self {
+            spool: (skipped > 0).then(|| Arc::clone(spool)),
             skipped,
             last,
         }
@@ -142,25 +181,20 @@ impl CursorRows {
         self.skipped + self.last.len() as i64
     }
 
-    /// A file counts as one batch, which also bounds the number of open files.
+    /// A file and its index count as one batch, which also bounds the number of open files.
     pub fn memory(&self) -> usize {
-        let file = self
-            .pages
-            .file
-            .as_ref()
-            .map_or(0, |_| kernel_sql_types::stream::BATCH_BYTES as usize);
-        let rows: usize = self.last.iter().map(|row| kept_bytes(row)).sum();
-        file + size_of_val(&self.pages.ends[..]) + rows
+        let file = self.spool.as_ref().map_or(0, |_| BATCH_BYTES as usize);
+        file + self.last.iter().map(|row| kept_bytes(row)).sum::<usize>()
     }
 
     /// The rows `first..=last`, counted from 1.
     pub async fn read(&self, first: i64, last: i64, bytes_max: usize) -> Result<Vec<Row>> {
-        let mut rows = Vec::new();
-        if first <= last.min(self.skipped) {
-            let pages = Arc::clone(&self.pages);
-            let read = tokio::task::spawn_blocking(move || pages.read(first, last, bytes_max));
-            rows =
-                (read.await).map_err(|_| Error::internal("the read of a cursor has stopped"))??;
+        let (mut rows, last_in_file) = (Vec::new(), last.min(self.skipped));
+        if first <= last_in_file {
+            let lost = || Error::internal("the file of a cursor cannot be read");
+            let spool = self.spool.clone().ok_or_else(lost)?;
+            let read = move || spool.lock().read(first, last_in_file, bytes_max);
+            rows = (tokio::task::spawn_blocking(read).await).map_err(|_| lost())??;
         }
         let in_memory = first.max(self.skipped + 1)..=last;
         rows.extend(in_memory.map(|n| self.last[(n - self.skipped - 1) as usize].clone()));

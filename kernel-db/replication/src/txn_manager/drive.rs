@@ -16,6 +16,7 @@ use super::known::{Got, Known, Need, View};
 use super::owned::{Owned, OwnedRows};
 use super::store::{Rows, TxnStore};
 use super::{Config, Fresh, Overtime, SnapshotScans, TxnManager, gone, shipping};
+use crate::txn::busy::BusyTables;
 use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
@@ -42,10 +43,15 @@ pub trait Body: Send + Sync + 'static {
         !self.writes()
     }
 
-    /// True if it sends rows before it ends. It may read any number of them, and must not meet a
-    /// busy table.
+    /// True if it sends rows before it ends. It may read any number of them.
     fn streams(&self) -> bool {
         false
+    }
+
+    /// Called before each run on a snapshot. A body that streams cannot start over later, so it
+    /// checks its tables against `busy` here.
+    fn enter_snapshot(&self, _ts: u64, _busy: &BusyTables) -> Result<()> {
+        Ok(())
     }
 
     /// The group that probably has all its rows. Its leader may then run it (`shipping`).
@@ -128,6 +134,9 @@ impl<B: Body> Job<B> {
     fn run(&self, work: &mut Work, partitions: u32, budget: Budget) -> Result<B::Output> {
         let mark = work.buffer.mark();
         work.known.begin_run();
+        if let View::Snapshot(at) = &work.known.view {
+            self.body.enter_snapshot(at.ts, &at.busy)?;
+        }
         let mut owned;
         let mut rows: &mut dyn Rows = &mut work.known;
         if !work.owned.is_empty() {

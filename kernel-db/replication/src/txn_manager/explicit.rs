@@ -70,11 +70,7 @@ impl Explicit {
         let mark = self.work.buffer.mark();
         // A transaction without locks loses nothing by releasing those of this statement.
         self.holds.requester.restartable = !self.holds.has_any();
-        self.holds.large_commits = if job.body.streams() {
-            LargeCommits::Await
-        } else {
-            LargeCommits::Pass
-        };
+        self.holds.large_commits = LargeCommits::Pass;
         let result = self.run_until_current(&Arc::new(job), isolation).await;
         self.holds.requester.restartable = false;
         match &result {

@@ -12,6 +12,7 @@ pub trait RowStream: Send + Sync {
     /// Called before each run of the statement. The gateway may repeat a statement.
     fn begin(&self) -> Result<()>;
 
-    /// Called on the statement's own thread, and may block.
-    fn send(&self, rows: Vec<Vec<Value>>) -> Result<()>;
+    /// Called on the statement's own thread, and may block. Returns false if the receiver needs no
+    /// more rows. The query then ends as if it had reached a LIMIT.
+    fn send(&self, rows: Vec<Vec<Value>>) -> Result<bool>;
 }

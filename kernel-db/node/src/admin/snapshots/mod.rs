@@ -13,20 +13,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::clock::wall_us;
-use crate::cluster::{Cluster, Kept, KeptList, MAINTENANCE_TIMEOUT, Schedule, Schema, Snapshots};
+use crate::cluster::{
+    Cluster, HOLD_TIME, HOLDS_MAX, Kept, KeptList, MAINTENANCE_TIMEOUT, PINS_SINCE, Schedule,
+    Schema, Snapshots,
+};
 use crate::system_tables::ClusterStatus;
 use kernel_base::error::{Error, Result};
 use kernel_sql::Value;
 use kernel_sql::settings::{Moment, SNAPSHOT_NAME_HINT, is_snapshot_name};
 
 const SNAPSHOTS_MAX: usize = 256;
-const HOLDS_MAX: usize = 64;
-/// The protocol version from which stores have pins.
-const SNAPSHOTS_SINCE: u32 = 14;
 /// A snapshot that has no stamp after this time is removed. No history expires meanwhile.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
-/// A client's hold ends this long after its last renewal.
-const HOLD_TIME: Duration = Duration::from_secs(120);
 
 /// Creates and removes the kept moments.
 pub struct NamedSnapshots {
@@ -63,7 +61,7 @@ impl NamedSnapshots {
 
     fn require_available(&self) -> Result<()> {
         let refusal = |message| Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-        if self.cluster.event_loop.loops().versions.get().active < SNAPSHOTS_SINCE {
+        if self.cluster.event_loop.loops().versions.get().active < PINS_SINCE {
             return Err(refusal("snapshots need all nodes to run this release")
                 .hint("finish the upgrade first"));
         }
@@ -162,28 +160,10 @@ impl NamedSnapshots {
         Ok((ts, held.is_ok()))
     }
 
-    /// The hold is whole if the list has a whole moment with this stamp. Returns whether it is.
+    /// See [`KeptList::hold`].
     pub async fn hold(&self, ts: u64, id: u64, until_us: u64, deadline: Instant) -> Result<bool> {
         self.require_available()?;
-        let change = |list: &mut KeptList, _: &mut _| {
-            let hold = Kept {
-                id,
-                name: None,
-                stamp: Some(ts),
-                expires_us: Some(until_us),
-                is_scheduled: false,
-                ..list.at(ts).cloned().unwrap_or_default()
-            };
-            let is_hold = |kept: &Kept| kept.name.is_none();
-            list.moments.retain(|kept| !is_hold(kept) || kept.id != id);
-            if list.moments.iter().filter(|kept| is_hold(kept)).count() >= HOLDS_MAX {
-                let message = format!("{HOLDS_MAX} earlier moments are in use already");
-                return Err(Error::limit_exceeded(message));
-            }
-            let is_whole = hold.is_whole;
-            list.moments.push(hold);
-            Ok(is_whole)
-        };
+        let change = |list: &mut KeptList, _: &mut _| list.hold(ts, id, until_us, HOLDS_MAX);
         self.snapshots.change_kept(deadline, change).await
     }
 

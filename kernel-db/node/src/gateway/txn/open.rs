@@ -15,6 +15,7 @@ use super::super::Gateway;
 use super::super::plans::CachedPlan;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement, only_group};
+use crate::cluster::SnapshotHold;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
@@ -47,6 +48,8 @@ pub(in crate::gateway) struct OpenTxn {
     savepoints: Vec<(usize, TxnState)>,
     /// The objects that the last dynamic statement looked up.
     pub looked_up: Vec<u32>,
+    /// Present from the first streamed statement on.
+    hold: Option<SnapshotHold>,
 }
 
 /// One statement to run.
@@ -105,6 +108,7 @@ impl OpenTxn {
             snapshot_version: None,
             savepoints: Vec::new(),
             looked_up: Vec::new(),
+            hold: None,
         }
     }
 
@@ -230,6 +234,9 @@ impl Gateway {
     ) -> Result<StatementResult> {
         let savepoint = open.savepoint();
         let is_first = open.snapshot_version.is_none();
+        if open.hold.is_none() && request.stream.is_some() {
+            open.hold = Some(SnapshotHold::new(&self.snapshots));
+        }
         let result = loop {
             match self.run_once(open, request).await {
                 Ok(Some(outcome)) => break Ok(outcome),
@@ -253,6 +260,10 @@ impl Gateway {
             }
         };
         open.release(savepoint);
+        if let (Some(hold), None) = (&open.hold, open.snapshot_version) {
+            // The snapshot has ended with its statement.
+            hold.set(None);
+        }
         let unused = open.access.take_unused_ids();
         if !unused.is_empty() {
             self.schema.return_ids(unused);
@@ -308,6 +319,7 @@ impl Gateway {
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
                 group: only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
+                hold: request.stream_of(&plan).and_then(|_| open.hold.clone()),
             },
         };
         let result = open.txn.run(job, isolation).await;

@@ -13,14 +13,16 @@ use prost::Message as _;
 
 use super::super::Gateway;
 use super::super::plans::CachedPlan;
+use crate::cluster::SnapshotHold;
 use crate::protocol::{self as peer, decode_values, encode_values};
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Store, TxnEnv};
 use kernel_replication::partition::Task;
+use kernel_replication::txn::busy::BusyTables;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
 use kernel_sql::Value;
-use kernel_sql::catalog::{Catalog, Dependencies};
+use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
 use kernel_sql::exec::encoded::EncodedRows;
@@ -46,6 +48,8 @@ pub(super) struct Statement {
     /// The group whose leader may run it.
     pub group: Option<u32>,
     pub stream: Option<Arc<dyn RowStream>>,
+    /// Present with `stream`.
+    pub hold: Option<SnapshotHold>,
 }
 
 /// The one group of `scope`, if the plan is short and reads or writes only tables there.
@@ -71,6 +75,16 @@ impl Body for Statement {
 
     fn streams(&self) -> bool {
         self.stream.is_some()
+    }
+
+    fn enter_snapshot(&self, ts: u64, busy: &BusyTables) -> Result<()> {
+        let Some(hold) = &self.hold else {
+            return Ok(());
+        };
+        hold.set(Some(ts));
+        let oids = self.plan.prepared.dependencies.keys().filter_map(Key::oid);
+        let mut tables = oids.filter_map(|oid| self.plan.catalog.table_by_oid(oid));
+        tables.try_for_each(|table| busy.check(&table.id.to_be_bytes()))
     }
 
     fn group(&self) -> Option<u32> {
@@ -221,6 +235,7 @@ impl Gateway {
             dynamic: None,
             group: None,
             stream: None,
+            hold: None,
         })
     }
 }

@@ -19,10 +19,10 @@ impl RowStream for Earning {
         self.stream.begin()
     }
 
-    fn send(&self, rows: Vec<Vec<Value>>) -> Result<()> {
+    fn send(&self, rows: Vec<Vec<Value>>) -> Result<bool> {
         let began = Instant::now();
-        self.stream.send(rows)?;
+        let wants_more = self.stream.send(rows)?;
         (self.overtime).earn(Duration::from_micros(BATCH_BYTES) + began.elapsed());
-        Ok(())
+        Ok(wants_more)
     }
 }

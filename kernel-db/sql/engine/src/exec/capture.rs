@@ -352,6 +352,14 @@ pub(super) fn discard_writes(ctx: &mut ExecCtx<'_>) {
     }
 }
 
+/// Records the reads so far. A stream calls this before rows leave, because [`finish`] discards the
+/// reads of a run that fails with a retryable error.
+pub(super) fn send_reads(ctx: &mut ExecCtx<'_>) {
+    if ctx.captured.is_some() {
+        Pending::with(ctx, Pending::send_reads);
+    }
+}
+
 /// Ends a statement that has this result.
 #[inline]
 pub fn finish<T>(result: Result<T>, ctx: &mut ExecCtx<'_>) -> Result<T> {

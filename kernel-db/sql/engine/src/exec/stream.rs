@@ -9,7 +9,7 @@ use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
 use kernel_sql_types::stream::{BATCH_BYTES, RowStream};
 
-use super::{Done, ExecCtx, Frame, query, row_bytes};
+use super::{Done, ExecCtx, Frame, capture, query, row_bytes};
 use crate::Value;
 use crate::plan::Query;
 use crate::transaction::{schema_changed, schema_version_key};
@@ -42,7 +42,10 @@ pub(super) fn run(
                     return Err(schema_changed(planned, version));
                 }
             }
-            stream.rows.send(std::mem::take(&mut rows))?;
+            capture::send_reads(ctx);
+            if !stream.rows.send(std::mem::take(&mut rows))? {
+                return Ok(false);
+            }
             bytes = 0;
         }
         (bytes, count) = (bytes + row_bytes(&row), count + 1);
