@@ -262,6 +262,11 @@ impl Cluster {
         self.urls.join(",")
     }
 
+    pub async fn connect(&self) -> anyhow::Result<dbos_client::Client> {
+        let (target, options) = (self.urls().parse()?, dbos_client::Options::default());
+        Ok(dbos_client::Client::connect_with(&target, options).await?)
+    }
+
     /// A `dbos worker` process that runs jobs.
     pub fn job_worker(&self, pool: &str, cpus: u32) -> anyhow::Result<Process> {
         self.spawn(&["worker", "--pool", pool, "--cpus", &cpus.to_string()])

@@ -71,6 +71,13 @@ pub const OLD_VERSIONS: Figure = Figure {
     ..COST
 };
 
+pub const COLUMN_CACHE: Figure = Figure {
+    name: "analytics-cost",
+    title: "Querying a busy table through the column cache",
+    plan: plan_column_cache,
+    ..COST
+};
+
 pub const AGE: Figure = Figure {
     name: "aged",
     title: "A node that has been under load",
@@ -176,28 +183,57 @@ fn plan_security(scale: Scale) -> Plan {
     Plan::new(ours, points, 15)
 }
 
-fn beside_backups(systems: &mut Systems, scale: Scale, backups: bool) -> anyhow::Result<Outcome> {
-    let cluster = with_ballast(systems, "backup", scale.one_of(BALLAST_BATCH, 1_000_000))?;
+/// Schedules tasks into empty tables, while another thread repeats `step`.
+fn fifo_beside(
+    cluster: &Cluster,
+    scale: Scale,
+    step: Option<impl Fn() -> anyhow::Result<()> + Sync>,
+) -> anyhow::Result<Outcome> {
     // Unlike the benchmark's own cleanup, this leaves no deleted rows to the next run.
     cluster.sql("TRUNCATE task, worker")?;
-    let (folder, over) = (systems.folder().join("backup"), AtomicBool::new(!backups));
-    let back_up = || {
-        while !over.load(Ordering::SeqCst) {
-            cluster.run(&["backup", "create"], &[&folder.to_string_lossy()])?;
-            std::fs::remove_dir_all(&folder)?;
+    let over = AtomicBool::new(false);
+    let repeat = || {
+        while let Some(step) = step.as_ref().filter(|_| !over.load(Ordering::SeqCst)) {
+            step()?;
         }
         anyhow::Ok(())
     };
     std::thread::scope(|scope| {
-        let backups = scope.spawn(back_up);
-        let outcome = fifo(&cluster, scale, "--keep-rows");
+        let steps = scope.spawn(repeat);
+        let outcome = fifo(cluster, scale, "--keep-rows");
         over.store(true, Ordering::SeqCst);
-        backups
-            .join()
-            .ok()
-            .context("the backup thread panicked")??;
+        steps.join().ok().context("the second load panicked")??;
         outcome
     })
+}
+
+fn plan_column_cache(scale: Scale) -> Plan {
+    let points = [(WITHOUT, false), (WITH, true)].map(|(series, queries)| {
+        side(series, scale, move |systems| {
+            let cluster = systems.prepared(&System::own("cache", 1), |_, new| warm_up(new))?;
+            let query = || {
+                let start = Instant::now();
+                cluster
+                    .sql("SELECT state, count(*), max(submitted_at) FROM task GROUP BY state")?;
+                std::thread::sleep(Duration::from_secs(1).saturating_sub(start.elapsed()));
+                Ok(())
+            };
+            fifo_beside(&cluster, scale, queries.then_some(query))
+        })
+    });
+    let ours = "`dbos bench sched` on one durable node, alone and while a client groups all tasks \
+                by their state once a second. Each run starts with an empty table.";
+    Plan::new(ours, points.into(), 10)
+}
+
+fn beside_backups(systems: &mut Systems, scale: Scale, backups: bool) -> anyhow::Result<Outcome> {
+    let cluster = with_ballast(systems, "backup", scale.one_of(BALLAST_BATCH, 1_000_000))?;
+    let folder = systems.folder().join("backup");
+    let back_up = || {
+        cluster.run(&["backup", "create"], &[&folder.to_string_lossy()])?;
+        Ok(std::fs::remove_dir_all(&folder)?)
+    };
+    fifo_beside(&cluster, scale, backups.then_some(back_up))
 }
 
 fn plan_backup(scale: Scale) -> Plan {

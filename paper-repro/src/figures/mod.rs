@@ -24,6 +24,7 @@ mod engine;
 mod failover;
 mod idle;
 mod jobs;
+mod lineage;
 mod loads;
 mod memory;
 mod messages;
@@ -138,7 +139,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 55] = [
+pub const ALL: [&Figure; 57] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -182,6 +183,7 @@ pub const ALL: [&Figure; 55] = [
     &mount_peers::PEERS,
     &mount_peers::DIRECTORY,
     &snapshot_reads::FIGURE,
+    &lineage::FIGURE,
     &archive::FIGURE,
     &dashboard::PAGE_TIMES,
     &code_size::FIGURE,
@@ -192,6 +194,7 @@ pub const ALL: [&Figure; 55] = [
     &costs::BACKUP,
     &costs::REPARTITION,
     &costs::OLD_VERSIONS,
+    &costs::COLUMN_CACHE,
     &costs::AGE,
     &dashboard::OPEN_PAGE,
 ];

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use dbos_client::{Client, Options};
 
 use super::data::Data;
 use super::view::ranged;
@@ -26,10 +25,6 @@ pub const FIGURE: Figure = Figure {
     ..FURTHER
 };
 
-async fn connect(cluster: &Cluster) -> anyhow::Result<Client> {
-    Ok(Client::connect_with(&cluster.urls().parse()?, Options::default()).await?)
-}
-
 /// Every row has the value 0 in the snapshot, and `updates` in the present.
 async fn write_history(cluster: &Cluster, updates: i32) -> anyhow::Result<()> {
     cluster.sql("CREATE TABLE counter (id int4 PRIMARY KEY, value int4 NOT NULL)")?;
@@ -37,7 +32,7 @@ async fn write_history(cluster: &Cluster, updates: i32) -> anyhow::Result<()> {
         "INSERT INTO counter SELECT n, 0 FROM generate_series(1, {ROWS}) AS n"
     ))?;
     cluster.run(&["snapshot", "create"], &["earlier"])?;
-    let client = connect(cluster).await?;
+    let client = cluster.connect().await?;
     for _ in 0..updates {
         client
             .script("UPDATE counter SET value = value + 1")
@@ -52,7 +47,7 @@ async fn read(
     (clause, expected): (&str, i32),
     duration: Duration,
 ) -> anyhow::Result<(u64, f64)> {
-    let client = connect(cluster).await?;
+    let client = cluster.connect().await?;
     let sql = format!("SELECT value FROM counter {clause} WHERE id = $1");
     let mut result = (0, 0.0);
     // The first pass is the warm-up.
