@@ -97,7 +97,11 @@ impl Planner<'_, '_> {
             }
             // A path that has an alternative leaves all conditions in the step.
             let is_hashed = step.hash.as_ref().is_some_and(|hash| hash.scan.is_some());
-            if !is_hashed && !matches!(step.each, Some(Each::Joined { .. })) {
+            // The scan reads only this range, so nothing but an estimate needs its conditions.
+            let is_enforced = !self.needs_statistics
+                && scope.outer.is_none()
+                && std::ptr::eq(access, constant_range(step));
+            if !is_hashed && !is_enforced && !matches!(step.each, Some(Each::Joined { .. })) {
                 conditions.extend(self.path_conditions(step, &parts, scope)?);
             }
             return Some(self.scan(step, table, base));
