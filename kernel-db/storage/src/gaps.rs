@@ -66,6 +66,11 @@ impl Gaps {
         self.add(successor(key), end);
     }
 
+    /// Forgets the gaps that meet `first..=last`.
+    pub(crate) fn forget(&mut self, first: &[u8], last: &[u8]) {
+        (self.0).retain(|start, end| &end[..] <= first || &start[..] > last);
+    }
+
     /// Joins the gaps that a deleted row has kept apart.
     pub(crate) fn note_delete(&mut self, key: &[u8]) {
         if self.0.is_empty() {

@@ -28,6 +28,7 @@ mod pins;
 mod purge_tests;
 mod recent;
 mod recent_index;
+mod recent_rows;
 mod recovery;
 #[cfg(test)]
 mod recovery_tests;
@@ -38,6 +39,7 @@ pub mod rocks;
 pub mod segments;
 #[cfg(test)]
 mod shrink_tests;
+mod sorted_run;
 mod spare_files;
 mod state;
 mod synced;
@@ -49,6 +51,7 @@ pub use files::disk_bytes;
 pub use log::{Appended, LogStore, LogWrite};
 pub use patch::Patch;
 pub use pins::{ALL_PINS, Amendment, PINS_KEY, Pins, is_pinnable};
+pub use sorted_run::{RowOffsets, SortedRun};
 pub use state::{
     AppliedEntry, Checkpoint, Ended, Op, Order, PURGE_KEY, Reading, SESSION_RING, Section,
     SessionRecord, StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,

@@ -92,7 +92,7 @@ impl MemState {
 
 impl Image {
     fn apply(&mut self, entry: &AppliedEntry) {
-        for (ts, op) in entry.changes() {
+        for (ts, op) in entry.without_runs().changes() {
             match op {
                 Op::Put { key, value, .. } => {
                     let row = Versioned {

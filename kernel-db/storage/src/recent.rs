@@ -16,14 +16,18 @@ use foldhash::HashMap;
 use super::gaps::Gaps;
 use super::pins::Pins;
 use super::recent_index::Chunks;
+use super::recent_rows::RecentRows;
 use super::rocks::reference::{is_reference, value_len};
 use super::rocks::sizes::Growth;
+use super::sorted_run::{SortedRun, SortedRuns};
 use super::state::{Ended, SESSION_RING, SessionRecord, Versioned, has_history};
 
 /// What a current row costs beside its bytes: key, value, timestamps, its share of tree nodes.
 const ROW_OVERHEAD: usize = 160;
 /// The same for a past version and for a reply.
 const PAST_OVERHEAD: usize = 96;
+/// RocksDB stores a timestamp with each row.
+const TIMESTAMP_BYTES: usize = 8;
 /// Prepared records from this length on are mostly the values of rows.
 const LARGE_BYTES_MIN: usize = 16 << 10;
 
@@ -32,7 +36,7 @@ const LARGE_BYTES_MIN: usize = 16 << 10;
 pub(super) struct SortKey {
     /// Of equal heads the keys decide: a key shorter than the head is padded with zeroes, which other keys may have.
     head: [u64; 4],
-    key: Bytes,
+    pub(super) key: Bytes,
 }
 
 impl SortKey {
@@ -46,13 +50,17 @@ impl SortKey {
         }
         Self { head, key }
     }
+
+    fn copy(key: &[u8]) -> Self {
+        Self::new(Bytes::copy_from_slice(key))
+    }
 }
 
 /// A current row, or that there is none.
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) row: Option<Versioned>,
-    /// RocksDB holds no such key: nothing need be deleted there.
+    /// Neither RocksDB nor a sorted run holds the key: nothing need be deleted there.
     pub(super) absent: bool,
 }
 
@@ -105,6 +113,8 @@ impl Superseded {
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     current: BTreeMap<SortKey, Slot>,
+    /// A key that is in `current` too has changed after its run.
+    runs: SortedRuns,
     history: Vec<Past>,
     chunks: Chunks,
     /// The size of the values in segments that were overwritten or deleted.
@@ -144,13 +154,16 @@ impl Recent {
     }
 
     fn note_growth(&mut self, key: &[u8], old: Option<&Bytes>, new: Option<&Bytes>) {
-        // RocksDB stores a timestamp of eight bytes with each row.
-        let bytes =
-            |value: Option<&Bytes>| value.map_or(0, |v| (key.len() + 8 + value_len(v)) as i64);
+        let bytes = |value: Option<&Bytes>| {
+            value.map_or(0, |v| (key.len() + TIMESTAMP_BYTES + value_len(v)) as i64)
+        };
         if let Some(old) = old.filter(|old| is_reference(old)) {
             self.released_bytes += value_len(old) as u64;
         }
-        let change = bytes(new) - bytes(old);
+        self.grow(key, bytes(new) - bytes(old));
+    }
+
+    fn grow(&mut self, key: &[u8], change: i64) {
         if let Some(table) = key.first_chunk().filter(|_| change != 0) {
             *self.growth.entry(u32::from_be_bytes(*table)).or_default() += change;
         }
@@ -158,17 +171,19 @@ impl Recent {
 
     /// Records have more than so many bytes in the mean.
     pub(super) fn is_of_large(&self, bytes: u64) -> bool {
-        let records = self.current.len() + self.history.len() + self.sessions.len();
+        let rows = self.current.len() + self.runs.row_count();
+        let records = rows + self.history.len() + self.sessions.len();
         self.bytes as u64 > bytes * records as u64
     }
 
     /// The row of `key`: none if RocksDB knows, some none if there is no such row.
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Versioned>> {
-        if self.current.is_empty() {
-            return None;
+    pub(super) fn get(&self, key: &[u8]) -> Option<Option<Versioned>> {
+        if !self.current.is_empty()
+            && let Some(slot) = self.current.get(&SortKey::copy(key))
+        {
+            return Some(slot.row.clone());
         }
-        let slot = self.current.get(&SortKey::new(Bytes::copy_from_slice(key)));
-        slot.map(|slot| &slot.row)
+        self.runs.get(key).map(|row| Some(row.into()))
     }
 
     /// Writes a row (`None` deletes) as of `ts`; what it replaces goes to the history, if there is one. `stored` is the row that RocksDB
@@ -196,10 +211,13 @@ impl Recent {
             }
             Entry::Occupied(mut slot) => std::mem::replace(&mut slot.get_mut().row, row),
             Entry::Vacant(slot) => {
-                let Some(old) = stored else { return false };
-                if let Some(old) = &old {
-                    self.superseded.add(key, old, history && has_history(key));
-                }
+                let old = match (self.runs.get(key), stored) {
+                    (Some(in_run), _) => Some(in_run.into()),
+                    (None, Some(old)) => old.inspect(|old| {
+                        self.superseded.add(key, old, history && has_history(key));
+                    }),
+                    (None, None) => return false,
+                };
                 let absent = old.is_none();
                 if row.is_some() || !absent {
                     slot.insert(Slot { row, absent });
@@ -240,9 +258,32 @@ impl Recent {
         true
     }
 
+    /// Returns false, and does nothing, if other recent rows or deletions are in the run's range.
+    pub(super) fn add_run(&mut self, run: &SortedRun) -> bool {
+        let (first, last) = run.bounds();
+        let mut singles = self
+            .current
+            .range(SortKey::copy(first)..=SortKey::copy(last));
+        if singles.next().is_some() || !self.runs.add(run) {
+            return false;
+        }
+        self.bytes += run.memory();
+        self.gaps().forget(first, last);
+        let sizes = || run.rows().map(|row| row.key.len() + row.value.len());
+        let largest = &mut self.superseded.largest_row_bytes;
+        *largest = sizes().fold(*largest as usize, usize::max) as u64;
+        self.grow(
+            first,
+            sizes().map(|size| size + TIMESTAMP_BYTES).sum::<usize>() as i64,
+        );
+        true
+    }
+
     /// Takes RocksDB's version of a row that is about to be written, unless a newer one is here.
     pub(super) fn learn(&mut self, key: &Bytes, row: &Versioned) {
-        if let Entry::Vacant(slot) = self.current.entry(SortKey::new(key.clone())) {
+        if let Entry::Vacant(slot) = self.current.entry(SortKey::new(key.clone()))
+            && self.runs.get(key).is_none()
+        {
             slot.insert(Slot {
                 row: Some(row.clone()),
                 absent: false,
@@ -280,20 +321,14 @@ impl Recent {
     }
 
     /// Rows of `from..to`, also those that are gone.
-    pub(super) fn range<'a>(
-        &'a self,
-        from: &[u8],
-        to: &[u8],
-    ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a Slot)> + use<'a> {
-        let key = |bytes| SortKey::new(Bytes::copy_from_slice(bytes));
-        self.current
-            .range(key(from)..key(to))
-            .map(|(key, slot)| (&key.key, slot))
+    pub(super) fn range(&self, from: &[u8], to: &[u8], reverse: bool) -> RecentRows<'_> {
+        let singles = self.current.range(SortKey::copy(from)..SortKey::copy(to));
+        RecentRows::new(singles, self.runs.range(from, to, reverse), reverse)
     }
 
     /// All current rows in order of keys.
-    pub(super) fn rows(&self) -> impl Iterator<Item = (&Bytes, &Slot)> {
-        self.current.iter().map(|(key, slot)| (&key.key, slot))
+    pub(super) fn rows(&self) -> RecentRows<'_> {
+        RecentRows::new(self.current.range(..), Some(self.runs.rows()), false)
     }
 
     /// Versions that ended after `ts`, in order of their ends.
@@ -426,10 +461,10 @@ mod tests {
         let stored = Some(Versioned { ts: 1, value });
         let key = Bytes::from_static(b"k");
         assert!(recent.write(&key, None, (5, true), Some(stored)));
-        assert_eq!(recent.get(b"k"), Some(&None));
+        assert_eq!(recent.get(b"k"), Some(None));
         write(&mut recent, b"k", Some(b"new"), 6);
         write(&mut recent, b"k", None, 7);
-        assert_eq!(recent.get(b"k"), Some(&None));
+        assert_eq!(recent.get(b"k"), Some(None));
     }
 
     #[test]
@@ -464,7 +499,7 @@ mod tests {
         recent.learn(&key, &old);
         assert!(recent.write(&key, None, (5, true), None));
         recent.learn(&key, &old);
-        assert_eq!(recent.get(b"k"), Some(&None));
+        assert_eq!(recent.get(b"k"), Some(None));
         assert_eq!(recent.ended_after(0)[0].row, old);
     }
 
@@ -476,8 +511,8 @@ mod tests {
         for (ts, key) in (1..).zip(keys.iter().rev()) {
             write(&mut recent, key, Some(b"v"), ts);
         }
-        let found: Vec<&[u8]> = recent.rows().map(|(key, _)| &key[..]).collect();
+        let found: Vec<&[u8]> = recent.rows().map(|row| row.key()).collect();
         assert_eq!(found, keys);
-        assert_eq!(recent.range(b"a\0", b"b").count(), 3);
+        assert_eq!(recent.range(b"a\0", b"b", false).count(), 3);
     }
 }

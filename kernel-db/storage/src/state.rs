@@ -3,11 +3,12 @@
 //! Current rows carry the commit timestamp of the entry that wrote them. What an entry overwrites or deletes goes to the
 //! history, with the time at which it stopped being current. A read of an earlier time merges both.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use bytes::Bytes;
 
-use crate::Patch;
+use crate::{Patch, SortedRun};
 use kernel_base::column_cache::TableCache;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
@@ -123,6 +124,8 @@ pub struct AppliedEntry {
     pub ops: Vec<Op>,
     /// Changes with timestamps of their own; no key is in two of them, or in `ops` too.
     pub sections: Vec<Section>,
+    /// Further such changes.
+    pub runs: Vec<SortedRun>,
     pub sessions: Vec<SessionRecord>,
     /// Sessions, each with the oldest request id that its client still awaits. The store may erase
     /// the responses of older ids. It keeps the ids, so those requests never run again (I11).
@@ -162,7 +165,18 @@ pub struct StateMeta {
 }
 
 impl AppliedEntry {
-    /// All changes with their timestamps.
+    /// The same entry with the rows of its runs in sections.
+    pub(super) fn without_runs(&self) -> Cow<'_, Self> {
+        let mut entry = Cow::Borrowed(self);
+        for run in &self.runs {
+            let (entry, ts, ops) = (entry.to_mut(), run.ts, run.to_ops());
+            entry.runs.clear();
+            entry.sections.push(Section { ts, ops });
+        }
+        entry
+    }
+
+    /// All changes outside the runs, with their timestamps.
     pub(super) fn changes(&self) -> impl Iterator<Item = (u64, &Op)> {
         let own = self.ops.iter().map(|op| (self.ts, op));
         own.chain(

@@ -4,28 +4,23 @@
 //! steps add the entries of the older rows. A second schema change makes the index readable, or
 //! removes it. Steps may be repeated, and two nodes may build the same index.
 //!
-//! While the table does not change, the gateway takes a faster way: it sorts all entries of a
-//! snapshot, and loads them in parts. After the first change it starts over with the steps.
+//! While the table does not change, the gateway takes the faster way of [`sorted_index`]. After the
+//! first change it starts over with the steps.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::Gateway;
+use super::{Gateway, sorted_index};
 use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Result};
-use kernel_base::pushdown::Pushdown;
-use kernel_base::transaction::Budget;
-use kernel_replication::txn::busy::LargeCommits;
-use kernel_replication::txn_manager::{Bounds, Overtime, SortedLoad, gone};
 use kernel_sql::catalog::{Catalog, IndexState};
-use kernel_sql::exec::{IndexPart, dropped_index, sort_index};
+use kernel_sql::exec::dropped_index;
 use kernel_sql::schema::end_backfill;
 use kernel_sql::transaction::Backfill;
 
@@ -39,7 +34,7 @@ impl Gateway {
     /// Request the index is gone; after any other the system group's leader continues later.
     pub async fn build_index(&self, table: u32, index: u16, deadline: Instant) -> Result<()> {
         let mut filled = Ok(());
-        if let Err(error) = self.fill_sorted(table, index).await {
+        if let Err(error) = sorted_index::fill(self, table, index).await {
             tracing::debug!("index {index} of table {table} is filled in steps: {error}");
             let deadline = deadline.max(Instant::now() + MAINTENANCE_TIMEOUT);
             let groups = self.placement.partition_groups();
@@ -55,78 +50,6 @@ impl Gateway {
         match state(&self.schema.catalog(), table, index) {
             Some(IndexState::Ready) => Ok(()),
             _ => filled.and(Err(dropped_index())),
-        }
-    }
-
-    /// After an error the index has only correct entries, but may lack some.
-    async fn fill_sorted(&self, table: u32, index: u16) -> Result<()> {
-        let (catalog, cancel) = (self.schema.catalog(), Arc::new(AtomicBool::new(false)));
-        let groups: Vec<u32> = self.placement.partition_groups().collect();
-        let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
-        let fresh = self
-            .txns
-            .fresh(&groups, LargeCommits::Pass, deadline.into_std())
-            .await?;
-        let mut since = fresh.ts;
-        let mut store = self.cluster.store_of(fresh, Arc::clone(&cancel));
-        store.quota().lift();
-        let mut env = self.cluster.txn_env(None);
-        env.budget = Budget::until(cancel).with_results(self.config.result_bytes_max);
-        let (parts, mut sorted) = tokio::sync::mpsc::channel(1);
-        let job = Backfill::new(&catalog, table, index, None, 0);
-        let sorting = tokio::task::spawn_blocking(move || {
-            let mut send = |part| parts.blocking_send(part).map_err(|_| gone());
-            sort_index(&job, &mut store, &mut env, &mut send)
-        });
-        while let Some(part) = sorted.recv().await {
-            since = self
-                .load_part(&catalog, (table, index), part, since)
-                .await?;
-        }
-        let is_complete = sorting.await.map_err(|_| gone())??;
-        is_complete
-            .then_some(())
-            .ok_or_else(|| Error::unsupported("a sorted build of this index"))
-    }
-
-    /// Returns the commit timestamp. `sorted_in` is the catalogue in which the entries were made.
-    async fn load_part(
-        &self,
-        sorted_in: &Catalog,
-        (table, index): (u32, u16),
-        part: IndexPart,
-        since: u64,
-    ) -> Result<u64> {
-        let placed = |(slot, key, value)| (self.placement.group_of(slot), key, value);
-        let writes: Vec<_> = part.into_iter().map(placed).collect();
-        let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
-        let bounds = Bounds {
-            cancel: Arc::default(),
-            deadline: deadline.into_std(),
-            overtime: Overtime::default(),
-            lock_wait: None,
-        };
-        loop {
-            let catalog = self.schema.catalog();
-            if state(&catalog, table, index) != Some(IndexState::WriteOnly)
-                || !catalog.routes_like(sorted_in)
-            {
-                return Err(dropped_index());
-            }
-            let load = SortedLoad {
-                table,
-                since,
-                schema_version: catalog.version,
-                writes: &writes,
-            };
-            match load.commit(&self.txns, &bounds).await {
-                Err(error)
-                    if error.is_retry(sqlstate::SCHEMA_CHANGED) && Instant::now() < deadline =>
-                {
-                    self.schema.refresh(deadline).await?;
-                }
-                loaded => return loaded,
-            }
         }
     }
 
@@ -208,7 +131,7 @@ impl Gateway {
     }
 }
 
-fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {
+pub(super) fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {
     let mut indexes = catalog.table_by_id(table)?.indexes.iter();
     indexes.find(|i| i.id == index).map(|i| i.state)
 }

@@ -19,6 +19,7 @@ mod past_row;
 mod plans;
 mod reads;
 mod reshape;
+mod sorted_index;
 mod standing;
 mod submit;
 mod target;

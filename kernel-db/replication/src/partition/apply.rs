@@ -109,6 +109,7 @@ pub fn run<S: StateStore>(store: &S, job: ApplyJob) -> Result<AppliedReport> {
         if !again {
             values.note(&entry.ops);
             changes += entry.ops.len() + entry.sections.iter().map(|s| s.ops.len()).sum::<usize>();
+            changes += entry.runs.iter().map(|run| run.row_count()).sum::<usize>();
             decoded.push(entry);
         }
         if changes >= CHANGES_PER_WRITE {
@@ -188,9 +189,8 @@ fn decode<S: StateStore>(
         applied.ops.push(op);
     }
     if let Some(values) = values {
-        for payload::Section { ts, ops } in payload.sections {
-            let ops = settled_ops(ops, values, &mut applied)?;
-            applied.sections.push(Section { ts, ops });
+        for section in payload.sections {
+            add_section(section, values, &mut applied)?;
         }
     }
     applied.sessions.reserve_exact(payload.sessions.len());
@@ -213,19 +213,23 @@ fn decode<S: StateStore>(
     Ok((applied, payload.floor))
 }
 
-fn settled_ops<S: StateStore>(
-    ops: Vec<payload::Op>,
+fn add_section<S: StateStore>(
+    logged: payload::Section,
     values: &mut NamedValues<'_, S>,
     entry: &mut AppliedEntry,
-) -> Result<Vec<Op>> {
-    let mut settled = Vec::with_capacity(ops.len());
-    for op in ops {
+) -> Result<()> {
+    let (ts, ops) = (logged.ts, Vec::with_capacity(logged.ops.len()));
+    let mut section = Section { ts, ops };
+    for op in logged.ops {
         match &op.kind {
-            Some(payload::op::Kind::StagedRun(key)) => values.add_run(key, &mut settled)?,
-            _ => settled.push(settled_op(op, values, entry)?),
+            Some(payload::op::Kind::StagedRun(key)) => {
+                values.add_run(key, &mut section, &mut entry.runs)?;
+            }
+            _ => section.ops.push(settled_op(op, values, entry)?),
         }
     }
-    Ok(settled)
+    entry.sections.push(section);
+    Ok(())
 }
 
 fn settled_op<S: StateStore>(

@@ -46,7 +46,7 @@ fn skip_other_field(bytes: &[u8]) -> Option<&[u8]> {
 
 /// The contents of the first field and the bytes after it, if that field has `key`.
 #[inline]
-fn field(bytes: &[u8], key: u8) -> Option<(&[u8], &[u8])> {
+pub fn field(bytes: &[u8], key: u8) -> Option<(&[u8], &[u8])> {
     let mut rest = bytes.strip_prefix(&[key])?;
     let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
     rest.split_at_checked(length)

@@ -10,12 +10,12 @@ use crate::txn::messages::Write;
 use kernel_storage::Op;
 
 /// Keys of fields that hold bytes: number, wire type 2.
-const fn bytes_field(number: u8) -> u8 {
+pub const fn bytes_field(number: u8) -> u8 {
     number << 3 | 2
 }
 
 /// Keys of fields that hold numbers: number, wire type 0.
-const fn number_field(number: u8) -> u8 {
+pub const fn number_field(number: u8) -> u8 {
     number << 3
 }
 
@@ -37,17 +37,17 @@ const SESSION_AWAITS_FROM: u8 = number_field(4);
 const RECORD_WRITES: u32 = 3;
 
 /// Bytes of a field that holds `length` bytes.
-fn field_len(length: usize) -> usize {
+pub fn field_len(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
 
-fn put_field(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
+pub fn put_field(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     put_head(out, field, bytes.len());
     out.extend_from_slice(bytes);
 }
 
 #[inline]
-fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
+pub fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
     if length < 0x80 {
         return out.extend_from_slice(&[field, length as u8]);
     }

@@ -12,6 +12,7 @@ pub mod apply;
 mod batch;
 pub(crate) mod change_log;
 mod changes;
+pub mod chunk_codec;
 mod decode;
 mod encode;
 mod executor;

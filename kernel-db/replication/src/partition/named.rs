@@ -8,10 +8,11 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::chunk_codec::sorted_run;
 use super::records::{PreparedRecord, is_chunk_key, is_prepared_key};
 use crate::txn::messages::{Chunk, ChunkWrite};
 use kernel_base::error::{Error, Result};
-use kernel_storage::{Op, Patch, StateStore};
+use kernel_storage::{Op, Patch, Section, SortedRun, StateStore};
 
 /// Shorter values are repeated: to name one takes some forty bytes, and a look-up on every replica.
 pub const NAMED_BYTES_MIN: usize = 64;
@@ -70,13 +71,24 @@ impl<'a, S: StateStore> NamedValues<'a, S> {
         (patch.map(Found::Patch).or(value.map(Found::Value))).ok_or_else(missing)
     }
 
-    /// Appends the writes of the staged chunk under `key`. They share the chunk's memory.
-    pub fn add_run(&self, key: &Bytes, ops: &mut Vec<Op>) -> Result<()> {
+    /// Adds the staged chunk under `key` to `runs`, or else its writes to `section`. They share the
+    /// chunk's memory.
+    pub fn add_run(
+        &self,
+        key: &Bytes,
+        section: &mut Section,
+        runs: &mut Vec<SortedRun>,
+    ) -> Result<()> {
+        let chunk = self.row(key)?;
+        if let Some(run) = sorted_run(&chunk, section.ts) {
+            runs.push(run);
+            return Ok(());
+        }
         let op = |ChunkWrite { key, value, fresh }| match value {
             Some(value) => Op::Put { key, value, fresh },
             None => Op::Delete { key },
         };
-        ops.extend(Chunk::of_row(self.row(key)?)?.writes.into_iter().map(op));
+        (section.ops).extend(Chunk::of_row(chunk)?.writes.into_iter().map(op));
         Ok(())
     }
 

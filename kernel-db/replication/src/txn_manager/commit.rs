@@ -72,7 +72,7 @@ impl TxnManager {
         }
         let mut parts = parts(holds, work, wrote)?;
         if work.buffer.is_large() {
-            return Box::pin(self.commit_large(holds, work.staged_writes(), parts, record)).await;
+            return Box::pin(self.commit_large(holds, work.staged_chunks(), parts, record)).await;
         }
         let coordinator = match &record {
             Some(record) => record.home,

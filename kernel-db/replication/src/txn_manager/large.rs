@@ -16,7 +16,6 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::journal::is_journal_key;
 use kernel_base::transaction::RowLock;
-use prost::Message as _;
 
 use super::commit::Recorded;
 use super::drive::Work;
@@ -25,16 +24,14 @@ use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Got, Need, View};
 use super::{Bounds, TxnManager, unexpected};
+use crate::partition::chunk_codec::{ChunkWriter, EncodedChunk};
 use crate::txn::lock_epochs::lost;
 use crate::txn::messages::{
-    Answer, Append, Chunk, ChunkWrite, Forget, KeepAlive, Lock, LockMode, Part, Settle, Span,
-    TxnId, WaitPolicy, Work as Message, user_table_of,
+    Answer, Append, Forget, KeepAlive, Lock, LockMode, Part, Settle, Span, TxnId, WaitPolicy,
+    Work as Message, user_table_of,
 };
 use crate::txn::two_phase::{Ended, TwoPhase};
 
-/// Writes and bytes of one chunk. Applying it holds a leader's event loop for a few milliseconds.
-const CHUNK_WRITES: usize = 2048;
-const CHUNK_BYTES: usize = 512 << 10;
 const CHUNKS_IN_FLIGHT: usize = 8;
 /// Steps of the resolution that are under way in one partition.
 const STEPS_IN_FLIGHT: usize = 2;
@@ -53,24 +50,23 @@ impl Work {
         self.buffer.is_large() && (is_journal_key(key) || is_owned())
     }
 
-    /// The staged writes with their groups, in key order.
-    pub(super) fn staged_writes(&self) -> impl Iterator<Item = Result<(u32, ChunkWrite)>> {
-        self.buffer
-            .writes_from(&[])
-            .filter_map(|version| match version {
-                Ok((
-                    key,
-                    Written {
-                        group,
-                        value,
-                        fresh,
-                        ..
-                    },
-                )) => {
-                    (self.is_staged(&key)).then_some(Ok((group, ChunkWrite { key, value, fresh })))
+    /// The staged writes, as chunks.
+    pub(super) fn staged_chunks(&self) -> impl Iterator<Item = Result<EncodedChunk>> {
+        let (mut writes, mut writer) =
+            (self.buffer.writes_from(&[]).fuse(), ChunkWriter::default());
+        let mut next = move || {
+            for version in &mut writes {
+                let (key, own) = version?;
+                if self.is_staged(&key)
+                    && let Some(full) =
+                        writer.push(own.group, &key, own.value.as_deref(), own.fresh)
+                {
+                    return Ok(Some(full));
                 }
-                Err(error) => Some(Err(error)),
-            })
+            }
+            Ok(writer.pop())
+        };
+        std::iter::from_fn(move || next().transpose())
     }
 
     /// The writes that are not staged. It does not read the runs of the owned tables.
@@ -92,16 +88,6 @@ impl Work {
             return Ok(writes);
         }
     }
-}
-
-/// The range of sorted writes to one table, if that is a user's.
-fn span_of(writes: &[ChunkWrite]) -> Option<Span> {
-    let (first, last) = (&writes.first()?.key, &writes.last()?.key);
-    user_table_of(first)?;
-    Some(Span::range(
-        first.clone(),
-        [&last[..], &[0]].concat().into(),
-    ))
 }
 
 /// The rows and index entries of a table.
@@ -173,7 +159,7 @@ impl TxnManager {
     pub(super) async fn commit_large(
         self: &Rc<Self>,
         holds: &Holds,
-        writes: impl Iterator<Item = Result<(u32, ChunkWrite)>>,
+        chunks: impl Iterator<Item = Result<EncodedChunk>>,
         mut parts: BTreeMap<u32, Part>,
         record: Option<Recorded>,
     ) -> Result<Ended> {
@@ -189,7 +175,7 @@ impl TxnManager {
         }
         self.prepare_all(&mut commit).await?;
         let staged = before(
-            self.send_chunks(txn, writes),
+            self.send_chunks(txn, chunks),
             self.keep_staged(txn, &groups),
         )
         .await;
@@ -226,39 +212,16 @@ impl TxnManager {
     async fn send_chunks(
         &self,
         txn: TxnId,
-        writes: impl Iterator<Item = Result<(u32, ChunkWrite)>>,
+        chunks: impl Iterator<Item = Result<EncodedChunk>>,
     ) -> Result<()> {
-        let mut open: BTreeMap<u32, (Chunk, usize)> = BTreeMap::new();
-        let (mut in_flight, mut number) = (FuturesUnordered::new(), 0);
-        let mut send = |group: u32, mut chunk: Chunk| {
-            number += 1;
-            chunk.span = span_of(&chunk.writes);
-            let chunk = chunk.encode_to_vec().into();
-            self.when_log_has_room(group, Message::Append(Append { txn, number, chunk }))
-        };
-        for write in writes {
-            let (group, ChunkWrite { key, value, fresh }) = write?;
-            let (chunk, bytes) = open.entry(group).or_default();
-            if chunk
-                .writes
-                .last()
-                .is_some_and(|last| last.key.get(..4) != key.get(..4))
-            {
-                *bytes = 0;
-                in_flight.push(send(group, std::mem::take(chunk)));
-            }
-            *bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
-            chunk.writes.push(ChunkWrite { key, value, fresh });
-            if chunk.writes.len() >= CHUNK_WRITES || *bytes >= CHUNK_BYTES {
-                *bytes = 0;
-                in_flight.push(send(group, std::mem::take(chunk)));
-            }
+        let mut in_flight = FuturesUnordered::new();
+        for (number, chunk) in (1..).zip(chunks) {
+            let (group, chunk) = chunk.map(|chunk| (chunk.group, chunk.bytes))?;
+            let append = Message::Append(Append { txn, number, chunk });
+            in_flight.push(self.when_log_has_room(group, append));
             while in_flight.len() >= CHUNKS_IN_FLIGHT {
                 in_flight.next().await.transpose()?;
             }
-        }
-        for (group, (chunk, _)) in open {
-            in_flight.push(send(group, chunk));
         }
         while in_flight.next().await.transpose()?.is_some() {}
         Ok(())

@@ -59,6 +59,7 @@ pub trait SnapshotScans: Pushdown + Send {
 }
 
 /// A timestamp that includes everything acknowledged, and where each group is read at it.
+#[derive(Clone)]
 pub struct Fresh {
     pub ts: u64,
     pub sources: BTreeMap<u32, Source>,

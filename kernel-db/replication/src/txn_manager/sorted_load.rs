@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::RowLock;
 
 use super::fetch::lock_request;
 use super::large::table_range;
 use super::{Bounds, TxnManager};
-use crate::txn::messages::{ChunkWrite, Lock, LockMode, Part, Requester, WaitPolicy};
+use crate::partition::chunk_codec::EncodedChunk;
+use crate::txn::messages::{Lock, LockMode, Part, Requester, WaitPolicy};
 
 pub struct SortedLoad<'a> {
     pub table: u32,
@@ -21,8 +21,8 @@ pub struct SortedLoad<'a> {
     pub since: u64,
     /// The schema version in which the load is valid. A newer one gives DB001.
     pub schema_version: u64,
-    /// Group, key and value, in key order. None of the keys exists.
-    pub writes: &'a [(u32, Bytes, Bytes)],
+    /// None of their keys exists.
+    pub chunks: &'a [EncodedChunk],
 }
 
 impl SortedLoad<'_> {
@@ -54,12 +54,8 @@ impl SortedLoad<'_> {
                 ..Part::default()
             })
         });
-        let writes = self.writes.iter().cloned().map(|(group, key, value)| {
-            let (value, fresh) = (Some(value), true);
-            Ok((group, ChunkWrite { key, value, fresh }))
-        });
         manager
-            .commit_large(&holds, writes, parts, None)
+            .commit_large(&holds, self.chunks.iter().cloned().map(Ok), parts, None)
             .await?
             .timestamp()
     }

@@ -75,10 +75,12 @@ impl Watches {
         let mut state = lock(&self.state);
         for entry in entries {
             let sections = entry.sections.iter().map(|section| section.ts);
-            let ts = sections.fold(entry.ts, u64::max);
+            let ts = (sections.chain(entry.runs.iter().map(|run| run.ts))).fold(entry.ts, u64::max);
             state.noted_ts = state.noted_ts.max(ts);
             if !state.tables.is_empty() {
                 entry.changes().for_each(|(_, op)| state.note(op, ts));
+                let rows = entry.runs.iter().flat_map(|run| run.rows());
+                rows.for_each(|row| state.note_key(row.key, ts));
             }
         }
     }
@@ -88,18 +90,20 @@ impl State {
     fn note(&mut self, op: &Op, ts: u64) {
         match op {
             Op::Put { key, .. } if key == PURGE_KEY || Amendment::is_key(key) => self.end(|_| true),
-            Op::Put { key, .. } | Op::Delete { key } => {
-                if let Some(table) = table_of_row(key)
-                    && let Some(watch) = self.tables.get(&table)
-                    && !watch.note(key, ts)
-                {
-                    self.end(|own| own == table);
-                }
-            }
+            Op::Put { key, .. } | Op::Delete { key } => self.note_key(key, ts),
             Op::DeleteRange { from, to } => self.end(|table| {
                 let id = table.to_be_bytes();
                 from[..] < [id, [0, 1, 0, 0]].as_flattened()[..6] && id[..] < to[..]
             }),
+        }
+    }
+
+    fn note_key(&mut self, key: &[u8], ts: u64) {
+        if let Some(table) = table_of_row(key)
+            && let Some(watch) = self.tables.get(&table)
+            && !watch.note(key, ts)
+        {
+            self.end(|own| own == table);
         }
     }
 

@@ -12,7 +12,9 @@ use super::{IDENTITY, copy_dir};
 use crate::memory::MemState;
 use crate::rocks::write::is_rare;
 use crate::rocks::{RocksShared, RocksState};
-use crate::{AppliedEntry, Ended, Op, SessionRecord, StateSnapshot, StateStore};
+use crate::{
+    AppliedEntry, Ended, Op, RowOffsets, SessionRecord, SortedRun, StateSnapshot, StateStore,
+};
 
 #[derive(Clone, Debug)]
 enum StateStep {
@@ -121,6 +123,9 @@ impl StateStores {
                 ops,
                 ..AppliedEntry::default()
             };
+            if !index.is_multiple_of(3) {
+                gather_run(&mut entry);
+            }
             entry.settle_last(index * 10 - 3);
             entries.push(entry);
         }
@@ -285,6 +290,26 @@ impl StateStores {
             let ts = last.saturating_sub(20);
             assert_eq!(real.get_at(&key(number), ts), fake.get_at(&key(number), ts));
         }
+    }
+}
+
+/// Moves the entry's new rows into a sorted run, if they can be one.
+fn gather_run(entry: &mut AppliedEntry) {
+    let new_row = |op: &Op| match op {
+        Op::Put { key, value, fresh } if *fresh => Some([key.clone(), value.clone()]),
+        _ => None,
+    };
+    let (mut data, mut rows) = (Vec::new(), Vec::new());
+    for row in BTreeSet::from_iter(entry.ops.iter().filter_map(new_row)) {
+        let [key, value] = row.map(|bytes| {
+            data.extend_from_slice(&bytes);
+            (data.len() - bytes.len()) as u32..data.len() as u32
+        });
+        rows.push(RowOffsets { key, value });
+    }
+    if let Some(run) = SortedRun::new(entry.ts - 5, data.into(), rows) {
+        entry.ops.retain(|op| new_row(op).is_none());
+        entry.runs.push(run);
     }
 }
 

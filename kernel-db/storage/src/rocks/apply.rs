@@ -45,6 +45,8 @@ impl RocksState {
         }
         self.watches.note(&new);
         if new.iter().any(|entry| is_rare(entry)) {
+            let new = Vec::from_iter(new.iter().map(|entry| entry.without_runs()));
+            let new = Vec::from_iter(new.iter().map(|entry| &**entry));
             return self.apply_directly(&mut writer, &new, meta);
         }
         // Until the applied index is there too: I8.
@@ -114,7 +116,7 @@ impl RocksState {
     /// The current row, with a reference in place of a large value.
     pub(super) fn stored_row(&self, key: &[u8]) -> Result<Option<Versioned>> {
         if let Some(row) = self.read_recent().get(key) {
-            return Ok(row.clone());
+            return Ok(row);
         }
         self.shared.count_lookups(1);
         read_row(&self.db, key)
@@ -252,15 +254,28 @@ impl RocksState {
                 recent.learn(key, row);
             }
         }
-        let own = std::iter::once((entry.ts, &entry.ops));
-        let settled = entry
-            .sections
-            .iter()
-            .map(|section| (section.ts, &section.ops));
-        let pieces = own
-            .chain(settled)
-            .flat_map(|(ts, ops)| ops.chunks(LOCK_OPS).map(move |ops| (ts, ops)));
-        for (ts, ops) in pieces {
+        self.apply_ops(entry.ts, &entry.ops)?;
+        for section in &entry.sections {
+            self.apply_ops(section.ts, &section.ops)?;
+        }
+        for run in &entry.runs {
+            // New rows leave no history, whether or not the store keeps one.
+            if !self.write_recent().add_run(run) {
+                self.apply_ops(run.ts, &run.to_ops())?;
+            }
+        }
+        let mut recent = self.write_recent();
+        for record in &entry.sessions {
+            recent.keep_reply(record);
+        }
+        for &(session, below) in &entry.released {
+            recent.release(session, below);
+        }
+        Ok(())
+    }
+
+    fn apply_ops(&self, ts: u64, ops: &[Op]) -> Result<()> {
+        for ops in ops.chunks(LOCK_OPS) {
             let mut unread = Vec::new();
             let mut recent = self.write_recent();
             // Apply records the missing history under the lock, so the next reader sees the record.
@@ -302,13 +317,6 @@ impl RocksState {
             for ((key, value), stored) in unread.into_iter().zip(stored) {
                 recent.write(key, value, (ts, history), Some(stored));
             }
-        }
-        let mut recent = self.write_recent();
-        for record in &entry.sessions {
-            recent.keep_reply(record);
-        }
-        for &(session, below) in &entry.released {
-            recent.release(session, below);
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ use super::past::AsOf;
 use super::reference::{head_of, is_reference};
 use super::rows::page_bounds;
 use crate::gaps::successor;
+use crate::recent_rows::RecentRow;
 use kernel_base::error::Result;
 use kernel_base::pushdown::RowBatch;
 
@@ -95,23 +96,23 @@ impl RocksState {
         };
         let mut stored = self.db.raw_iterator_opt(bounds);
         stored.seek_to_first();
-        let mut slots = recent.range(from, to);
+        let mut slots = recent.range(from, to, false);
         let (mut slot, mut left) = (slots.next(), keys);
         loop {
             let head = stored.item().map(|(key, row)| (&key[1..], row));
-            let (order, key) = match (head, slot) {
+            let (order, key) = match (head, slot.map(RecentRow::key)) {
                 (Some((key, _)), None) => (Ordering::Less, key),
-                (Some((key, _)), Some((newer, _))) => match key.cmp(newer) {
+                (Some((key, _)), Some(newer)) => match key.cmp(newer) {
                     Ordering::Less => (Ordering::Less, key),
-                    order => (order, &newer[..]),
+                    order => (order, newer),
                 },
-                (None, Some((newer, _))) => (Ordering::Greater, &newer[..]),
+                (None, Some(newer)) => (Ordering::Greater, newer),
                 (None, None) => return stored.status().map(|()| None).map_err(rocks_error),
             };
             if order.is_ge() {
-                let row = slot.and_then(|(_, slot)| slot.row.as_ref());
-                if let Some(row) = row.filter(|row| row.ts <= ts) {
-                    self.push(batch, key, &row.value)?;
+                let row = slot.and_then(RecentRow::version);
+                if let Some((_, value)) = row.filter(|(written, _)| *written <= ts) {
+                    self.push(batch, key, value)?;
                 }
                 (slot, *was_stored) = (slots.next(), false);
             } else if let Some((_, row)) = head

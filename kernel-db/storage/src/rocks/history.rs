@@ -41,7 +41,10 @@ pub(crate) fn history_records(db: &DB, history: &[Past], record: &mut Record<'_>
     let mut row = Vec::new();
     for past in single {
         let key = history_key(HISTORY, past.end, &past.key);
-        record(&key, Some(fill_row(&mut row, &past.row)))?;
+        record(
+            &key,
+            Some(fill_row(&mut row, (past.row.ts, &past.row.value))),
+        )?;
     }
     let mut page = Vec::with_capacity(PAGE_BYTES_MAX);
     for (number, past) in paged.iter().enumerate() {
@@ -50,7 +53,7 @@ pub(crate) fn history_records(db: &DB, history: &[Past], record: &mut Record<'_>
         page.extend_from_slice(&past.end.to_be_bytes());
         page.extend_from_slice(&past.key);
         page.extend_from_slice(&(8 + past.row.value.len() as u16).to_be_bytes());
-        page.extend_from_slice(fill_row(&mut row, &past.row));
+        page.extend_from_slice(fill_row(&mut row, (past.row.ts, &past.row.value)));
         let next = paged.get(number + 1);
         if next.is_none_or(|next| page.len() + bytes(next) > PAGE_BYTES_MAX) {
             record(&history_key(PAGE, past.end, &past.key), Some(&page))?;

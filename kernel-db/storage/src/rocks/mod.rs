@@ -59,6 +59,7 @@ use self::rows::{Merged, scan};
 use self::sessions::{complete_newest, note, read_newest};
 pub use self::shared::RocksShared;
 use self::sweep::Sweeps;
+pub(crate) use self::values::VALUE_BYTES_MIN;
 use self::values::Values;
 use self::write::write;
 use crate::column_cache::Watches;

@@ -199,7 +199,7 @@ impl RocksState {
         if self.may_be_amended(ts) {
             return Ok(None);
         }
-        let recent = self.read_recent().get(key).cloned();
+        let recent = self.read_recent().get(key);
         let current = recent.map_or_else(|| read_row(&self.db, key), Ok)?;
         let row = match current.filter(|row| row.ts <= ts) {
             None => self.near_version(key, ts)?,

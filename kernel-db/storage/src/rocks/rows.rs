@@ -8,7 +8,8 @@ use rocksdb::{DB, DBRawIterator, ErrorKind, ReadOptions};
 use super::history::walk;
 use super::keys::{current_bounds, current_key, decode_row, rocks_error};
 use crate::gaps::successor;
-use crate::recent::{Past, Recent, Slot};
+use crate::recent::{Past, Recent};
+use crate::recent_rows::{RecentRow, RecentRows};
 use crate::state::Versioned;
 use kernel_base::error::Result;
 
@@ -50,15 +51,12 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// Slots of a range in the direction of the walk.
-type Slots<'a> = Peekable<Box<dyn Iterator<Item = (&'a Bytes, &'a Slot)> + 'a>>;
-
 /// Walks current rows in one direction: those of RocksDB, and over them the recent ones.
 pub(crate) struct Merged<'a> {
     stored: Rows<'a>,
     /// The next row of `stored`, once it was asked for.
     ahead: Option<Option<(Bytes, Versioned)>>,
-    recent: Slots<'a>,
+    recent: Peekable<RecentRows<'a>>,
     reverse: bool,
     /// Recent deletions that it has passed.
     deleted: u64,
@@ -73,16 +71,10 @@ impl<'a> Merged<'a> {
         to: &[u8],
         reverse: bool,
     ) -> Self {
-        let slots = recent.range(from, to);
-        let slots: Box<dyn Iterator<Item = (&'a Bytes, &'a Slot)> + 'a> = if reverse {
-            Box::new(slots.rev())
-        } else {
-            Box::new(slots)
-        };
         Self {
             stored: Rows::start(stored, reverse),
             ahead: None,
-            recent: slots.peekable(),
+            recent: recent.range(from, to, reverse).peekable(),
             deleted: 0,
             reverse,
         }
@@ -101,9 +93,9 @@ impl<'a> Merged<'a> {
                 }
                 (Some(_), None) => (true, false),
                 (None, Some(_)) => (false, false),
-                (Some((key, _)), Some((recent, _))) => (
-                    (key < *recent) != self.reverse && key != *recent,
-                    key == *recent,
+                (Some((key, _)), Some(recent)) => (
+                    (key < recent.key()) != self.reverse && key != recent.key(),
+                    key == recent.key(),
                 ),
             };
             if stored_is_next {
@@ -111,10 +103,8 @@ impl<'a> Merged<'a> {
             }
             // A recent row shadows the stored one of the same key.
             self.ahead = if same { None } else { Some(ahead) };
-            if let Some((key, slot)) = self.recent.next()
-                && let Some(row) = &slot.row
-            {
-                return Ok(Some((key.clone(), row.clone())));
+            if let Some(row) = self.recent.next().and_then(RecentRow::to_row) {
+                return Ok(Some(row));
             }
             self.deleted += 1;
         }
@@ -224,17 +214,14 @@ pub(crate) fn page_bounds(
     limit: usize,
     ts: u64,
 ) -> ReadOptions {
-    let counts = |(_, slot): &(&Bytes, &Slot)| slot.row.as_ref().is_some_and(|row| row.ts <= ts);
+    let counts = |row: &RecentRow<'_>| row.version().is_some_and(|(written, _)| written <= ts);
     // More than so many that are gone are not worth a walk of their own.
-    let (slots, most) = (recent.range(from, to), limit.saturating_mul(2));
-    let edge = if reverse {
-        slots.rev().take(most).filter(counts).nth(limit - 1)
-    } else {
-        slots.take(most).filter(counts).nth(limit - 1)
-    };
-    match edge {
-        Some((key, _)) if reverse => current_bounds(key, to),
-        Some((key, _)) => current_bounds(from, key),
+    let rows = recent
+        .range(from, to, reverse)
+        .take(limit.saturating_mul(2));
+    match rows.filter(counts).nth(limit - 1) {
+        Some(edge) if reverse => current_bounds(edge.key(), to),
+        Some(edge) => current_bounds(from, edge.key()),
         None => current_bounds(from, to),
     }
 }

@@ -66,11 +66,11 @@ fn records(
     record: &mut Record<'_>,
 ) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), Vec::new());
-    for (row_key, slot) in recent.rows() {
+    for row in recent.rows() {
         key.clear();
         key.push(CURRENT);
-        key.extend_from_slice(row_key);
-        match &slot.row {
+        key.extend_from_slice(row.key());
+        match row.version() {
             Some(row) => record(&key, Some(fill_row(&mut value, row)))?,
             None => record(&key, None)?,
         }
@@ -99,10 +99,10 @@ fn records(
     history.run(recent.ended_after(0), meta, record)
 }
 
-pub(crate) fn fill_row<'v>(value: &'v mut Vec<u8>, row: &Versioned) -> &'v [u8] {
+pub(crate) fn fill_row<'v>(value: &'v mut Vec<u8>, (ts, row): (u64, &[u8])) -> &'v [u8] {
     value.clear();
-    value.extend_from_slice(&row.ts.to_be_bytes());
-    value.extend_from_slice(&row.value);
+    value.extend_from_slice(&ts.to_be_bytes());
+    value.extend_from_slice(row);
     value
 }
 

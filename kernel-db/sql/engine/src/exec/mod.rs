@@ -78,7 +78,7 @@ pub use kernel_sql_types::reply::{StatementResult, row_bytes};
 pub use keys::NoStore;
 pub use routine::compile_sql_function;
 pub use scan::rows_within;
-pub use sorted_index::{IndexPart, run as sort_index};
+pub use sorted_index::run as sort_index;
 pub use state::{TxnCounters, TxnState};
 pub use stream::Stream;
 pub use triggers::set_copying;

@@ -100,7 +100,8 @@ impl Sorter {
         let data = &self.data;
         let key = |e: &Entry| &data[e.at as usize + HEADER_BYTES..][..e.key_bytes as usize];
         let wide = |e: &Entry| u128::from(e.prefix.0) << 64 | u128::from(e.prefix.1);
-        self.entries.sort_unstable_by_key(wide);
+        // Ties stay in the order of their arrival, which is often their final order.
+        self.entries.sort_by_key(wide);
         for tied in self.entries.chunk_by_mut(|a, b| a.prefix == b.prefix) {
             if tied.iter().all(|e| e.key_bytes as usize <= PREFIX_BYTES) {
                 tied.sort_unstable_by_key(|e| (e.key_bytes, e.at));
