@@ -55,11 +55,20 @@ async fn edges(client: &Client) -> anyhow::Result<i64> {
     Ok(first_field(&client.read_all(QUESTION, &[]).await?)?)
 }
 
-async fn copy_files(cluster: &Cluster) -> anyhow::Result<()> {
-    let run = |script: &str| cluster.run(&["run"], &["--", "sh", "-c", script]);
-    run("echo data | dbos fs put - /0")?;
+async fn copy_files(cluster: &Cluster, dbos: &str) -> anyhow::Result<()> {
+    let (urls, fs) = (
+        cluster.urls(),
+        r#"fs() { "$0" fs "$@" --target "$URLS"; }; URLS=$1"#,
+    );
+    let run = |script: &str| {
+        cluster.run(
+            &["run"],
+            &["--", "sh", "-c", &format!("{fs}; {script}"), dbos, &urls],
+        )
+    };
+    run("echo data | fs put - /0")?;
     for job in 0..JOBS {
-        run(&format!("dbos fs cat /{job} | dbos fs put - /{}", job + 1))?;
+        run(&format!("fs cat /{job} | fs put - /{}", job + 1))?;
     }
     let (client, start) = (cluster.connect().await?, Instant::now());
     while edges(&client).await? < 2 * JOBS {
@@ -90,7 +99,10 @@ fn plan(scale: Scale) -> Plan {
                 if series == FULL {
                     block_on(fill_journal(cluster, scale))??;
                 }
-                block_on(copy_files(cluster))??;
+                block_on(copy_files(
+                    cluster,
+                    &systems.programs().dbos.to_string_lossy(),
+                ))??;
                 runs::settle(scale, systems, runs::SETTLE_LOADED)
             })?;
             let (count, rate) = block_on(ask(&cluster, duration))??;
@@ -102,7 +114,7 @@ fn plan(scale: Scale) -> Plan {
     let ours = "On the default `dbos up`, five jobs each copy the previous job's file. One client \
                 asks what is downstream of the first file. On the full side, messages have first \
                 filled the journal of their partition to `provenance_bytes_max`.";
-    Plan::new(ours, points.into(), 150)
+    Plan::new(ours, points.into(), 240)
 }
 
 fn view(data: &Data<'_>) -> View {
