@@ -161,6 +161,10 @@ impl Executor<'_, '_> {
                 pipeline.stages.push(Stage::Project { exprs, needed });
                 pipeline
             }
+            Operator::Append(inputs) => {
+                let batches = (inputs.iter()).map(|own| self.collect(own, &needed, keys.clone()));
+                Pipeline::of_batches(batches.collect::<Result<_>>()?)
+            }
             Operator::Join(join) => self.join(join, needed, keys)?,
             Operator::Group(group) => Pipeline::of_batches(vec![self.group(group, &needed, keys)?]),
             // A filter on keys must not take rows out of a frame.

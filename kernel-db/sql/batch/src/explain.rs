@@ -64,6 +64,7 @@ fn add(node: &Node<'_>, depth: usize, has_run: bool, lines: &mut Vec<BatchLine>)
             (title, Vec::new())
         }
         Operator::Rows { .. } => ("Rows".into(), Vec::new()),
+        Operator::Append(inputs) => ("Append".into(), inputs.iter().collect()),
         Operator::Filter(input, _) => ("Filter".into(), vec![input]),
         Operator::Project(input, _) => return add(input, depth, has_run, lines),
         Operator::Group(group) if group.keys.is_empty() => ("Aggregate".into(), vec![&group.input]),

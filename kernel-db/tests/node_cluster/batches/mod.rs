@@ -67,7 +67,11 @@ async fn batch_plans_agree_with_postgresql_on_local_and_remote_partitions() {
             let is_partial = nodes > 1 && plan.contains("partial aggregate");
             assert!(plan.contains("Batch Plan") || is_partial, "{sql}\n{plan}");
             let batches = plan.split_once("Batch Plan").map_or("", |(_, rest)| rest);
-            for (clause, operator) in [(" OVER ", "Window"), (" WITHIN GROUP ", "Aggregate")] {
+            for (clause, operator) in [
+                (" OVER ", "Window"),
+                (" WITHIN GROUP ", "Aggregate"),
+                (" UNION ALL ", "Append"),
+            ] {
                 let is_in_batches = batches.contains(operator) && !plan.contains("WindowAgg");
                 assert!(
                     is_in_batches || is_partial || !sql.contains(clause),

@@ -65,3 +65,10 @@ SELECT percentile_cont(ARRAY[0.5, 0.99]) WITHIN GROUP (ORDER BY sent::timestamp 
 SELECT line, gift, percentile_cont(0.25) WITHIN GROUP (ORDER BY amount), percentile_cont(0.75) WITHIN GROUP (ORDER BY amount DESC), percentile_disc(0.5) WITHIN GROUP (ORDER BY good) FILTER (WHERE sale % 3 = 0 AND line > 1), sum(good) FROM item GROUP BY 1, 2
 SELECT buyer, percentile_disc(ARRAY[0, 0.3, NULL, 1]) WITHIN GROUP (ORDER BY note DESC), mode() WITHIN GROUP (ORDER BY state DESC), avg(rate) FROM sale GROUP BY 1
 SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY good), mode() WITHIN GROUP (ORDER BY good) FROM item WHERE good + 1 < 0
+
+-- UNION ALL in FROM.
+SELECT name, kind, count(*), sum(v) FROM (SELECT buyer AS who, 's' AS kind, id AS v FROM sale UNION ALL SELECT good, 'i', amount FROM item UNION ALL SELECT id, NULL, credit FROM buyer) u JOIN buyer b ON b.id = who WHERE credit < -60 GROUP BY 1, 2
+SELECT b.id, u.n, u.label FROM buyer b LEFT JOIN (SELECT buyer, count(*) AS n, 'sales' AS label FROM sale GROUP BY 1 UNION ALL (SELECT good, sale, NULL FROM item ORDER BY sale, line LIMIT 70) UNION ALL VALUES (3, 4, 'listed')) u ON u.buyer = b.id AND u.n > 3
+SELECT count(*), count(t), min(t) FROM (SELECT name::text AS t FROM land UNION ALL (SELECT note FROM sale UNION SELECT name FROM buyer) UNION ALL SELECT note FROM sale WHERE id + 1 < 0) u
+SELECT k, count(*) FROM (SELECT id AS k FROM land UNION ALL SELECT buyer FROM sale) u WHERE k NOT IN (SELECT id FROM buyer WHERE credit > 0) OR k IS NULL GROUP BY 1
+SELECT id FROM buyer b WHERE EXISTS (SELECT FROM (SELECT buyer, id FROM sale UNION ALL SELECT good, sale FROM item) u WHERE u.buyer = b.id AND u.id % 50 = 0)

@@ -14,6 +14,7 @@ mod order;
 mod queries;
 mod subqueries;
 mod tables;
+mod unions;
 mod windows;
 
 use std::collections::HashMap;

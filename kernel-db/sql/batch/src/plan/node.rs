@@ -38,6 +38,8 @@ pub enum Operator<'q> {
     Filter(Box<Node<'q>>, Vec<Expr>),
     /// Adds places to the rows.
     Project(Box<Node<'q>>, Vec<(usize, Expr)>),
+    /// The rows of all inputs, each of which has all its places.
+    Append(Vec<Node<'q>>),
     Join(Box<Join<'q>>),
     Group(Box<Group<'q>>),
     Window(Box<Window<'q>>),
@@ -128,6 +130,10 @@ impl<'q> Node<'q> {
             return self;
         }
         let rows = (self.rows * SELECTIVITY_GUESS).max(1.0);
+        if let Operator::Append(inputs) = self.operator {
+            let inputs = inputs.into_iter().map(|own| own.filter(conditions.clone()));
+            return Self::new(Operator::Append(inputs.collect()), self.places, rows, true);
+        }
         let mut splits_left = SPLITS_MAX;
         let mut conditions = conditions.into_iter();
         while let Some(first) = conditions.next() {

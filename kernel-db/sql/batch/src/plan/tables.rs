@@ -118,6 +118,11 @@ impl Planner<'_, '_> {
             let (node, order) = (inner.node.project(exprs), inner.order);
             return Some(Ordered { node, order });
         }
+        if let Source::Query(query) = &step.source
+            && let Some(union) = self.union(query, base)
+        {
+            return Some(union);
+        }
         let (node, first) = self.rows(RowSource::Step(step), step.width);
         let copies = (base..base + step.width).zip((first..).map(Expr::Column));
         let (node, order) = (node.project(copies.collect()), vec![first - 1]);
