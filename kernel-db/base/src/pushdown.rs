@@ -51,12 +51,25 @@ pub trait Replica: Send + Sync {
 pub struct Quota {
     rows: AtomicU64,
     rows_max: AtomicU64,
+    remote_lookups: AtomicU64,
 }
 
 impl Quota {
     pub fn new(rows_max: u64) -> Self {
-        let (rows, rows_max) = (AtomicU64::new(0), AtomicU64::new(rows_max));
-        Self { rows, rows_max }
+        Self {
+            rows: AtomicU64::new(0),
+            rows_max: AtomicU64::new(rows_max),
+            remote_lookups: AtomicU64::new(0),
+        }
+    }
+
+    /// Counts requests for a row or a page of another node. Only the trial of a row plan limits them.
+    pub fn count_remote_lookups(&self, count: u64) {
+        self.remote_lookups.fetch_add(count, Ordering::Relaxed);
+    }
+
+    pub fn remote_lookups(&self) -> u64 {
+        self.remote_lookups.load(Ordering::Relaxed)
     }
 
     pub fn charge(&self, rows: u64) -> Result<()> {

@@ -450,6 +450,9 @@ impl Known {
         // A thread does not come to earlier calls again.
         let now = self.calls;
         self.refused.retain(|(call, ..)| *call == now);
+        if let Some(scans) = &mut self.scans {
+            scans.quota().count_remote_lookups(asked.len() as u64);
+        }
         let got = ask(asked)?;
         self.learn(needs.clone(), got)?;
         self.check_refused(&needs)

@@ -23,6 +23,8 @@ pub const FIRST_TRIAL_STEPS: u64 = 2048;
 /// The rows that a batch plan reads in the time of one step: from the column cache, and from the store.
 const CACHED_ROWS_PER_STEP: u64 = 256;
 const STORED_ROWS_PER_STEP: u64 = 16;
+/// A round trip to another node takes about as long as this many steps.
+const REMOTE_LOOKUP_STEPS: u32 = 32;
 /// Of a table that is not cached.
 const ROW_BYTES_GUESS: u64 = 100;
 /// Of a table without a replica on this node.
@@ -178,12 +180,14 @@ fn choose(
     };
     let mut rows = None;
     if first.map_or(0, cached) <= FIRST_TRIAL_STEPS {
-        rows = trial(query, FIRST_TRIAL_STEPS, frame, ctx)?;
+        let has_all = here.iter().all(Option::is_some);
+        rows = trial(query, (FIRST_TRIAL_STEPS, has_all), frame, ctx)?;
     }
     if rows.is_none() {
         let steps: u64 = tables.iter().map(|table| size(table, ctx).1).sum();
         if steps > 2 * FIRST_TRIAL_STEPS && first.is_none_or(|table| size(table, ctx).0 < steps) {
-            rows = trial(query, steps, frame, ctx)?;
+            let has_some = here.iter().any(Option::is_some);
+            rows = trial(query, (steps, has_some), frame, ctx)?;
         }
     }
     let Some(rows) = rows else {
@@ -218,16 +222,17 @@ fn attempt<'c, T>(
     Ok(None)
 }
 
-/// The rows of the row plan, if it ends within `steps`.
+/// The rows of the row plan, if it ends within `steps`. Its lookups on other nodes count only if
+/// this node `knows_sizes` of the tables. Otherwise their scans might cost far more.
 fn trial(
     query: &Query,
-    steps: u64,
+    (steps, knows_sizes): (u64, bool),
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<Vec<Vec<Value>>>> {
     attempt(ctx, |ctx| {
         let (mut rows, mut kept) = (Vec::new(), Kept::new("a trial"));
-        ctx.batch.trial = Some((ctx.depth(), ctx.env.budget.used() + steps));
+        ctx.begin_trial(steps, u32::from(knows_sizes) * REMOTE_LOOKUP_STEPS);
         let ran = query::input_by_rows(query, frame, ctx, &mut |ctx, row| {
             kept.add(ctx, row)?;
             rows.push(row.clone());

@@ -24,7 +24,7 @@ use super::window;
 /// The probing side is read first if the other one has this many times its rows.
 const PROBE_FIRST_RATIO: f64 = 2.0;
 
-/// All that a plan has kept in memory, and its bound.
+/// What a plan holds in memory, and its bound.
 pub struct Memory {
     bytes: AtomicU64,
     bytes_max: u64,
@@ -41,6 +41,14 @@ impl Memory {
         self.check(0)
     }
 
+    /// Runs a part of the plan. Its hash tables and inputs are freed, and only its result stays charged.
+    fn scoped(&self, run: impl FnOnce() -> Result<Batch>) -> Result<Batch> {
+        let before = self.bytes.load(Ordering::Relaxed);
+        let batch = run()?;
+        (self.bytes).fetch_min(before + held_bytes(&batch) as u64, Ordering::Relaxed);
+        Ok(batch)
+    }
+
     /// Fails unless there is room for `bytes` that an operator needs only for a while.
     #[inline]
     pub fn check(&self, bytes: usize) -> Result<()> {
@@ -50,6 +58,11 @@ impl Memory {
         }
         Ok(())
     }
+}
+
+/// A row takes memory in a hash table or a sort even if it has no column.
+fn held_bytes(batch: &Batch) -> usize {
+    batch.bytes() + batch.rows * size_of::<u32>()
 }
 
 struct Pipeline<'p> {
@@ -77,9 +90,7 @@ struct Collector<'m> {
 impl Sink for Collector<'_> {
     fn add(&mut self, batch: Batch, _: &mut ExecCtx<'_>) -> Result<()> {
         let batch = batch.only(self.needed).compact();
-        // A row takes memory in a hash table or a sort even if it has no column.
-        self.memory
-            .charge(batch.bytes() + batch.rows * size_of::<u32>())?;
+        self.memory.charge(held_bytes(&batch))?;
         self.batches.push(batch);
         Ok(())
     }
@@ -113,16 +124,18 @@ impl Executor<'_, '_> {
     /// All rows of a node, with those of the places `needed` that it has.
     pub fn collect(&mut self, node: &Node<'_>, needed: &Places, keys: KeyFilters) -> Result<Batch> {
         let needed = &needed.intersection(&node.places).copied().collect();
-        let Pipeline { source, stages } = self.pipeline(node, needed, keys)?;
         let (batches, memory) = (Vec::new, self.memory);
         let new_sink = || Collector {
             needed,
             batches: batches(),
             memory,
         };
-        let sinks = threads::run(source, &stages, &new_sink, self.ctx)?;
-        let batches = Vec::from_iter(sinks.into_iter().flat_map(|sink| sink.batches));
-        Batch::concat(&batches, needed)
+        memory.scoped(|| {
+            let Pipeline { source, stages } = self.pipeline(node, needed, keys)?;
+            let sinks = threads::run(source, &stages, &new_sink, self.ctx)?;
+            let batches = Vec::from_iter(sinks.into_iter().flat_map(|sink| sink.batches));
+            Batch::concat(&batches, needed)
+        })
     }
 
     /// The rows that `keys` do not pass may be left out.
@@ -166,7 +179,10 @@ impl Executor<'_, '_> {
                 Pipeline::of_batches(batches.collect::<Result<_>>()?)
             }
             Operator::Join(join) => self.join(join, needed, keys)?,
-            Operator::Group(group) => Pipeline::of_batches(vec![self.group(group, &needed, keys)?]),
+            Operator::Group(group) => {
+                let memory = self.memory;
+                Pipeline::of_batches(vec![memory.scoped(|| self.group(group, &needed, keys))?])
+            }
             // A filter on keys must not take rows out of a frame.
             Operator::Window(window) => {
                 let read = union(&needed, &window.inputs());

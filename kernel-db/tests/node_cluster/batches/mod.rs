@@ -120,6 +120,29 @@ async fn the_size_of_the_work_chooses_the_executor_and_the_order_of_the_joins() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn lookups_on_other_nodes_end_a_trial_sooner() {
+    let join = "SELECT count(day) FROM generate_series(1, 240) g JOIN sale ON id = g * 11";
+    for (nodes, has_batches) in [(1, false), (3, true)] {
+        let (_cluster, client) =
+            shop((nodes, nodes as u32), |own| own.run_limit_steps = 1000).await;
+        for (begin, end) in [("SELECT 1", "SELECT 1"), ("BEGIN", "COMMIT")] {
+            // The followers of the client's node must catch up first.
+            for attempt in 0.. {
+                query(&client, begin).await;
+                let plan = analysed(&client, join).await;
+                assert_eq!(query(&client, join).await, "240");
+                query(&client, end).await;
+                if plan.contains("Batch Plan") == has_batches {
+                    break;
+                }
+                assert!(attempt < 300, "{nodes} nodes, after {begin}: {plan}");
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_row_executor_decides_errors_and_takes_over_when_memory_is_short() {
     let (_cluster, client) = shop((1, 1), |config| config.result_bytes_max = 1 << 20).await;
     query(&client, "SET dbos.batches = on").await;
@@ -136,6 +159,14 @@ async fn the_row_executor_decides_errors_and_takes_over_when_memory_is_short() {
         "SELECT count(*) FROM (SELECT FROM item GROUP BY repeat(md5(sale || '/' || line), 9)) t";
     assert_eq!(query(&client, large).await, "7250");
     assert!(!analysed(&client, large).await.contains("Batch Plan"));
+    // Each branch frees its groups before the next one begins.
+    let branches = ["SELECT count(*) FROM (SELECT FROM item GROUP BY sale, line) t"; 16];
+    let total = format!(
+        "SELECT sum(count) FROM ({}) u",
+        branches.join(" UNION ALL ")
+    );
+    assert_eq!(query(&client, &total).await, "116000");
+    assert!(analysed(&client, &total).await.contains("Append"));
     let ranks = "SELECT max(n) FROM (SELECT row_number() OVER (ORDER BY repeat(md5(sale || '/' || line), 9)) \
         FROM item) t (n)";
     assert_eq!(query(&client, ranks).await, "7250");

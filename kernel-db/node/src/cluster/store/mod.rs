@@ -377,6 +377,7 @@ impl ClusterStore {
 
     fn request(&self, node: u64, scan: SnapshotScan) -> Result<oneshot::Receiver<Result<Page>>> {
         let (reply, answer) = oneshot::channel();
+        self.quota.count_remote_lookups(1);
         let (body, cancel) = (call::Body::SnapshotScan(scan), None);
         let sent = self.fetches.send(Fetch {
             node,

@@ -75,12 +75,22 @@ pub trait BatchExtension: Sync {
 
 #[derive(Clone, Copy, Default)]
 pub struct State {
-    /// The call depth of a trial, and the steps of the budget at which it ends.
-    pub trial: Option<(u32, u64)>,
+    pub trial: Option<Trial>,
     /// The reader of the running query may want only its first rows.
     pub may_stop: bool,
     /// The statement aggregates one range of keys, which had many rows in its last run.
     pub expects_many: bool,
+}
+
+/// A bounded run of a row plan.
+#[derive(Clone, Copy)]
+pub struct Trial {
+    /// The call depth of its query.
+    depth: u32,
+    /// The steps that one lookup on another node counts as.
+    lookup_steps: u32,
+    /// It ends when the statement has used so many steps.
+    end: u64,
 }
 
 impl ExecCtx<'_> {
@@ -104,14 +114,29 @@ impl ExecCtx<'_> {
         }
     }
 
+    /// Bounds the running query to `steps`, until `batch.trial` is cleared.
+    pub fn begin_trial(&mut self, steps: u64, lookup_steps: u32) {
+        self.batch.trial = Some(Trial {
+            depth: self.depth,
+            lookup_steps,
+            end: self.steps_with_lookups(lookup_steps) + steps,
+        });
+    }
+
+    fn steps_with_lookups(&mut self, lookup_steps: u32) -> u64 {
+        let lookups = (self.store.pushdown()).map_or(0, |own| own.quota().remote_lookups());
+        self.env.budget.used() + lookups * u64::from(lookup_steps)
+    }
+
     /// Ends a trial that has used its steps. A function that it calls could catch the error, and so runs on.
     #[inline]
-    pub fn check_trial(&self) -> Result<()> {
-        match self.batch.trial {
-            Some((depth, end)) if depth == self.depth && self.env.budget.used() > end => {
-                Err(Error::internal("the trial of a row plan has ended"))
-            }
-            _ => Ok(()),
+    pub fn check_trial(&mut self) -> Result<()> {
+        if let Some(trial) = self.batch.trial
+            && trial.depth == self.depth
+            && self.steps_with_lookups(trial.lookup_steps) > trial.end
+        {
+            return Err(Error::internal("the trial of a row plan has ended"));
         }
+        Ok(())
     }
 }
