@@ -102,6 +102,8 @@ fn compare(flags: &[&str]) {
         }
         let cached = describe(&roots[0]);
         assert_eq!(cached.0, describe(&roots[1]).0);
+        // With write-back, other mounts see a directory's own times only once its batch is stored.
+        File::open(&roots[0]).unwrap().sync_all().unwrap();
         // A mount of its own, whose leases hinder no later round.
         let fresh = system.mount_with(&["--subdirectory", &format!("/{round}")]);
         let mut stored = describe(&fresh.root());
