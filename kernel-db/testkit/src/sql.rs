@@ -66,10 +66,14 @@ pub async fn eventually(client: &Client, sql: &str, wanted: impl Fn(&str) -> boo
     value.unwrap_or_else(|last| panic!("{last}"))
 }
 
-/// Waits until every partition has a leader. The error describes the last response.
+/// Waits until every partition has a leader. If all nodes run, it also waits until they use the
+/// newest protocol version, as `dbos up` does. The error describes the last response.
 pub(crate) async fn leaders_elected(client: &Client) -> Result<(), String> {
     let leaderless = "SELECT count(*) FROM dbos.partitions WHERE leader IS NULL";
-    poll(client, leaderless, |count| count == "0")
+    let behind = "SELECT count(*) = (SELECT count(*) FROM dbos.nodes) \
+                  AND min(active) < min(newest) FROM dbos.versions";
+    poll(client, leaderless, |count| count == "0").await?;
+    poll(client, behind, |is_behind| is_behind == "f")
         .await
         .map(drop)
 }
