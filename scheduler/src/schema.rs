@@ -32,6 +32,7 @@ pub const SERVICE: Service = Service {
         "sched.job",
         "sched.request",
         "sched.lease",
+        "sched.quota",
     ],
     migrations: &[
         FILES[1],
@@ -40,6 +41,7 @@ pub const SERVICE: Service = Service {
         sql!("0004_history.sql"),
         sql!("0005_liveness.sql"),
         sql!("0006_capacity_index.sql"),
+        sql!("0007_quotas.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -53,6 +55,8 @@ pub const SERVICE: Service = Service {
         sql!("jobs/machines.sql"),
         sql!("jobs/lifecycle.sql"),
         sql!("jobs/requests.sql"),
+        sql!("jobs/quotas.sql"),
+        sql!("jobs/sandbox.sql"),
         sql!("jobs/submit.sql"),
         sql!("jobs/attempts.sql"),
         sql!("jobs/dispatch.sql"),
@@ -87,11 +91,13 @@ pub const ACCESS: Service = Service {
         "sched.job_reader",
         "sched.output_reader",
         "sched.unix_user",
+        "sched.sandbox_role",
     ],
     migrations: &[
         sql!("access/0001_tables.sql"),
         sql!("access/0002_policies.sql"),
         sql!("access/0003_role_ids.sql"),
+        sql!("access/0004_sandbox.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

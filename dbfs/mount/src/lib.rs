@@ -79,6 +79,8 @@ pub struct Options {
     pub allow_other: bool,
     /// Collects new files and directories. They are durable after an fsync, or a moment later.
     pub write_back: bool,
+    /// All files appear to have this user and group, and new ones are stored without.
+    pub owner: Option<(u32, u32)>,
 }
 
 impl Mount {
@@ -121,7 +123,7 @@ impl Mount {
         let (recalls, recalled) = hook();
         // Without the hook, a lease would be given back while it is in use.
         let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
-        let state = State::new((volume, leases), session, top, options.write_back);
+        let state = State::new((volume, leases), session, top, options);
         let _ = recalled.set(Arc::downgrade(&state));
         let adapter = shortcut::Shortcut::new(state.clone());
         let at = path.clone();

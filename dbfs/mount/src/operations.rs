@@ -111,7 +111,7 @@ impl AsyncFilesystem for Operations {
     ) -> Result<EntryResponse> {
         let new = NewInode {
             device,
-            ..new_inode(kind, mode, owner)
+            ..new_inode(&self.0, kind, mode, owner)
         };
         Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
     }
@@ -125,7 +125,7 @@ impl AsyncFilesystem for Operations {
         umask: Mode,
         owner: Owner,
     ) -> Result<EntryResponse> {
-        let new = new_inode(FileType::Directory, mode, owner);
+        let new = new_inode(&self.0, FileType::Directory, mode, owner);
         Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
     }
 
@@ -139,7 +139,12 @@ impl AsyncFilesystem for Operations {
     ) -> Result<EntryResponse> {
         let new = NewInode {
             data: target.as_os_str().as_bytes(),
-            ..new_inode(FileType::Symlink, Mode::from_bits_truncate(0o777), owner)
+            ..new_inode(
+                &self.0,
+                FileType::Symlink,
+                Mode::from_bits_truncate(0o777),
+                owner,
+            )
         };
         Ok(self
             .0
@@ -157,7 +162,7 @@ impl AsyncFilesystem for Operations {
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
-        let new = new_inode(FileType::RegularFile, mode, owner);
+        let new = new_inode(&self.0, FileType::RegularFile, mode, owner);
         let held = self.0.hold(new.number);
         let inode = match self.make(parent, name, new, umask).await {
             // Another mount was first. ESTALE makes Linux look the name up again and open that file.
@@ -178,7 +183,7 @@ impl AsyncFilesystem for Operations {
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
-        let mut new = new_inode(FileType::RegularFile, mode, owner);
+        let mut new = new_inode(&self.0, FileType::RegularFile, mode, owner);
         let directory = self.0.stored(self.0.number(parent)).await?;
         if directory.mode & libc::S_ISGID != 0 {
             new.gid = directory.gid;
@@ -540,12 +545,12 @@ impl Operations {
     }
 }
 
-fn new_inode(kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
+fn new_inode(state: &State, kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
     NewInode {
         number: fresh_number(),
         mode: type_bits(kind) | u32::from(mode.bits()),
-        uid: Some(owner.uid),
-        gid: Some(owner.gid),
+        uid: state.owner.is_none().then_some(owner.uid),
+        gid: state.owner.is_none().then_some(owner.gid),
         ..NewInode::default()
     }
 }

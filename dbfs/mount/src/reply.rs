@@ -184,7 +184,9 @@ impl State {
     }
 
     pub fn file_attributes(&self, inode: &Inode) -> FileAttr {
-        file_attributes(self.ino(inode.number), inode)
+        let stored = file_attributes(self.ino(inode.number), inode);
+        let (uid, gid) = self.owner.unwrap_or((stored.uid, stored.gid));
+        FileAttr { uid, gid, ..stored }
     }
 }
 

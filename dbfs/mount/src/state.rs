@@ -32,6 +32,8 @@ pub(crate) struct State {
     /// It is locked before `nodes` and the promises.
     pub known: Arc<Mutex<Known>>,
     pub write_back: Option<WriteBack>,
+    /// See [`crate::Options::owner`].
+    pub owner: Option<(u32, u32)>,
     /// The number of the directory that is mounted.
     pub top: i64,
     pub promises: Arc<Promises>,
@@ -71,7 +73,7 @@ impl State {
         (volume, leases): (Volume, Option<RangeLeases>),
         session: Option<Session>,
         top: &Inode,
-        writes_back: bool,
+        options: crate::Options,
     ) -> Arc<Self> {
         let known = Arc::<Mutex<Known>>::default();
         let state = Arc::new_cyclic(|shared| Self {
@@ -79,7 +81,8 @@ impl State {
             top: top.number,
             promises: Arc::default(),
             contents: Contents::new(volume.clone(), known.clone()),
-            write_back: (writes_back && session.is_some()).then(WriteBack::default),
+            write_back: (options.write_back && session.is_some()).then(WriteBack::default),
+            owner: options.owner,
             known,
             leases,
             volume,

@@ -14,6 +14,9 @@ use crate::error::{Error, Notice, Result};
 const CHANGE_SEVERITY: &str = "SET";
 const LOCAL_CHANGE_SEVERITY: &str = "SET LOCAL";
 
+/// A setting that only the startup message can give. It takes the place of `dbos.job`.
+pub const LOGIN_JOB: &str = "dbos.login_job";
+
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Context {
     #[prost(string, tag = "1")]
@@ -42,6 +45,9 @@ pub struct Context {
     /// privileges. Only a cluster without authentication admits such a user.
     #[prost(uint32, tag = "9")]
     pub role_id: u32,
+    /// The oid of the role whose quotas the login shares, or 0.
+    #[prost(uint32, tag = "10")]
+    pub quota_role_id: u32,
 }
 
 /// A change that a statement makes to its connection's settings.
@@ -70,6 +76,21 @@ impl Context {
     /// The value of a setting, unless it has its default. `name` is in lower case.
     pub fn setting(&self, name: &str) -> Option<&str> {
         self.settings.get(name).map(String::as_str)
+    }
+
+    /// The oid of the role whose quotas and fair share the connection uses.
+    #[inline]
+    pub fn account(&self) -> u32 {
+        if self.quota_role_id == 0 {
+            self.role_id
+        } else {
+            self.quota_role_id
+        }
+    }
+
+    /// The job for which the connection acts.
+    pub fn job(&self) -> Option<&str> {
+        self.setting(LOGIN_JOB).or_else(|| self.setting("dbos.job"))
     }
 
     pub fn time_zone(&self) -> &str {

@@ -9,6 +9,7 @@
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
+//! * [`meter`]: the memory and processor time of a running statement.
 //! * [`notifications`]: the log of committed notifications.
 //! * [`pushdown`]: scans that run inside the partitions.
 //! * [`scratch`]: temporary files of large transactions.
@@ -27,6 +28,7 @@ pub mod injected_bugs;
 pub mod journal;
 pub mod lease_holder;
 pub mod locks;
+pub mod meter;
 pub mod notifications;
 pub mod pushdown;
 pub mod schema_version;

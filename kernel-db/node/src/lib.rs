@@ -59,6 +59,7 @@
 //! | `event_loop` | the thread that steps replicas, and its periodic maintenance |
 //! | `peers` | the connections between nodes, placement and protocol versions |
 //! | `disk` | the data directory, the log writer and the apply threads |
+//! | `resources` | the memory budget, and the roles' shares of memory and processors |
 //! | `monitor` | events, samples, metrics and the log file |
 //!
 //! The settings, the peer protocol's messages and the admin client are in `kernel-api`.
@@ -74,6 +75,7 @@ mod huge_pages;
 mod monitor;
 mod parts;
 mod peers;
+mod resources;
 mod restart;
 mod run;
 mod system_tables;
@@ -82,6 +84,7 @@ mod timer;
 pub use disk::threads;
 pub use huge_pages::do_without_huge_pages;
 pub use kernel_api::{Durability, NodeAddress, NodeConfig, WhenFull, protocol};
+pub use resources::CountingAllocator;
 pub use restart::{Preflight, Stopped, check};
 pub use run::{run, run_on, run_restartable, terminated};
 

@@ -19,6 +19,7 @@ use crate::event_loop::tasks::{LoopThreads, RunningLoop, block_on};
 use crate::monitor::logging;
 use crate::monitor::metrics::Metrics;
 use crate::peers::disks::Disks;
+use crate::resources::memory;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server as pg;
 use kernel_replication::partition::Unsent;
@@ -63,7 +64,7 @@ where
 }
 
 fn run_with<F, L>(
-    config: NodeConfig,
+    mut config: NodeConfig,
     shutdown: F,
     log: L,
     preflight: Option<Preflight>,
@@ -73,6 +74,7 @@ where
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 {
     config.validate()?;
+    memory::apply_budget(&mut config);
     kernel_sql::install();
     logging::start(&config)?;
     do_without_huge_pages();
@@ -214,8 +216,8 @@ fn limits(config: &NodeConfig, unsent: &Arc<Unsent>) -> pg::Limits {
     pg::Limits {
         connections: config.connections_max as usize,
         message_bytes: config.message_bytes_max as usize,
-        requests: pg::Budget::new(request_bytes as usize),
-        kept: pg::Budget::new(kept_bytes as usize),
+        requests: pg::Budget::within(request_bytes as usize, memory::check_room),
+        kept: pg::Budget::within(kept_bytes as usize, memory::check_room),
         unsent: Arc::clone(unsent),
         drain: DRAIN,
         ..pg::Limits::default()

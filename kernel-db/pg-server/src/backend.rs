@@ -17,6 +17,7 @@ use std::ops::RangeInclusive;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -24,6 +25,7 @@ use futures::future::LocalBoxFuture;
 use kernel_base::context::Context;
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
+use kernel_base::meter::Meter;
 use kernel_base::scratch::{self, Scratch};
 use kernel_sql_syntax::admin::Admin;
 pub use kernel_sql_syntax::transaction::Isolation;
@@ -151,6 +153,8 @@ pub struct ConnInfo {
     /// Client address and port, or `[local]` on the Unix socket.
     pub peer: String,
     pub user: Arc<str>,
+    /// See [`Context::account`].
+    pub account: u32,
     pub database: String,
     /// The client's session (I11), if it named one in its startup options.
     pub session: Option<u128>,
@@ -185,6 +189,7 @@ impl ConnInfo {
     pub fn new(peer: String, session: Option<u128>, next_request: u64, context: Context) -> Self {
         Self {
             pid: context.pid,
+            account: context.account(),
             peer,
             user: context.user.as_str().into(),
             database: context.database.clone(),
@@ -253,6 +258,8 @@ pub struct Admission {
     /// The settings in it are defaults, which the startup message overrides.
     pub context: Context,
     pub warnings: Vec<Notice>,
+    /// Counts the connection against its role's quota until it is dropped.
+    pub permit: Option<Rc<dyn Any>>,
 }
 
 /// How an explicit transaction runs.
@@ -326,6 +333,7 @@ pub trait Backend {
         Box::pin(std::future::ready(Ok(Admission {
             context: Context::of_user(&login.user),
             warnings: Vec::new(),
+            permit: None,
         })))
     }
 
@@ -348,7 +356,7 @@ pub trait Backend {
     fn prepare(
         &self,
         conn: &Rc<ConnInfo>,
-        sql: &str,
+        sql: &Arc<str>,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<Statement>>;
 
@@ -385,6 +393,19 @@ pub trait Backend {
     /// none is missed.
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
         Box::pin(std::future::ready(Err(Error::unsupported("LISTEN"))))
+    }
+
+    /// The meter for work that another thread does for the connection.
+    fn meter(&self, _conn: &Rc<ConnInfo>) -> Option<Arc<dyn Meter>> {
+        None
+    }
+
+    /// Reports that the event loop has worked for the connection from `since` until now.
+    fn served(&self, _conn: &ConnInfo, _since: Instant) {}
+
+    /// What the connection must await before it handles a message of so many bytes.
+    fn turn(&self, _conn: &ConnInfo, _bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {
+        None
     }
 
     /// Temporary files for the results of large cursors.

@@ -23,12 +23,23 @@ const FREE_BYTES: usize = 64 << 10;
 pub struct Budget {
     max: usize,
     used: AtomicUsize,
+    /// Fails if the node as a whole has no room for so many more bytes.
+    check_node: fn(usize) -> Result<()>,
 }
 
 impl Budget {
     pub fn new(max: usize) -> Arc<Self> {
+        Self::within(max, |_| Ok(()))
+    }
+
+    /// A part of the node's memory.
+    pub fn within(max: usize, check_node: fn(usize) -> Result<()>) -> Arc<Self> {
         let used = AtomicUsize::new(0);
-        Arc::new(Self { max, used })
+        Arc::new(Self {
+            max,
+            used,
+            check_node,
+        })
     }
 
     /// Bytes of requests that arrive or are not answered.
@@ -52,11 +63,16 @@ impl Share {
 
     pub fn has_room(&self, bytes: usize) -> bool {
         let own = self.used.get() + bytes;
-        own <= FREE_BYTES || self.budget.used() + bytes <= self.budget.max
+        own <= FREE_BYTES
+            || self.budget.used() + bytes <= self.budget.max
+                && (self.budget.check_node)(bytes).is_ok()
     }
 
     /// For a message of `bytes` that finds no room.
     pub fn busy(&self, bytes: usize) -> Error {
+        if let Err(error) = (self.budget.check_node)(bytes) {
+            return error;
+        }
         let max = self.budget.max;
         let message = format!(
             "busy: no memory for a message of {bytes} bytes; requests in progress may use {max} bytes per node"
@@ -85,6 +101,9 @@ impl Share {
             let message = format!("one client needs {bytes} bytes; the limit is {max} for {what}");
             return Error::limit_exceeded(message)
                 .hint("write or fetch less at once, or raise kept_bytes_max");
+        }
+        if let Err(error) = (self.budget.check_node)(bytes) {
+            return error;
         }
         let message =
             format!("busy: no memory for another {bytes} bytes; the limit is {max} for {what}");

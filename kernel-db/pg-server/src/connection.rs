@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use pg_wire::frame::{self, READ_BYTES};
 use pg_wire::{ReadHalf, Socket, WriteHalf, set_keepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,10 +20,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::backend::ConnInfo;
 use super::errors::{from_wire, to_wire};
-use super::keepalive;
 use super::queue::{Part, Queue, Reply};
 use super::reader::{Next, Reader, wait};
 use super::reply;
+use super::{keepalive, long_input};
 use kernel_base::error::Error;
 
 /// Buffers that grew past this are given back when they are empty.
@@ -41,6 +41,7 @@ pub async fn run(
     message_bytes_max: usize,
     stop: CancellationToken,
 ) {
+    let backend = Rc::clone(&reader.backend);
     let serving = serve(
         &mut socket,
         input,
@@ -50,6 +51,16 @@ pub async fn run(
         message_bytes_max,
         stop,
     );
+    let serving = async {
+        let mut serving = pin!(serving);
+        poll_fn(|cx| {
+            let since = std::time::Instant::now();
+            let poll = serving.as_mut().poll(cx);
+            backend.served(&info, since);
+            poll
+        })
+        .await;
+    };
     let terminated = tokio::select! {
         biased;
         reason = poll_fn(|cx| info.activity.poll_terminated(cx)) => Some(reason),
@@ -152,16 +163,27 @@ async fn read(
                     input.reserve(missing.min(BUFFER_KEPT_BYTES) + READ_BYTES);
                 }
             }
-            match frame::next(&mut input, message_bytes_max) {
+            let next = if input.capacity() > long_input::COPIED_BYTES_MAX {
+                Box::pin(long_input::next_message(
+                    &reader,
+                    &mut input,
+                    message_bytes_max,
+                ))
+                .await
+            } else {
+                frame::next(&mut input, message_bytes_max).map_err(from_wire)
+            };
+            match next {
                 Ok(Some((message, size))) => {
                     admitted = false;
                     let_go(&mut input, size);
+                    long_input::await_turn(&reader, size).await;
                     if reader.handle(message, size).await == Next::End {
                         return;
                     }
                 }
                 Ok(None) => break,
-                Err(error) => return reader.fatal(from_wire(error)),
+                Err(error) => return reader.fatal(error),
             }
         }
         if !receive(&mut socket, &mut input, &mut reader).await {
@@ -184,7 +206,8 @@ async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut R
     if std::mem::take(&mut reader.is_keepalive_stale) {
         set_keepalive(socket, keepalive::of(&reader.settings));
     }
-    let reading = socket.read_buf(input);
+    let mut room = input.limit(long_input::PIECE_BYTES);
+    let reading = socket.read_buf(&mut room);
     let got = match reader.idle_limit() {
         None => reading.await,
         Some(limit) => tokio::select! {

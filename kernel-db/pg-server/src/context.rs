@@ -161,7 +161,7 @@ impl Reader {
 
     async fn plan_internal(&self, sql: &str) -> Result<Bound> {
         Ok(Bound {
-            statement: Rc::new(self.backend.prepare(&self.info, sql, &[]).await?),
+            statement: Rc::new(self.backend.prepare(&self.info, &sql.into(), &[]).await?),
             params: Vec::new(),
         })
     }

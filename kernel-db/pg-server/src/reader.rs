@@ -21,7 +21,8 @@ use super::budget::{Held, Share};
 use super::commands::columns_of;
 use super::copy::Load;
 use super::errors::{from_wire, protocol};
-use super::format::{self, Formats};
+use super::format::Formats;
+use super::long_input;
 use super::names::Unsettled;
 use super::portals::{Portal, Portals};
 use super::queue::{Cursor, Part, Queue, Reply, Shape, kept_bytes, shifted};
@@ -29,9 +30,9 @@ use super::settings::Settings;
 use super::utility::{Cursors, Planned};
 use crate::explicit::{OpenExplicit, aborted};
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::Statement as Parsed;
 use kernel_sql_syntax::admin::Admin;
 use kernel_sql_syntax::session::Command;
-use kernel_sql_syntax::{Statement as Parsed, lexer};
 use kernel_sql_types::Value;
 
 /// Prepared statements of one connection.
@@ -205,7 +206,7 @@ impl Reader {
                 self.finish().await;
             }
             _ if self.skipping => self.leave_out(&message),
-            Frontend::Query(text) => self.query(&text).await,
+            Frontend::Query(text) => self.query(&Arc::new(text)).await,
             Frontend::Refused {
                 error,
                 extended: false,
@@ -264,7 +265,7 @@ impl Reader {
                     let bind = Bind::read(&message).map_err(from_wire)?;
                     self.settle_name(bind.statement).await;
                 }
-                self.bind(&message)
+                self.bind(&message).await
             }
             Frontend::Describe(describe) => self.describe(describe).await,
             Frontend::Execute(execute) => self.execute(execute).await,
@@ -289,10 +290,19 @@ impl Reader {
             }
             false => Some(self.reserve_name(&name, &parse.query)?),
         };
-        let mut prepared = match lexer::statements(&parse.query).as_slice() {
+        let query = Arc::new(parse.query);
+        let mut prepared = match long_input::statements(self, &query).await?.as_slice() {
             [] => PreparedStatement::new(StatementKind::Empty, Shape::default(), ""),
-            [_] => {
-                self.prepare(&parse.query, &parse.type_oids, name.is_empty())
+            [(at, only)] => {
+                // Positions in errors count from the start of the message.
+                let is_whole = *at == 0
+                    && (only.len() == query.len() || only.len() > long_input::COPIED_BYTES_MAX);
+                let sql = if is_whole {
+                    Arc::clone(only)
+                } else {
+                    query.as_str().into()
+                };
+                self.prepare(&sql, &parse.type_oids, name.is_empty())
                     .await?
             }
             _ => {
@@ -324,7 +334,7 @@ impl Reader {
     /// Plans one statement of any kind. One that `is_unnamed` usually runs once.
     pub(super) async fn prepare(
         &mut self,
-        sql: &str,
+        sql: &Arc<str>,
         oids: &[u32],
         is_unnamed: bool,
     ) -> Result<PreparedStatement> {
@@ -339,10 +349,12 @@ impl Reader {
         if self.explicit_failed() && !passes_failure {
             return Err(aborted());
         }
-        let query = |statement| PreparedStatement::query(statement, sql);
+        let query = |statement| PreparedStatement::query(statement, sql.clone());
         let prepared = match parsed {
-            Ok(Parsed::Sql) if is_unnamed && oids.is_empty() => self.plan_unnamed(sql.into()).await,
-            Ok(Parsed::Sql) => self.plan_query(sql, oids).await.map(query),
+            Ok(Parsed::Sql) if is_unnamed && oids.is_empty() => {
+                self.plan_unnamed(sql.clone()).await
+            }
+            Ok(Parsed::Sql) => self.plan_query(sql.clone(), oids).await.map(query),
             Ok(Parsed::Session(command)) => {
                 let shape = Shape {
                     params: Rc::default(),
@@ -351,14 +363,18 @@ impl Reader {
                 Ok(PreparedStatement::new(
                     StatementKind::Session(command),
                     shape,
-                    sql,
+                    sql.clone(),
                 ))
             }
             Ok(Parsed::Utility(utility)) => {
                 let planned = Box::pin(self.plan_utility(utility, oids)).await;
                 planned.map(|planned| {
                     let shape = planned.shape();
-                    PreparedStatement::new(StatementKind::Utility(Box::new(planned)), shape, sql)
+                    PreparedStatement::new(
+                        StatementKind::Utility(Box::new(planned)),
+                        shape,
+                        sql.clone(),
+                    )
                 })
             }
             Ok(Parsed::Admin(admin)) => Box::pin(self.plan_admin(admin)).await.map(query),
@@ -386,7 +402,7 @@ impl Reader {
             (!self.changes_schema()).then(|| self.backend.prepare_shared(&self.info, &sql));
         let (statement, literals) = match shared.flatten() {
             Some(shared) => shared,
-            None => (self.plan_query(&sql, &[]).await?, Vec::new()),
+            None => (self.plan_query(sql.clone(), &[]).await?, Vec::new()),
         };
         let mut prepared = PreparedStatement::query(statement, sql);
         prepared.literals = literals;
@@ -395,7 +411,12 @@ impl Reader {
 
     /// Plans a statement in the backend. It waits for what must run alone, because that may change
     /// what names mean.
-    pub(super) async fn plan_query(&mut self, sql: &str, oids: &[u32]) -> Result<Statement> {
+    pub(super) async fn plan_query(
+        &mut self,
+        sql: impl Into<Arc<str>>,
+        oids: &[u32],
+    ) -> Result<Statement> {
+        let sql = &sql.into();
         self.catch_up().await?;
         let queue = self.queue.clone();
         wait(|| queue.is_open()).await;
@@ -408,7 +429,7 @@ impl Reader {
         planned.inspect_err(|_| self.backend.rejected(&self.info))
     }
 
-    fn bind(&mut self, message: &Bytes) -> Result<()> {
+    async fn bind(&mut self, message: &Bytes) -> Result<()> {
         let mut bind = Bind::read(message).map_err(from_wire)?;
         let (name, statement) = (bind.portal, bind.statement);
         let prepared = self
@@ -438,12 +459,11 @@ impl Reader {
         }
         let formats = Formats::from_codes(bind.parameter_formats, types.len(), "parameter")?;
         let mut params = Vec::with_capacity(types.len());
-        let _style = kernel_sql_types::time::style::enter_shared(Some(&self.info.context()));
         for (n, data_type) in types.iter().enumerate() {
             params.push(match bind.next_parameter() {
                 Some(bytes) => {
                     let bytes = message.slice_ref(bytes);
-                    format::decode(&bytes, *data_type, formats.binary(n))?
+                    long_input::parameter(self, bytes, *data_type, formats.binary(n)).await?
                 }
                 None => Value::Null,
             });

@@ -382,12 +382,11 @@ async fn start(
     if socket.send(&greeting).await.is_err() {
         return Ok(None);
     }
-    Ok(Some(Started::new(
-        pid,
-        login.client.clone(),
-        hello,
-        context,
-    )))
+    let started = Started::new(pid, login.client.clone(), hello, context);
+    Ok(Some(Started {
+        _permit: admission.permit,
+        ..started
+    }))
 }
 
 fn greeting(
@@ -424,6 +423,7 @@ struct Started {
     info: Rc<ConnInfo>,
     settings: Settings,
     next_request: u64,
+    _permit: Option<Rc<dyn std::any::Any>>,
 }
 
 impl Started {
@@ -443,6 +443,7 @@ impl Started {
             info,
             settings: hello.settings,
             next_request: hello.next_request,
+            _permit: None,
         }
     }
 

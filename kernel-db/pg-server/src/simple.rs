@@ -2,29 +2,34 @@
 //!
 //! COPY FROM suspends its query. The query continues when the client has sent all data.
 
+use std::sync::Arc;
+
 use kernel_base::error::Result;
 use kernel_sql_types::errors::no_parameter;
 
 use super::format::Formats;
+use super::long_input;
 use super::queue::{Reply, shifted};
 use super::reader::{Reader, StatementKind};
-use kernel_sql_syntax::{Statement, lexer};
 
 /// Bytes of a query that are parsed or planned before other connections get the event loop.
 const TURN_BYTES: usize = 4 << 10;
 
 /// The part of a query that follows a COPY FROM.
 pub(super) struct Suspended {
-    text: String,
+    text: Arc<String>,
     /// Characters of the whole query before `text`.
     offset: u32,
 }
 
 impl Reader {
-    pub(super) async fn query(&mut self, text: &str) {
+    pub(super) async fn query(&mut self, text: &Arc<String>) {
         self.set_name("", None);
         self.portals.remove("");
-        let statements = lexer::statements(text);
+        let statements = match long_input::statements(self, text).await {
+            Ok(statements) => statements,
+            Err(error) => return self.end_query(Err(error)).await,
+        };
         if statements.is_empty() {
             self.part.replies.push(Reply::EmptyQuery);
         }
@@ -39,14 +44,13 @@ impl Reader {
     /// Continues a query after its COPY FROM has ended with `result`.
     pub(super) async fn resume(&mut self, query: Suspended, result: Result<()>) {
         self.offset = query.offset;
-        let statements = lexer::statements(&query.text);
-        let result = match result {
-            Ok(()) if statements.is_empty() => {
+        let result = match result.and(long_input::statements(self, &query.text).await) {
+            Ok(statements) if statements.is_empty() => {
                 self.commit_copy().await;
                 Ok(())
             }
-            Ok(()) => self.run_all(&query.text, &statements).await,
-            failed => failed,
+            Ok(statements) => self.run_all(&query.text, &statements).await,
+            Err(error) => Err(error),
         };
         self.end_query(result).await;
     }
@@ -76,28 +80,17 @@ impl Reader {
     }
 
     /// As in PostgreSQL, no statement runs if one of them has a syntax error.
-    async fn check_all(&self, text: &str, statements: &[(usize, &str)]) -> Result<()> {
+    async fn check_all(&self, text: &str, statements: &[(usize, Arc<str>)]) -> Result<()> {
         let mut turn = 0;
         for (at, sql) in statements.iter().filter(|_| self.several) {
             take_turns(&mut turn, *at).await;
             let shift = |error| shifted(error, text[..*at].chars().count() as u32);
-            self.check_syntax(sql).map_err(shift)?;
+            long_input::check_syntax(self, sql).await.map_err(shift)?;
         }
         Ok(())
     }
 
-    fn check_syntax(&self, sql: &str) -> Result<()> {
-        let checked = match kernel_sql_syntax::parse(sql) {
-            Ok(Statement::Sql) => self.backend.check_syntax(sql),
-            parsed => parsed.map(drop),
-        };
-        let error = checked
-            .err()
-            .filter(|error| error.sqlstate() == sqlstate::SYNTAX_ERROR);
-        error.map_or(Ok(()), Err)
-    }
-
-    async fn run_all(&mut self, text: &str, statements: &[(usize, &str)]) -> Result<()> {
+    async fn run_all(&mut self, text: &str, statements: &[(usize, Arc<str>)]) -> Result<()> {
         let (mut turn, mut counted) = (0, 0);
         for (at, sql) in statements {
             take_turns(&mut turn, *at).await;
@@ -118,7 +111,7 @@ impl Reader {
             }
             if let Some(load) = &mut self.load {
                 load.query = Some(Suspended {
-                    text: text[at + sql.len()..].to_owned(),
+                    text: text[at + sql.len()..].to_owned().into(),
                     offset: self.offset + sql.chars().count() as u32,
                 });
                 break;

@@ -86,6 +86,8 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         SESSION => hello.session = Some(parse_session(value)?),
         PARTITION => hello.partition = Some(value.parse().map_err(|_| invalid_partition(value))?),
         REQUEST => hello.next_request = parse_request(value)?,
+        // The first value stays, so a relay can put its own before those of its client.
+        kernel_base::context::LOGIN_JOB => hello.settings.inherit(name.into(), value.into()),
         name => {
             if let Err(error) = hello.settings.start(name, value) {
                 // Clients send their locale's encoding unasked; they are told what holds instead.

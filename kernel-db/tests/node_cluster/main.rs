@@ -23,6 +23,7 @@ mod large_values;
 mod large_writes;
 mod life;
 mod locks;
+mod long_statements;
 mod members;
 mod monitor;
 mod named_snapshots;
@@ -35,6 +36,7 @@ mod protocol;
 mod provenance;
 mod purge;
 mod pushdown;
+mod quotas;
 mod read_only;
 mod rebuild;
 mod relocks;
@@ -60,3 +62,6 @@ use testkit::ports;
 // The nodes are processes of this binary, and need the allocator that `dbos` has. With the C
 // library's, freeing many small rows can stop an event loop for longer than an election timeout.
 use mimalloc as _;
+
+#[global_allocator]
+static ALLOCATOR: kernel_db::node::CountingAllocator = kernel_db::node::CountingAllocator;

@@ -29,6 +29,18 @@ BEGIN
 END
 $$;
 
+-- A1. The login of a task owns nothing, because its owner's quotas and rules would not apply.
+CREATE OR REPLACE FUNCTION sched.owned_by(in_spec jsonb, in_caller text)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+BEGIN
+    IF in_caller ~ '^dbos_task_[0-9a-f]{32}$' THEN
+        RAISE EXCEPTION 'permission denied: the login of a task cannot own a job'
+            USING ERRCODE = '42501', HINT = 'run SET ROLE with the owner of the task first';
+    END IF;
+    RETURN in_spec || jsonb_build_object('user', in_caller);
+END
+$$;
+
 -- in_what names the object in the error, as in 'job 7'.
 CREATE OR REPLACE FUNCTION sched.require_owner(in_caller text, in_owner text, in_what text)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -56,7 +68,7 @@ RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_
 DECLARE
     caller text := sched.take_caller(in_pool, in_token);
 BEGIN
-    RETURN sched.submit_job(in_pool, in_spec || jsonb_build_object('user', caller));
+    RETURN sched.submit_job(in_pool, sched.owned_by(in_spec, caller));
 END
 $$;
 
@@ -111,7 +123,7 @@ DECLARE
 BEGIN
     IF in_action = 'create' THEN
         PERFORM sched.add_service(in_pool, in_name, in_number,
-                                  in_spec || jsonb_build_object('user', caller));
+                                  sched.owned_by(in_spec, caller));
         RETURN NULL;
     END IF;
     PERFORM sched.lock_service(in_pool, in_name);
@@ -139,7 +151,7 @@ DECLARE
 BEGIN
     IF in_action = 'add' THEN
         RETURN sched.insert_schedule(in_pool, in_name, in_schedule, in_time_zone,
-                                     in_spec || jsonb_build_object('user', caller));
+                                     sched.owned_by(in_spec, caller));
     END IF;
     SELECT sched.same_role(c.spec ->> 'user', c.owner_id) INTO holder FROM sched.cron c
     WHERE c.pool = in_pool AND c.name = in_name FOR UPDATE;

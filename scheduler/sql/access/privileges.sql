@@ -38,12 +38,13 @@ GRANT EXECUTE ON FUNCTION
     sched.gate_service, sched.gate_schedule, sched.acts_for, sched.may_read, sched.may_read_output,
     sched.require, sched.require_job, sched.misfit, sched.slots, sched.add_resources, sched.ahead,
     sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values, sched.cron_moments,
-    sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of
+    sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of, sched.quota_slots,
+    sched.quota_hint
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION
     sched.join, sched.leave, sched.sync, sched.await_orders, sched.set_shards, sched.append_output,
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
     sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
-    sched.advance_reserved_ids
+    sched.advance_reserved_ids, sched.task_terms
 TO dbos_worker;

@@ -48,6 +48,21 @@ BEGIN
 END
 $$;
 
+-- Requires the sandbox for a role, or for `public`. NULL removes the rule.
+CREATE OR REPLACE FUNCTION sched.set_role_sandbox(in_role text, in_grants jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    checked jsonb := sched.check_grants(in_grants);
+BEGIN
+    DELETE FROM sched.sandbox_role s WHERE s.role_name = in_role;
+    IF checked IS NOT NULL THEN
+        PERFORM sched.require_role(in_role) WHERE in_role <> 'public';
+        INSERT INTO sched.sandbox_role (role_name, role_id, grants)
+        VALUES (in_role, sched.role_id(in_role), checked);
+    END IF;
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
 RETURNS int8 LANGUAGE plpgsql AS $$
 BEGIN

@@ -23,9 +23,10 @@ END
 $$;
 REVOKE EXECUTE ON FUNCTION sched.require_login FROM PUBLIC;
 
--- unix_user is NULL if the owner has none. 42501: the owner is locked out.
-CREATE OR REPLACE FUNCTION sched.task_owner(in_pool int4, in_job_id int8)
-RETURNS TABLE (role_name text, role_exists bool, is_administrator bool, unix_user text)
+-- unix_user is NULL if the owner has none. sandbox is NULL unless a rule requires the sandbox for
+-- the owner, and then has the grants that it allows. 42501: the owner is locked out.
+CREATE OR REPLACE FUNCTION sched.task_terms(in_pool int4, in_job_id int8)
+RETURNS TABLE (role_name text, role_exists bool, is_administrator bool, unix_user text, sandbox text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     SELECT j.owner INTO role_name FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id;
@@ -35,9 +36,34 @@ BEGIN
     role_exists := to_regrole(quote_ident(sched.owner_of(in_pool, in_job_id))) IS NOT NULL;
     is_administrator := role_exists AND sched.acts_for(role_name, current_user);
     SELECT u.unix_user INTO unix_user FROM sched.unix_user u
-    WHERE u.role_name = task_owner.role_name AND role_exists
+    WHERE u.role_name = task_terms.role_name AND role_exists
       AND sched.same_role(u.role_name, u.role_id) IS NOT NULL;
-    PERFORM sched.require_login(role_name) WHERE unix_user IS NOT NULL OR is_administrator;
+    SELECT s.grants::text INTO sandbox FROM sched.sandbox_role s
+    WHERE s.role_name = task_terms.role_name AND sched.same_role(s.role_name, s.role_id) IS NOT NULL;
+    IF sandbox IS NULL AND unix_user IS NULL AND NOT is_administrator THEN
+        SELECT s.grants::text INTO sandbox FROM sched.sandbox_role s WHERE s.role_name = 'public';
+    END IF;
+    PERFORM sched.require_login(role_name)
+    WHERE unix_user IS NOT NULL OR is_administrator OR sandbox IS NOT NULL
+       OR EXISTS (SELECT 1 FROM sched.pool p WHERE p.pool = in_pool AND p.sandbox IS NOT NULL);
+    RETURN NEXT;
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.task_terms FROM PUBLIC;
+
+-- As sched.task_terms, for a worker without a sandbox. 42501 also if the owner needs one.
+CREATE OR REPLACE FUNCTION sched.task_owner(in_pool int4, in_job_id int8)
+RETURNS TABLE (role_name text, role_exists bool, is_administrator bool, unix_user text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    bounds text;
+BEGIN
+    SELECT * INTO role_name, role_exists, is_administrator, unix_user, bounds
+    FROM sched.task_terms(in_pool, in_job_id);
+    IF bounds IS NOT NULL THEN
+        RAISE EXCEPTION 'the tasks of % need a sandbox, which this worker lacks', role_name
+            USING ERRCODE = '42501', HINT = 'upgrade the worker';
+    END IF;
     RETURN NEXT;
 END
 $$;
@@ -108,6 +134,11 @@ BEGIN
             NULL;  -- PostgreSQL refuses it here. The login still inherits the owner's privileges.
         END;
     END IF;
+    BEGIN
+        EXECUTE format('ALTER ROLE %I QUOTA OF %I', login, holder);
+    EXCEPTION WHEN syntax_error OR SQLSTATE '55000' THEN
+        NULL;  -- PostgreSQL has no quotas, and neither has a cluster before protocol version 14.
+    END;
     EXECUTE format('ALTER ROLE %I LOGIN VALID UNTIL %L PASSWORD %L', login,
         to_char((clock_timestamp() + interval '15 minutes') AT TIME ZONE 'UTC',
                 'YYYY-MM-DD HH24:MI:SS"+00"'), in_verifier);

@@ -216,10 +216,15 @@ BEGIN
                     to_char(c.next_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'))), false);
             UPDATE sched.job j SET cron = c.name, due_at = c.next_at
             WHERE j.pool = in_pool AND j.job_id = id;
-            UPDATE sched.cron x SET last_job_id = id, next_at = sched.cron_next(
+            UPDATE sched.cron x SET last_job_id = id, error = NULL, next_at = sched.cron_next(
                 c.schedule, c.time_zone, greatest(c.next_at, in_now - interval '1 hour'))
             WHERE x.pool = in_pool AND x.name = c.name;
-        EXCEPTION WHEN data_exception THEN
+        EXCEPTION WHEN SQLSTATE '53400' THEN
+            -- A quota skips this run alone.
+            UPDATE sched.cron x SET error = SQLERRM,
+                                    next_at = sched.cron_next(c.schedule, c.time_zone, in_now)
+            WHERE x.pool = in_pool AND x.name = c.name;
+        WHEN data_exception THEN
             -- A row that was edited by hand must not keep the workers from renewing their leases.
             UPDATE sched.cron x SET next_at = NULL, error = SQLERRM
             WHERE x.pool = in_pool AND x.name = c.name;

@@ -113,8 +113,11 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
-    SELECT x.kind, x.throttle - x.running AS allowed INTO j FROM sched.job x
-    WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    SELECT x.kind, least(x.throttle - x.running, sched.quota_slots(in_pool, q.user_name, q.cpus))
+        AS allowed INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    IF j.allowed < q.members THEN
+        RETURN;
+    END IF;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
     IF q.members > 1 THEN
         SELECT coalesce(sum(least(m.slots,

@@ -9,7 +9,7 @@ DECLARE
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health', 'umask']);
+        'health', 'umask', 'sandbox']);
     PERFORM sched.require(jsonb_typeof(in_spec -> 'command') = 'array',
         'command must be a list of words, such as ["echo", "hello"]');
     SELECT x.command, x.script, x.cwd, x.env, x.stdout, x.stderr, x.resources, x.constraints,
@@ -41,7 +41,8 @@ BEGIN
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
-        'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name))::text);
+        'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name,
+        'sandbox', sched.check_grants(in_spec -> 'sandbox')))::text);
 END
 $$;
 
@@ -123,7 +124,7 @@ END
 $$;
 
 -- Checks a specification and writes the job's own rows. It needs no lock, and reads no row that
--- changes. Returns the ids of the jobs that it runs after.
+-- changes unless it counts waiting jobs for a quota. Returns the ids of the jobs that it runs after.
 CREATE OR REPLACE FUNCTION sched.write_job(
     in_pool int4, in_now timestamptz, in_job_id int8, in_spec jsonb, in_is_service bool)
 RETURNS int8[] LANGUAGE plpgsql AS $$
@@ -183,6 +184,10 @@ BEGIN
         INSERT INTO sched.environment (pool, job_id, variables)
         VALUES (in_pool, in_job_id, j.environment::text);
     END IF;
+    -- A service was checked when it was created, and must be able to replace its replicas.
+    IF NOT in_is_service OR in_job_id < 0 THEN
+        PERFORM sched.check_quota(in_pool, in_job_id, coalesce(j."user", current_user));
+    END IF;
     RETURN j.after;
 END
 $$;
@@ -234,6 +239,7 @@ DECLARE
 BEGIN
     PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after'],
         'a service or a schedule has no start time and no dependency');
+    PERFORM sched.check_submitter(in_spec);
     PERFORM sched.write_job(in_pool, in_now, id, in_spec, in_is_service);
     RAISE EXCEPTION 'valid' USING ERRCODE = 'SC000';
 EXCEPTION WHEN SQLSTATE 'SC000' THEN
@@ -247,6 +253,7 @@ DECLARE
     at_time timestamptz;
     id      int8;
 BEGIN
+    PERFORM sched.check_submitter(in_spec);
     -- An implicit transaction that takes locks may last long too.
     IF current_setting('dbos.takes_locks', true) = 'on' OR sched.in_explicit_transaction() THEN
         -- The subquery keeps this function on the single-partition path in all other cases.

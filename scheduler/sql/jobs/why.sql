@@ -100,6 +100,11 @@ BEGIN
         ELSIF explanation IS NULL AND j.running >= j.throttle THEN
             reason := 'throttle';
             explanation := format('the job already runs its limit of %s tasks', j.throttle);
+        ELSIF explanation IS NULL AND sched.quota_slots(in_pool, q.user_name, q.cpus) < q.members THEN
+            reason := 'quota';
+            SELECT format('role "%s" has the quota cpus of %s; %s', x.user_name, x.cpus,
+                          sched.quota_hint(in_pool, x.user_name, 'cpus'))
+            INTO explanation FROM sched.quota x WHERE x.pool = in_pool AND x.user_name = q.user_name;
         ELSIF explanation IS NULL THEN
             reason := 'queue';
             ahead := sched.ahead(in_pool, in_job_id, q.task_index);

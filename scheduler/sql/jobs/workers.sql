@@ -226,8 +226,9 @@ DECLARE
     at_time timestamptz := sched.lock_pool(in_pool);
     o       record;
     bytes   int8 := 0;
+    bounds  text;
 BEGIN
-    SELECT p.lease_s INTO lease_s FROM sched.pool p WHERE p.pool = in_pool;
+    SELECT p.lease_s, p.sandbox::text INTO lease_s, bounds FROM sched.pool p WHERE p.pool = in_pool;
     UPDATE sched.worker w SET last_seen = at_time,
         lease_until = greatest(w.lease_until, at_time + make_interval(secs => sync.lease_s)),
         state = CASE WHEN in_draining THEN 'draining' ELSE w.state END
@@ -258,6 +259,11 @@ BEGIN
              time_limit_s, port, peers, spec, environment
         FROM sched.job j, sched.launch l WHERE j.pool = in_pool AND j.job_id = o.job_id
           AND l.pool = in_pool AND l.job_id = o.job_id AND l.step = o.step;
+        -- A worker without a sandbox sees only a command that cannot exist.
+        IF bounds IS NOT NULL OR strpos(spec, '"sandbox": {') > 0 THEN
+            spec := concat('{"command": ["/proc/this worker is too old for a sandbox"], "pool_rule": ',
+                           coalesce(bounds, 'null'), ', "sandboxed": ', spec, '}');
+        END IF;
         RETURN NEXT;
         bytes := bytes + octet_length(spec) + coalesce(octet_length(environment), 0);
         EXIT WHEN bytes >= 1048576;

@@ -16,8 +16,8 @@ use super::protocol::context;
 pub struct Account {
     pub name: String,
     pub uid: u32,
-    gid: u32,
-    groups: Vec<u32>,
+    pub gid: u32,
+    pub(super) groups: Vec<u32>,
     pub home: PathBuf,
 }
 
@@ -31,6 +31,18 @@ impl Account {
     pub fn own() -> Option<Self> {
         let user = User::from_uid(nix::unistd::geteuid()).ok()??;
         Self::of(user).ok()
+    }
+
+    /// The user that owns no files.
+    pub fn nobody() -> Self {
+        const ID: u32 = 65534;
+        Self {
+            name: "nobody".into(),
+            uid: ID,
+            gid: ID,
+            groups: Vec::new(),
+            home: "/tmp".into(),
+        }
     }
 
     /// The variables that name this user.
@@ -72,7 +84,7 @@ impl Account {
         })
     }
 
-    fn assume(&self) -> io::Result<()> {
+    pub(super) fn assume(&self) -> io::Result<()> {
         // To the system calls, this id means "no change".
         if self.uid == u32::MAX || self.gid == u32::MAX || self.groups.contains(&u32::MAX) {
             return Err(io::Error::other("it has the invalid id -1"));

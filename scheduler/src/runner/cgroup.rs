@@ -16,6 +16,11 @@ pub struct Delegation(PathBuf);
 impl Delegation {
     /// The worker's own group, if it is delegated and holds no other process.
     pub fn detect() -> Option<Self> {
+        Self::open(&Self::own_group()?).ok()
+    }
+
+    /// The path of that group.
+    pub fn own_group() -> Option<PathBuf> {
         let own = fs::read_to_string("/proc/self/cgroup").ok()?;
         let own = own.lines().find_map(|line| line.strip_prefix("0::/"))?;
         let path = Path::new("/sys/fs/cgroup").join(own);
@@ -24,10 +29,7 @@ impl Delegation {
             .any(|name| rustix::fs::getxattr(&path, *name, &mut [0_u8; 8]).is_ok());
         let user = rustix::process::geteuid();
         let is_owned = !user.is_root() && fs::metadata(&path).ok()?.uid() == user.as_raw();
-        if (is_marked || is_owned) && holds_only_this_process(&path) {
-            return Self::open(&path).ok();
-        }
-        None
+        ((is_marked || is_owned) && holds_only_this_process(&path)).then_some(path)
     }
 
     /// Enables the memory and cpu controllers below `path`, which must hold no other process.
@@ -49,8 +51,10 @@ impl Delegation {
         Ok(Self(std::path::absolute(path)?))
     }
 
-    pub(super) fn group_of(&self, runner_pid: i32) -> PathBuf {
-        self.0.join(format!("task-{runner_pid}"))
+    /// A new name, so that no attempt inherits the limits or the events of another.
+    pub(super) fn new_group(&self) -> PathBuf {
+        self.0
+            .join(format!("task-{}", uuid::Uuid::new_v4().simple()))
     }
 }
 
@@ -116,6 +120,16 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        let _ = fs::remove_dir(&self.0);
+        remove(&self.0);
+    }
+}
+
+/// Removes a group with those that its task has created.
+fn remove(group: &Path) {
+    if fs::remove_dir(group).is_err() {
+        let entries = fs::read_dir(group).into_iter().flatten().flatten();
+        let children = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        children.for_each(|child| remove(&child.path()));
+        let _ = fs::remove_dir(group);
     }
 }

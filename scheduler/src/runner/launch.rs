@@ -17,6 +17,7 @@ use super::cgroup::Group;
 use super::environment::Variables;
 use super::protocol::{Cause, ScriptMode, Start, context};
 use super::redirect::{self, Pause};
+use super::sandbox::Init;
 use super::script::{self, PrivateCopy};
 use super::sys;
 
@@ -27,6 +28,8 @@ pub struct Launched {
     pub pid: i32,
     script: Option<PrivateCopy>,
     error_file: Option<File>,
+    /// The process is the first of a sandbox.
+    pub sandbox: Option<Init>,
 }
 
 impl Launched {
@@ -67,16 +70,22 @@ pub fn spawn(
     let own_umask = start
         .umask
         .map(|mask| umask(Mode::from_bits_truncate(mask)));
-    let launched = match &start.account {
-        Some(account) => account.act(|| start_process(start, stored, procs, pause)),
-        None => start_process(start, stored, procs, pause),
+    let launched = match (&start.sandbox, &start.account) {
+        (Some(sandbox), _) => Init::start(start, sandbox, stored, procs).map(|init| Launched {
+            pid: init.pid,
+            script: None,
+            error_file: None,
+            sandbox: Some(init),
+        }),
+        (None, Some(account)) => account.act(|| start_process(start, stored, procs, pause)),
+        (None, None) => start_process(start, stored, procs, pause),
     };
     own_umask.map(umask);
     launched
 }
 
 /// `procs` is the file through which the process enters its cgroup.
-fn start_process(
+pub(super) fn start_process(
     start: &Start,
     stored: Option<&Variables>,
     procs: Option<File>,
@@ -107,7 +116,9 @@ fn start_process(
     // A command without a pre_exec hook uses posix_spawn, which is faster than fork.
     match (procs, rlimits(start)) {
         (Some(procs), _) => sys::confine(&mut command, Some(procs), Vec::new()),
-        (None, limits) if !limits.is_empty() => sys::confine(&mut command, None, limits),
+        (None, limits) if !limits.is_empty() && start.cgroup.is_none() => {
+            sys::confine(&mut command, None, limits)
+        }
         (None, _) => {}
     }
     // The steps above may have waited for a slow file system.
@@ -117,6 +128,7 @@ fn start_process(
         pid: child.map_err(context(format!("cannot start {name}")))?.id() as i32,
         script,
         error_file,
+        sandbox: None,
     })
 }
 
@@ -186,9 +198,6 @@ fn rlimits(start: &Start) -> Vec<(Resource, Rlimit)> {
         (resource, Rlimit { current, maximum })
     };
     let mut limits = Vec::new();
-    if start.memory > 0 {
-        limits.push(limit(Resource::Data, start.memory, start.memory));
-    }
     if let Some(time_limit) = start.time_limit.filter(|_| start.cpus > 0) {
         // The extra second lets the time limit end a task that keeps to its cpus.
         let cpu_s = (time_limit.as_secs_f64() * f64::from(start.cpus)).ceil() as u64 + 1;

@@ -6,6 +6,7 @@
 //!
 //! * [`serve()`] is the body of a runner process.
 //! * [`Runners`] is the worker's side: it starts runners and reuses idle ones.
+//! * `sandbox` confines a task that asks for it.
 //!
 //! Left out: without a cgroup, a process that has left its session survives if its runner is
 //! killed with SIGKILL. So does the private copy of a script.
@@ -18,6 +19,8 @@ mod launch;
 mod pool;
 mod protocol;
 mod redirect;
+mod resident;
+mod sandbox;
 mod script;
 mod serve;
 mod sys;
@@ -28,6 +31,9 @@ pub use cgroup::Delegation;
 pub(crate) use pool::{Output, Pipes};
 pub use pool::{RUNNER_NAME, Runners};
 pub(crate) use protocol::{Cause, Deadline, Ended, ScriptMode, Start};
+pub(crate) use sandbox::{FILES, PROGRAMS, RUNTIME, SOCKET_NAME, Sandbox, Service};
+pub use sandbox::{Grants, Host};
 pub use script::script_text;
 pub use serve::serve;
 pub use sys::close_descriptors_on_exec;
+pub(crate) use sys::end_with_parent;

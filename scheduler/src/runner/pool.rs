@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::cgroup::{Delegation, Group};
 use super::protocol::{Cause, Deadline, Ended, Request, Start, context, encode};
-use super::{sys, tree};
+use super::{Host, sys, tree};
 
 /// The name of a runner in process listings.
 pub const RUNNER_NAME: &str = "task-runner";
@@ -45,6 +45,7 @@ pub struct Runners {
     cgroup: Option<Delegation>,
     hidden: &'static [&'static str],
     open_files: Option<Rlimit>,
+    pub(crate) host: Option<Arc<dyn Host>>,
     idle: Arc<Mutex<Vec<Runner>>>,
 }
 
@@ -52,16 +53,23 @@ pub struct Runners {
 pub struct Runner {
     pub link: Link,
     pub pipes: Option<Pipes>,
-    /// The Unix user of its tasks, unless that is the worker's own. A task can keep the runner's
-    /// pipes open, so a runner never serves two users.
+    tenant: Tenant,
+}
+
+/// Whose tasks a runner serves. A task can keep the runner's pipes open, so that never changes.
+#[derive(PartialEq, Eq)]
+struct Tenant {
+    /// The Unix user, unless that is the worker's own.
     uid: Option<u32>,
+    /// The job, if it is sandboxed, and whether the runner has left the worker's network.
+    job: Option<(i64, bool)>,
 }
 
 pub struct Link {
     process: Child,
     pid: i32,
     socket: BufReader<UnixStream>,
-    cgroup: Option<PathBuf>,
+    cgroup: Option<Delegation>,
 }
 
 impl Runners {
@@ -73,6 +81,7 @@ impl Runners {
             cgroup,
             hidden: &[],
             open_files: None,
+            host: None,
             idle: Arc::default(),
         }
     }
@@ -90,6 +99,14 @@ impl Runners {
         }
     }
 
+    /// Lets tasks run in a sandbox. Without a host, such tasks are refused.
+    pub fn with_sandbox_host(self, host: Arc<dyn Host>) -> Self {
+        Self {
+            host: Some(host),
+            ..self
+        }
+    }
+
     /// What enforces memory and processor limits: `cgroup` or `rlimit`.
     pub fn limits(&self) -> &'static str {
         self.cgroup.as_ref().map_or("rlimit", |_| "cgroup")
@@ -97,10 +114,16 @@ impl Runners {
 
     /// A runner for `start`.
     pub(crate) fn take(&self, output: Output, start: &Start) -> io::Result<Runner> {
-        let uid = start.account.as_ref().map(|account| account.uid);
+        let tenant = Tenant {
+            uid: start.account.as_ref().map(|account| account.uid),
+            job: start
+                .sandbox
+                .as_ref()
+                .map(|own| (own.job_id, own.isolates_runner())),
+        };
         let mut idle = self.idle();
         let suits = |runner: &Runner| {
-            runner.uid == uid && runner.pipes.is_some() == (output == Output::Piped)
+            runner.tenant == tenant && runner.pipes.is_some() == (output == Output::Piped)
         };
         while let Some(at) = idle.iter().rposition(suits) {
             let mut runner = idle.swap_remove(at);
@@ -109,10 +132,10 @@ impl Runners {
             }
         }
         // The new runner replaces another user's, so that idle runners do not add up over all users.
-        if let Some(at) = idle.iter().position(|runner| runner.uid != uid) {
+        if let Some(at) = idle.iter().position(|runner| runner.tenant != tenant) {
             idle.remove(at);
         }
-        self.start(output, uid)
+        self.start(output, tenant)
             .map_err(context("cannot start a runner"))
     }
 
@@ -141,7 +164,8 @@ impl Runners {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn start(&self, output: Output, uid: Option<u32>) -> io::Result<Runner> {
+    fn start(&self, output: Output, tenant: Tenant) -> io::Result<Runner> {
+        let uid = tenant.uid;
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         let mut command = Command::new(&self.program);
@@ -166,13 +190,13 @@ impl Runners {
             fchown(stderr, uid, None)?;
         }
         Ok(Runner {
-            uid,
+            tenant,
             pipes: pipes.map(|(stdout, stderr)| Pipes { stdout, stderr }),
             link: Link {
                 process,
                 pid,
                 socket: BufReader::new(UnixStream::from_std(ours)?),
-                cgroup: self.cgroup.as_ref().map(|cgroup| cgroup.group_of(pid)),
+                cgroup: self.cgroup.clone(),
             },
         })
     }
@@ -186,10 +210,11 @@ impl Link {
         lease: watch::Receiver<Deadline>,
         stop: impl Future<Output = ()>,
     ) -> Ended {
-        start.cgroup = self.cgroup.clone();
+        start.cgroup = self.cgroup.as_ref().map(Delegation::new_group);
+        let group = start.cgroup.clone();
         match self.converse(start, lease, stop).await {
             Ok(ended) => ended,
-            Err(_) => self.clean_up().await,
+            Err(_) => self.clean_up(group.map(Group)).await,
         }
     }
 
@@ -220,8 +245,7 @@ impl Link {
 
     /// Kills what a dead runner has left. The runner is reaped last, so its pid, which is the id of
     /// the session, cannot be reused meanwhile.
-    async fn clean_up(&mut self) -> Ended {
-        let group = self.cgroup.clone().map(Group);
+    async fn clean_up(&mut self, group: Option<Group>) -> Ended {
         while group.as_ref().is_some_and(Group::kill) || tree::kill_session(self.pid) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }

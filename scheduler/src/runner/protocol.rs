@@ -64,10 +64,25 @@ pub struct Start {
     pub cpus: u32,
     pub memory: u64,
     pub time_limit: Option<Duration>,
-    /// A group that the runner creates for the task. Without one it uses rlimits.
+    /// A group that the runner creates for the task. Without one, the runner measures the task's
+    /// memory, and limits its processor time with an rlimit.
     pub cgroup: Option<PathBuf>,
     /// The Unix user to run as, instead of the runner's own.
     pub account: Option<Account>,
+    pub sandbox: Option<super::Sandbox>,
+}
+
+impl Start {
+    /// A silent command in this task's directory and environment.
+    pub fn health_check(&self, command: Vec<String>) -> Self {
+        Self {
+            command,
+            script: None,
+            stdout: Some("/dev/null".into()),
+            stderr: Some("/dev/null".into()),
+            ..self.clone()
+        }
+    }
 }
 
 /// How to read [`Start::script`].

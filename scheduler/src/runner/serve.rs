@@ -14,6 +14,8 @@ use rustix::process::{
 use super::cgroup::Group;
 use super::environment::LastEnvironment;
 use super::protocol::{Cause, Deadline, Ended, Request, Start, encode};
+use super::resident::Watch;
+use super::sandbox::Init;
 use super::sys::{self, Reaped};
 use super::tree::Drain;
 use super::{launch, tree};
@@ -39,6 +41,8 @@ pub fn serve() -> io::Result<()> {
     sys::reset_signals();
     // With another name than the worker's, a runner survives `pkill dbos` and can clean up.
     rustix::thread::set_name(c"task-runner")?;
+    // Tasks inherit this, so Linux kills the largest of them before a node or a worker.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut worker = Worker(BufReader::with_capacity(64 << 10, socket));
     let mut environment = LastEnvironment::default();
@@ -141,15 +145,18 @@ fn run(
             ..Ended::because(cause)
         });
     }
-    let launched = launched?;
+    let mut launched = launched?;
     let mut task = Task {
         pid: launched.pid,
+        sandbox: launched.sandbox.take(),
+        detail: None,
         status: None,
         interrupted: None,
         cpu_s: 0.0,
         peak_memory: 0,
     };
     task.supervise(&mut orders, start);
+    task.sandbox.iter().for_each(Init::kill);
     if task.reap() {
         // After a lost lease, the next attempt may start a second later.
         let is_lost = task.interrupted == Some(Cause::WorkerLost);
@@ -172,7 +179,10 @@ fn run(
 struct Task {
     /// The first process.
     pid: i32,
+    /// With a sandbox, `pid` is its process 1, which reports the status of the command.
+    sandbox: Option<Init>,
     status: Option<ExitStatus>,
+    detail: Option<String>,
     /// Why the runner has signalled the task.
     interrupted: Option<Cause>,
     cpu_s: f64,
@@ -183,7 +193,11 @@ impl Task {
     /// Returns when the task's remaining processes, if any, must be killed.
     fn supervise(&mut self, orders: &mut Orders<'_>, start: &Start) {
         let exit = Pid::from_raw(self.pid).map(|pid| pidfd_open(pid, PidfdFlags::empty()));
-        let exit = exit.and_then(Result::ok);
+        let exit = self
+            .sandbox
+            .as_ref()
+            .map_or(exit.and_then(Result::ok), Init::readiness);
+        let mut watch = Watch::new(start);
         // The end of the time limit, and after SIGTERM the end of the grace period.
         let mut due = Deadline::now().plus(start.time_limit.unwrap_or(Duration::MAX));
         let mut drain: Option<Drain> = None;
@@ -191,10 +205,15 @@ impl Task {
         loop {
             let exit = exit.as_ref().filter(|_| self.status.is_none());
             let wake = drain.as_ref().map_or(due, |_| due.min(next_search));
-            let timeout = exit.map_or(POLL, |_| orders.lease.min(wake).left());
+            let timeout = exit.map_or(POLL, |_| orders.lease.min(wake).min(watch.due).left());
             orders.update(exit, timeout);
             // After SIGTERM all processes get the grace period, even if the first has ended.
             if !self.reap() || self.status.is_some() && self.interrupted.is_none() {
+                return;
+            }
+            if let Some((cause, detail)) = watch.check() {
+                self.interrupted.get_or_insert(cause);
+                (self.detail, self.peak_memory) = (Some(detail), watch.peak_memory);
                 return;
             }
             let mut cause = orders.objection();
@@ -230,7 +249,9 @@ impl Task {
     /// Collects the processes that have ended. Returns true if others are left.
     fn reap(&mut self) -> bool {
         loop {
-            match sys::reap() {
+            let reaped = sys::reap();
+            self.status = self.status.or_else(|| self.sandbox.as_mut()?.status());
+            match reaped {
                 Reaped::AllRunning => return true,
                 Reaped::NoChildren => return false,
                 Reaped::Child {
@@ -247,7 +268,10 @@ impl Task {
         }
     }
 
-    fn ended(&self) -> Ended {
+    fn ended(self) -> Ended {
+        if let Some(refusal) = self.sandbox.and_then(Init::refusal) {
+            return refusal;
+        }
         let signal = self.status.and_then(|status| status.signal());
         let cause = match signal {
             Some(libc::SIGXCPU) => Cause::CpuLimit,
@@ -260,7 +284,7 @@ impl Task {
             signal,
             cpu_s: Some(self.cpu_s),
             peak_memory: Some(self.peak_memory),
-            detail: None,
+            detail: self.detail,
         }
     }
 }

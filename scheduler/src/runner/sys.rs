@@ -41,6 +41,14 @@ pub fn in_new_session(command: &mut Command, open_files: Option<Rlimit>) {
     unsafe { command.pre_exec(prepare) };
 }
 
+/// Starts a helper in its own session. It gets SIGTERM when the calling thread ends.
+pub fn end_with_parent(command: &mut Command) {
+    use rustix::process::{Signal, set_parent_process_death_signal};
+    in_new_session(command, None);
+    // SAFETY: between fork and exec the closure makes one system call.
+    unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
+}
+
 /// Keeps all descriptors above standard error from the programs that this process starts.
 pub fn close_descriptors_on_exec() {
     let entries = std::fs::read_dir("/proc/self/fd").into_iter().flatten();

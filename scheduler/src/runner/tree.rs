@@ -1,6 +1,7 @@
 //! Finds and signals the processes of a task.
 
 use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 
 use procfs::process::{Stat, all_processes};
 use rustix::process::{Pid, Signal, getpid, kill_process};
@@ -38,6 +39,34 @@ pub fn descendants() -> Vec<i32> {
         true
     });
     found
+}
+
+/// The directories of a process's threads in `/proc`.
+pub fn threads(pid: i32) -> impl Iterator<Item = PathBuf> {
+    let entries = std::fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten();
+    entries.flatten().map(|entry| entry.path())
+}
+
+/// As [`descendants`], without reading all other processes. It may miss one while another ends.
+pub fn sample_descendants() -> Vec<i32> {
+    if !Path::new("/proc/thread-self/children").exists() {
+        return descendants();
+    }
+    let (mut found, mut next) = (vec![getpid().as_raw_pid()], 0);
+    while let Some(parent) = found.get(next).copied() {
+        for thread in threads(parent) {
+            let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
+            found.extend(
+                children
+                    .split_whitespace()
+                    .filter_map(|pid| pid.parse::<i32>().ok()),
+            );
+        }
+        next += 1;
+    }
+    found.split_off(1)
 }
 
 /// Signals all descendants of this process, parents first.

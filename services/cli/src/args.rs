@@ -11,7 +11,7 @@ use cli_console::{TargetArgs, exit};
 use cli_demo::BenchArgs;
 use cli_files::FsCommand;
 use cli_jobs::{
-    CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand, TaskCommand, WorkerArgs,
+    CronCommand, JobCommand, PoolArgs, QuotaArgs, RunArgs, ServiceCommand, TaskCommand, WorkerArgs,
     WorkflowArgs,
 };
 use cli_messages::{Common, MsgCommand, QueueCommand, TopicCommand};
@@ -128,6 +128,8 @@ pub(crate) enum Command {
         #[command(flatten)]
         pool: PoolArgs,
     },
+    /// Show or set the quotas of roles
+    Quota(QuotaArgs),
     /// Submit jobs on a schedule
     Cron {
         #[command(subcommand)]

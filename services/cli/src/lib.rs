@@ -81,6 +81,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Job { command, pool } => cli_jobs::job(command, &pool),
         Command::Service { command, pool } => cli_jobs::service(command, &pool),
         Command::Cron { command, pool } => cli_jobs::cron(command, &pool),
+        Command::Quota(args) => cli_jobs::quota(args),
         Command::Task { command, target } => cli_jobs::task(command, &target),
         Command::Workflow(args) => cli_jobs::workflow(args),
         Command::Worker(args) => cli_jobs::worker(args),

@@ -63,7 +63,7 @@ pub use login::{
 pub use migrations::{Service, SqlFile};
 pub use rows::{field, first_field, first_row};
 pub use stagger::first_success;
-pub use target::Target;
+pub use target::{RELAY_DIRECTORY, Target};
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};
 pub use transport::{Connected, Transport};

@@ -90,12 +90,19 @@ impl Target {
     }
 }
 
+/// A Unix socket in a directory of this name is a worker's relay, and the only way to the cluster.
+pub const RELAY_DIRECTORY: &str = "dbos-task";
+
 impl Endpoint {
     /// The same log-in on another address, as a cluster's own table of nodes names it (`host:port`).
     ///
     /// `None` also if this endpoint is on loopback and the address is not. A node listens on one
     /// address, so the client came through a forwarded port. The address belongs to another network.
     pub fn at(&self, node_id: i32, address: &str) -> Option<Self> {
+        if matches!(self.login.config.get_hosts(), [Host::Unix(path)] if path.ends_with(RELAY_DIRECTORY))
+        {
+            return None;
+        }
         let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_matches(['[', ']']);
         let is_remote = |ip: IpAddr| !ip.is_loopback() && !ip.is_unspecified();

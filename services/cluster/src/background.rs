@@ -68,6 +68,7 @@ fn daemon(spec: &ClusterSpec, node: Option<u16>) -> Daemon {
             format!("the worker of node {node}")
         }),
         args,
+        cgroup: "worker",
         pid_path: spec.worker_pid_path().with_file_name(format!("{stem}.pid")),
         log_path: spec.worker_log_path().with_file_name(format!("{stem}.log")),
     }
@@ -113,7 +114,11 @@ pub(crate) async fn ensure_running(
     futures::future::try_join_all(workers).await
 }
 
-async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Result<Running> {
+pub(crate) async fn ensure_one(
+    spec: &ClusterSpec,
+    scheduler: &Scheduler,
+    node: u16,
+) -> Result<Running> {
     let (daemon, takes_tasks) = (of_node(spec, node), node == spec.first_node());
     // A worker that was suspended with SIGSTOP would never take a task.
     daemon.signal(Signal::CONT)?;
@@ -130,6 +135,8 @@ async fn ensure_one(spec: &ClusterSpec, scheduler: &Scheduler, node: u16) -> Res
             None => {
                 // The tasks of a killed worker must not run beside their second attempts.
                 daemon.kill_with_descendants()?;
+                // It still counts as dead if the next step fails.
+                std::fs::write(&daemon.pid_path, "")?;
                 if takes_tasks {
                     expire_registration(scheduler, id(spec)).await?;
                 }
@@ -184,6 +191,7 @@ async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
 ///
 /// Tasks that do not finish within [`GRACE`] are killed, and run again under the next worker.
 pub(crate) fn stop(spec: &ClusterSpec) -> Result<usize> {
+    crate::supervisor::stop(spec)?;
     stop_daemons(spec, &all(spec))
 }
 

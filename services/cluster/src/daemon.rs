@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 use dbos_operation::{Failure, Result, cannot};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, setsid, waitpid};
 
+use crate::cgroups;
+
 /// How long a process may take to disappear after SIGKILL.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 /// More than a daemon's command line has: two paths and a few words.
@@ -29,6 +31,8 @@ pub struct Daemon {
     pub label: String,
     /// Its arguments, which no other daemon shares.
     pub args: Vec<OsString>,
+    /// Its group among the [`cgroups`].
+    pub cgroup: &'static str,
     pub pid_path: PathBuf,
     /// Receives its standard output and standard error.
     pub log_path: PathBuf,
@@ -40,6 +44,11 @@ impl Daemon {
         let recorded = read_pid(&self.pid_path).filter(|pid| runs(*pid, &self.args));
         let is_it = |pid: &u32| command_line(*pid).is_ok_and(|line| has_args(&line, &self.args));
         recorded.or_else(|| all_pids().find(is_it))
+    }
+
+    /// A command that stops a process removes its pid file.
+    pub fn has_died(&self) -> bool {
+        self.pid_path.exists() && self.pid().is_none()
     }
 
     pub fn is_paused(&self) -> bool {
@@ -74,11 +83,16 @@ impl Daemon {
             .stdout(log.try_clone()?)
             .stderr(log);
         dbos_client::attribution::leave_job(&mut command);
+        command.envs(cgroups::group("tasks").map(|path| (cgroups::CGROUP_VARIABLE, path)));
         in_new_session(&mut command);
         let child = command
             .spawn()
             .map_err(cannot(format!("start {}", binary.display())))?;
         fs::write(&self.pid_path, child.id().to_string())?;
+        if let Some(group) = cgroups::group(self.cgroup) {
+            // This fails if the process has ended already, which its caller finds out.
+            let _ = fs::write(group.join("cgroup.procs"), child.id().to_string());
+        }
         Ok(child.id())
     }
 

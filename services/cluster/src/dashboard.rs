@@ -61,6 +61,7 @@ fn daemon(spec: &ClusterSpec) -> Daemon {
     Daemon {
         label: "the dashboard".into(),
         args,
+        cgroup: "main",
         pid_path: spec.data.join("dashboard.pid"),
         log_path: spec.data.join("logs").join("dashboard.log"),
     }

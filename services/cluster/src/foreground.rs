@@ -1,26 +1,35 @@
 //! `up --foreground`: stays with the cluster, for a service manager or a container.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use dbos_operation::{INTERRUPTED, Interrupts, Result, notify};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::daemon::Daemon;
 use crate::home::ClusterSpec;
 use crate::lock::Lock;
 use crate::system::{self, Stopped};
-use crate::{background, machines, process, security};
+use crate::{background, cgroups, machines, process, restart, security};
 
 /// Between two checks of the processes. It also paces a process that keeps failing.
 const POLL: Duration = Duration::from_secs(2);
 const MAINTENANCE: Duration = Duration::from_secs(60);
 
+/// This process supervises the cluster that it starts.
+pub(crate) static IS_RUNNING: AtomicBool = AtomicBool::new(false);
+
 /// Runs `start`, and then restarts the nodes and workers that die. Returns after a signal, which
-/// stops the cluster, or with `None` after another command has stopped it.
+/// stops the cluster, or with `None` after another command has stopped it. SIGUSR1 restarts
+/// the nodes.
 pub async fn run(name: &str, start: impl Future<Output = Result<()>>) -> Result<Option<Stopped>> {
     let mut interrupts = Interrupts::listen()?;
+    let reloads = signal(SignalKind::user_defined1())?;
+    cgroups::divide();
+    IS_RUNNING.store(true, Ordering::Relaxed);
     match start.await {
         Ok(()) => tokio::select! {
-            ended = supervise(name) => return ended.map(|()| None),
+            ended = supervise(name, reloads) => return ended.map(|()| None),
             () = interrupts.recv() => {}
         },
         Err(failure) if failure.code == INTERRUPTED && ClusterSpec::load(name)?.is_some() => {}
@@ -29,10 +38,14 @@ pub async fn run(name: &str, start: impl Future<Output = Result<()>>) -> Result<
     system::down(name).await.map(Some)
 }
 
-async fn supervise(name: &str) -> Result<()> {
+async fn supervise(name: &str, mut reloads: Signal) -> Result<()> {
     let mut maintained = Instant::now();
     loop {
-        tokio::time::sleep(POLL).await;
+        if tokio::time::timeout(POLL, reloads.recv()).await.is_ok()
+            && let Err(failure) = restart_nodes(name).await
+        {
+            failure.report();
+        }
         // A command that holds the lock may be restarting a node.
         let Some(_lock) = Lock::try_take(name)? else {
             continue;
@@ -54,9 +67,16 @@ async fn supervise(name: &str) -> Result<()> {
     }
 }
 
-/// A command that stops a process removes its pid file.
-fn has_died(daemon: &Daemon) -> bool {
-    daemon.pid_path.exists() && daemon.pid().is_none()
+/// Restarts this machine's nodes with the installed program. The workers and their tasks go on.
+async fn restart_nodes(name: &str) -> Result<()> {
+    let spec = ClusterSpec::existing(name)?;
+    for node in spec.ids() {
+        restart::restart(&spec.target(), Some(node), &|_| {
+            notify(format!("node {node} has restarted"))
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 fn is_stopped(spec: &ClusterSpec) -> bool {
@@ -67,14 +87,14 @@ fn is_stopped(spec: &ClusterSpec) -> bool {
 async fn revive(spec: &ClusterSpec) -> Result<()> {
     for node in spec.ids() {
         let daemon = process::daemon(spec, node);
-        if has_died(&daemon) {
+        if daemon.has_died() {
             daemon.failure("has ended, and starts again").report();
             if let Err(failure) = spec.check_startable(node).and_then(|()| daemon.start()) {
                 failure.report();
             }
         }
     }
-    if let Some(worker) = background::all(spec).into_iter().find(has_died) {
+    if let Some(worker) = background::all(spec).into_iter().find(Daemon::has_died) {
         worker.failure("has ended, and starts again").report();
         system::start_services(spec).await?;
     }

@@ -19,6 +19,7 @@
 
 mod addresses;
 pub mod background;
+pub mod cgroups;
 mod cores;
 pub mod daemon;
 pub mod dashboard;
@@ -41,6 +42,7 @@ pub mod rollback;
 pub mod security;
 mod settings;
 pub mod snapshots;
+pub mod supervisor;
 pub mod system;
 mod target;
 pub mod up;

@@ -16,6 +16,7 @@ pub fn daemon(spec: &ClusterSpec, node: u16) -> Daemon {
     Daemon {
         label: format!("node {node}"),
         args: vec!["node".into(), "--config".into(), config.into()],
+        cgroup: "node",
         pid_path: spec.pid_path(node),
         log_path: spec.log_path(node),
     }

@@ -11,7 +11,7 @@ use crate::home::{ClusterSpec, check_name};
 use crate::install::{self, Installation};
 use crate::lock::Lock;
 use crate::up::{Started, UpOptions, data_directory, up_locked, wait_serving};
-use crate::{background, dashboard, process, security};
+use crate::{background, dashboard, foreground, process, security, supervisor};
 
 /// What [`up`] has found or started.
 pub struct System {
@@ -73,12 +73,21 @@ pub fn start_services(
         wait_serving(spec).await?;
         let progress = Progress::start("installing the services");
         let client = service::client(&spec.target()).await?;
+        let is_new = spec.secure && !scheduler::has_access_rules(&client).await?;
         let services = install::migrate_services(&client, spec.secure).await?;
         if spec.secure {
             security::set_up(&client).await?;
         }
+        if is_new {
+            client
+                .script("SELECT sched.set_role_sandbox('public', '{}')")
+                .await?;
+        }
         progress.update("starting the workers");
         let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
+        if !foreground::IS_RUNNING.load(std::sync::atomic::Ordering::Relaxed) {
+            supervisor::ensure_running(spec)?;
+        }
         progress.finish();
         Ok((services, workers))
     })
@@ -104,6 +113,7 @@ pub fn destroy(spec: &ClusterSpec) -> Result<()> {
     spec.owns_data()?;
     let _progress = Progress::start(format!("removing cluster {}", spec.name));
     dashboard::remove(spec)?;
+    supervisor::stop(spec)?;
     for worker in background::all(spec) {
         worker.kill_with_descendants()?;
     }

@@ -10,6 +10,9 @@ use std::process::ExitCode;
 /// `#[global_allocator]` it would ask for alignments that it has anyway, which costs more and wastes memory.
 use mimalloc as _;
 
+#[global_allocator]
+static ALLOCATOR: kernel_db::node::CountingAllocator = kernel_db::node::CountingAllocator;
+
 fn main() -> ExitCode {
     dbos_cli::main(&dbos_cli::Kernel {
         run_node: node::run,

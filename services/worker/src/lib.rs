@@ -5,11 +5,14 @@
 //!
 //! * `task_login` gives tasks their database URLs, and `sponsor` lets them connect.
 //! * `recovery` recovers the workflows of replicas that will not run again.
-//! * A background worker also evaluates the alerts of provenance.
+//! * A background worker also evaluates the alerts of provenance, and runs `storage_quotas`.
+//! * `relay` connects sandboxed tasks to the database.
 
 mod public_roots;
 mod recovery;
+mod relay;
 mod sponsor;
+mod storage_quotas;
 mod task_login;
 pub mod workflow;
 
@@ -31,6 +34,7 @@ use scheduler::{Registration, Scheduler, worker};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+pub use dbos_cluster::cgroups::CGROUP_VARIABLE;
 use sponsor::sponsor_tasks;
 use task_login::TaskLogins;
 
@@ -124,9 +128,6 @@ enum Role {
     Background { takes_tasks: bool },
 }
 
-/// The default of `--cgroup`. It also reaches the workers of `dbos up`, which take no flags.
-pub const CGROUP_VARIABLE: &str = "DBOS_CGROUP";
-
 /// Runs until the first signal, and lets running tasks finish unless a second signal arrives.
 pub fn run(options: Options) -> LocalBoxFuture<'static, Result<Totals>> {
     Box::pin(async { run_as(options.target.urls()?, options, Role::Foreground).await })
@@ -173,18 +174,17 @@ pub fn run_in_background<'a>(
 
 /// The worker takes its tasks through `urls`, which may name another role than the target's.
 async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Totals> {
-    let inherited = std::env::var_os(CGROUP_VARIABLE).filter(|path| !path.is_empty());
-    let cgroup = match &options.cgroup.clone().or(inherited.map(PathBuf::from)) {
-        Some(path) => Some(Delegation::open(path)?),
-        None => Delegation::detect(),
-    };
+    let cgroup = delegation(&options)?;
     let client = client_at(&urls, &options.target).await?;
     let task_client = client_at(&urls, &options.target).await?;
     let logins = Arc::new(TaskLogins::new(&urls, &options.target, client.kind())?);
+    let host = relay::SandboxHost::new(&client, &urls, &options.target)?;
+    let is_first = role == Role::Background { takes_tasks: true };
     let mut interrupts = Interrupts::listen()?;
     let (mode, receiver) = watch::channel(Mode::Run);
     let worker = Worker {
         runners: Runners::new(options.runner.clone(), vec!["runner".into()], cgroup)
+            .with_sandbox_host(Arc::new(host))
             .hiding(hidden_variables(&urls))
             .with_open_files(dbos_operation::inherited::open_files()),
         logins,
@@ -222,6 +222,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
     let (tasks, jobs) = tokio::select! {
         ended = both => ended,
         never = sponsor_tasks(&worker.client) => match never {},
+        never = storage_quotas::watch(&worker.options.target), if is_first => match never {},
         () = signals => return Err(Failure::interrupted()),
         never = alerts::watch(&worker.options.target), if role != Role::Foreground => match never {},
     };
@@ -233,6 +234,16 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         finished: tasks.finished + jobs,
         lost: tasks.lost,
     })
+}
+
+fn delegation(options: &Options) -> Result<Option<Delegation>> {
+    let inherited = std::env::var_os(CGROUP_VARIABLE).filter(|path| !path.is_empty());
+    Ok(
+        match &options.cgroup.clone().or(inherited.map(PathBuf::from)) {
+            Some(path) => Some(Delegation::open(path)?),
+            None => Delegation::detect(),
+        },
+    )
 }
 
 /// A worker that logs in keeps the variables with credentials from its tasks.

@@ -42,6 +42,9 @@ impl NodeConfig {
     /// The largest value of `cores`.
     pub const CORES_MAX: u32 = 128;
 
+    /// The smallest budget of memory.
+    pub const MEMORY_BYTES_MIN: u64 = 256 << 20;
+
     /// A line of the file `NODE` in every data directory that was created since nodes check their
     /// clients' Unix user.
     pub const OWNER_CHECK: &str = "owner-check 1";
@@ -189,6 +192,11 @@ settings! {
     /// Bytes that one transaction may write, counting 21 more for each row and index entry. It
     /// also bounds each temporary file of a sort, grouping, join or window.
     transaction_bytes_max: u64 = 16 << 30;
+    /// Bytes of memory for the whole node, at least 256 MiB. A statement that would exceed its
+    /// share spills to disk, or fails with SQLSTATE 53200. The caches below shrink to fit. 0: three
+    /// quarters of the memory of the machine or of the node's cgroup, divided by the number of
+    /// nodes on the machine.
+    memory_bytes_max: u64 = 0;
     /// Bytes of one statement or protocol message from a client. The default easily holds a block
     /// of the file system.
     message_bytes_max: u64 = 64 << 20;

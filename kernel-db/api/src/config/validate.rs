@@ -155,6 +155,14 @@ impl NodeConfig {
         within("log_prefill_bytes", self.log_prefill_bytes, 0, 1 << 30)?;
         within("flush_log_bytes", self.flush_log_bytes, 1 << 20, 1 << 40)?;
         within("flush_interval_s", self.flush_interval_s, 1, 86_400)?;
+        if self.memory_bytes_max != 0 {
+            within(
+                "memory_bytes_max",
+                self.memory_bytes_max,
+                Self::MEMORY_BYTES_MIN,
+                1 << 50,
+            )?;
+        }
         within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
         within("column_cache_bytes", self.column_cache_bytes, 0, 1 << 40)?;
         let bytes = self.block_cache_bytes;

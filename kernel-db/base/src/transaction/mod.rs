@@ -91,6 +91,16 @@ impl Budget {
         self.result_bytes_max
     }
 
+    /// Bytes that a part of a query keeps in memory before it spills to disk.
+    pub fn spill_bytes(&self) -> u64 {
+        self.result_bytes_max.min(crate::meter::spill_bytes())
+    }
+
+    /// None on an event loop.
+    pub fn cancel_flag(&self) -> Option<&Arc<AtomicBool>> {
+        self.cancel.as_ref()
+    }
+
     /// 54000 if a result has more than `bytes` in all.
     #[inline]
     pub fn check_result(&self, bytes: u64) -> Result<()> {
@@ -130,6 +140,7 @@ impl Budget {
         match &self.cancel {
             Some(cancel) if cancel.load(Ordering::Relaxed) => Err(Error::cancelled()),
             Some(_) => {
+                crate::meter::reserve(0)?;
                 let next = n.max(CANCEL_STEPS);
                 self.given += next - self.left;
                 self.left = next - n;
@@ -281,6 +292,10 @@ pub trait Transaction: Send + Sync {
     /// True if it probably waits for a change: what it reads is noted in its first run already, which saves one.
     fn may_wait(&self) -> bool {
         false
+    }
+    /// The [`Context::account`] of its client.
+    fn account(&self) -> Option<u32> {
+        None
     }
     /// Short text for dbos.statements and traces.
     fn label(&self) -> &str {

@@ -91,7 +91,7 @@ impl Listeners {
             0,
             Context::of_user(DEFAULT_USER),
         ));
-        let statement = Rc::new(self.gateway.prepare(&info, READ, &[]).await?);
+        let statement = Rc::new(self.gateway.prepare(&info, &READ.into(), &[]).await?);
         let params = match after {
             Some(after) => [after as i64, WAIT_MS],
             None => [-1, 0],

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::audit::{self, AuditLog};
 use crate::clock::wall_us;
 use crate::cluster::{Cluster, Schema};
+use crate::resources::accounts::ConnectionPermit;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
@@ -80,6 +81,7 @@ impl Logins {
         let role = catalog.admit(&login.user, database, is_secure)?;
         let mut context = Context {
             role_id: role.map_or(0, |role| role.meta.oid),
+            quota_role_id: role.and_then(|role| role.quotas.shared_with).unwrap_or(0),
             user: login.user.clone(),
             database: database.name.clone(),
             database_id: database.meta.oid,
@@ -116,7 +118,12 @@ impl Logins {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
         warnings.extend(unfinished_warning(&catalog));
-        Ok(Admission { context, warnings })
+        let permit = Some(Rc::new(ConnectionPermit::take(&catalog, &context)?) as _);
+        Ok(Admission {
+            context,
+            warnings,
+            permit,
+        })
     }
 
     /// See [`kernel_pg_server::Backend::password`].

@@ -141,6 +141,7 @@ pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     shorten_slices("core");
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
+        .max_blocking_threads(8 * crate::resources::accounts::THREADS_MAX)
         .build()
         .map_err(|e| {
             Error::new(

@@ -1,10 +1,12 @@
 //! One turn of an event loop: it steps all inputs that wait, and then flushes each touched group.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
-use super::{EventLoop, Input, Output, Report, TURN, fatal, panicked};
+use super::{EventLoop, Input, Output, Report, Request, TURN, Task, fatal, panicked};
+use crate::resources::{RoundRobin, loop_share};
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]
@@ -12,6 +14,28 @@ pub(super) struct Buffers {
     inputs: Vec<(u32, Input)>,
     outputs: Vec<Output>,
     touched: Vec<u32>,
+    /// The roles whose requests wait for the next turn.
+    paused: Vec<u32>,
+}
+
+/// The role of a client's single-partition transaction. Other inputs keep their order.
+fn account_of(input: &Input) -> Option<u32> {
+    match input {
+        Input::Request(Request {
+            task: Task::Run(txn),
+            ..
+        }) => txn.account(),
+        _ => None,
+    }
+}
+
+/// Orders a backlog so that the roles take turns.
+fn interleave(inputs: &mut Vec<(u32, Input)>) {
+    let mut queue = RoundRobin::new();
+    for input in inputs.drain(..) {
+        queue.push(account_of(&input.1).unwrap_or(u32::MAX), input);
+    }
+    inputs.extend(std::iter::from_fn(|| queue.pop()));
 }
 
 impl EventLoop {
@@ -42,11 +66,14 @@ impl EventLoop {
         let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
         let mut buffers = self.buffers.take();
         buffers.inputs.append(&mut self.late.borrow_mut());
+        buffers.paused.clear();
         loop {
             let mut inbox = self.inbox.borrow_mut();
-            match buffers.inputs.is_empty() {
-                true => std::mem::swap(&mut buffers.inputs, &mut inbox),
-                false => buffers.inputs.append(&mut inbox),
+            if buffers.inputs.is_empty() {
+                std::mem::swap(&mut buffers.inputs, &mut inbox);
+            } else {
+                buffers.inputs.append(&mut inbox);
+                interleave(&mut buffers.inputs);
             }
             drop(inbox);
             self.step_all(&mut buffers, end_us);
@@ -75,10 +102,20 @@ impl EventLoop {
             inputs,
             outputs,
             touched,
+            paused,
         } = buffers;
         for (number, input) in inputs.drain(..) {
             let now = self.now();
-            if matches!(input, Input::Request(_)) && now.mono_us >= end_us {
+            let (account, since) = (
+                account_of(&input),
+                self.started + Duration::from_micros(now.mono_us),
+            );
+            paused.extend(
+                account
+                    .filter(|role| !paused.contains(role) && loop_share::is_paused(*role, since)),
+            );
+            let is_paused = account.is_some_and(|role| paused.contains(&role));
+            if is_paused || matches!(input, Input::Request(_)) && now.mono_us >= end_us {
                 self.late.borrow_mut().push((number, input));
                 continue;
             }
@@ -90,6 +127,9 @@ impl EventLoop {
                 touched.push(number);
             }
             self.step(number, &group, now, input, outputs);
+            if let Some(role) = account {
+                loop_share::charge(role, since);
+            }
         }
         for number in touched.drain(..) {
             if let Some(group) = self.group(number) {

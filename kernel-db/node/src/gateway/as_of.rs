@@ -17,10 +17,10 @@ use super::past::OpenMoment;
 use super::plans::{CachedPlan, system_tables};
 use super::reads::check_retained;
 use super::submit::{Txn, in_order};
+use crate::resources::statement::on_thread;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Budget, TxnEnv};
-use kernel_replication::txn_manager::gone;
 use kernel_sql::exec::ExecCtx;
 use kernel_sql::prepare::Kind;
 use kernel_sql::settings::Moment;
@@ -79,8 +79,7 @@ impl Gateway {
             let (_, version) = store.schemas(&groups)?;
             Ok::<_, Error>((check_retained(until_us).and(outcomes), version))
         };
-        let ran = tokio::task::spawn_blocking(run).await;
-        let (outcomes, version) = ran.map_err(|_| gone())??;
+        let (outcomes, version) = on_thread(self.meter(&txn.context(), &txn.cancel), run).await?;
         self.check_plans(&txn.plans, version).await?;
         // A plan does not record what its dynamic SQL has looked up.
         let is_stale =

@@ -13,6 +13,7 @@ mod direct;
 mod forward;
 mod internal;
 mod late_requests;
+mod long_plans;
 mod order;
 mod past;
 mod past_row;
@@ -28,6 +29,7 @@ mod txn;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -39,12 +41,16 @@ use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::event_loop::EventLoop;
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
+use crate::resources::statement as metering;
 use crate::system_tables::ClusterStatus;
 use connections::Connection;
 pub use connections::{Connections, pids_of};
 pub use counting::StatementCounter;
 pub use internal::InternalSql;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_base::meter::Meter;
+use kernel_base::transaction::TOO_LONG;
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
 use kernel_replication::txn_manager::{Overtime, TxnManager};
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
@@ -105,30 +111,46 @@ impl Gateway {
     pub fn prepare(
         &self,
         conn: &Rc<ConnInfo>,
-        sql: &str,
+        sql: &Arc<str>,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
         let connection = self.connection(conn);
-        let first = self.plan_for(&connection, sql, param_oids);
-        match first {
-            // The name may have been created through another node a moment ago.
-            Err(error) if is_unknown_name(&error) => {
-                let (gateway, sql, oids) = (self.own(), sql.to_string(), param_oids.to_vec());
-                async move {
-                    let wait = Duration::from_millis(gateway.config.leader_wait_ms);
-                    // Without the newest catalogue nobody can say that the name is unknown: a node that has just started
-                    // knows no table at all.
-                    gateway
-                        .schema
-                        .refresh(Instant::now() + wait)
-                        .await
-                        .map_err(|cause| unknown_yet(&error, &cause))?;
-                    statement(&gateway.plan_for(&connection, &sql, &oids)?)
-                }
-                .boxed_local()
+        let first = match self.plan_here(&connection, sql, param_oids) {
+            Err(error) if is_unknown_name(&error) || error.is_retry(TOO_LONG) => error,
+            result => {
+                return std::future::ready(result.and_then(|plan| statement(&plan))).boxed_local();
             }
-            result => std::future::ready(result.and_then(|plan| statement(&plan))).boxed_local(),
+        };
+        let (gateway, sql, oids) = (self.own(), Arc::clone(sql), param_oids.to_vec());
+        async move {
+            let plan = || gateway.plan_for(&connection, &sql, &oids);
+            let planned = if first.is_retry(TOO_LONG) {
+                plan().await
+            } else {
+                Err(first)
+            };
+            match planned {
+                // The name may have been created through another node a moment ago, and a node
+                // that has just started knows no table at all.
+                Err(error) if is_unknown_name(&error) => {
+                    let wait = Duration::from_millis(gateway.config.leader_wait_ms);
+                    let refreshed = gateway.schema.refresh(Instant::now() + wait).await;
+                    refreshed.map_err(|cause| unknown_yet(&error, &cause))?;
+                    statement(&plan().await?)
+                }
+                planned => statement(&planned?),
+            }
         }
+        .boxed_local()
+    }
+
+    /// See [`pg::Backend::meter`].
+    pub fn meter_for(&self, conn: &Rc<ConnInfo>) -> Arc<dyn Meter> {
+        self.meter(&conn.context(), &self.connection(conn).flag())
+    }
+
+    fn meter(&self, context: &Context, cancel: &Arc<AtomicBool>) -> Arc<dyn Meter> {
+        metering::meter(&self.schema.catalog(), context, Arc::clone(cancel))
     }
 
     /// See [`pg::Backend::prepare_shared`].
@@ -142,16 +164,15 @@ impl Gateway {
             return None;
         }
         let catalog = self.catalog_of(&self.connection(conn));
-        let (plan, literals) = self
-            .plans
-            .borrow_mut()
-            .shared(&catalog, &conn.scope(), sql)?;
+        let shared = || Ok(self.plans.borrow_mut().shared(&catalog, &conn.scope(), sql));
+        let (plan, literals) = metering::on_loop(shared).ok()??;
         let mut statement = statement(&plan).ok()?;
         statement.params.clear();
         Some((statement, literals))
     }
 
-    /// Plans a statement again if the connection now resolves names in another scope.
+    /// Plans a statement again if the connection now resolves names in another scope, or if it is
+    /// large and outdated.
     pub fn replan(
         &self,
         conn: &Rc<ConnInfo>,
@@ -159,7 +180,17 @@ impl Gateway {
     ) -> Option<LocalBoxFuture<'static, Result<pg::Statement>>> {
         let plan = old.handle.downcast_ref::<CachedPlan>()?;
         if *plan.scope() == conn.scope() {
-            return None;
+            return plan.prepared.is_large.then(|| {
+                let (gateway, old, context) = (self.own(), old.clone(), conn.context());
+                let catalog = self.catalog_of(&self.connection(conn));
+                async move {
+                    if let Some(plan) = old.handle.downcast_ref() {
+                        gateway.renew_large(plan, &catalog, &context).await?;
+                    }
+                    Ok(old)
+                }
+                .boxed_local()
+            });
         }
         let shape = |s: &pg::Statement| {
             let columns = s.columns.iter().flatten();
@@ -167,7 +198,7 @@ impl Gateway {
             (s.params.clone(), columns)
         };
         let (text, oids) = plan.source();
-        let (before, planned) = (shape(old), self.prepare(conn, text, oids));
+        let (before, planned) = (shape(old), self.prepare(conn, &text.into(), oids));
         let check = move |new: pg::Statement| match shape(&new) == before {
             true => Ok(new),
             false => Err(result_type_changed()),
@@ -259,15 +290,60 @@ impl Gateway {
         catalog
     }
 
-    fn plan_for(
+    /// `TOO_LONG` if the statement needs a thread.
+    fn plan_here(
         &self,
         connection: &Connection,
         text: &str,
         oids: &[u32],
     ) -> Result<Arc<CachedPlan>> {
-        let catalog = self.catalog_of(connection);
-        let scope = connection.info.scope();
-        self.plans.borrow_mut().get(&catalog, &scope, text, oids)
+        if text.len() > pg::PARSED_BYTES_MAX {
+            return Err(Error::retry(
+                TOO_LONG,
+                "the statement is too long for the event loop",
+            ));
+        }
+        let (catalog, scope) = (self.catalog_of(connection), connection.info.scope());
+        metering::on_loop(|| self.plans.borrow_mut().get(&catalog, &scope, text, oids))
+    }
+
+    async fn plan_for(
+        &self,
+        connection: &Connection,
+        text: &Arc<str>,
+        oids: &[u32],
+    ) -> Result<Arc<CachedPlan>> {
+        match self.plan_here(connection, text, oids) {
+            Err(error) if error.is_retry(TOO_LONG) => {}
+            planned => return planned,
+        }
+        let catalog = self.catalog_of(connection).scoped(&connection.info.scope());
+        let (source, cancel) = ((Arc::clone(text), oids.to_vec()), connection.flag());
+        let meter = self.meter(&connection.info.context(), &cancel);
+        let planned = long_plans::plan(catalog, source, meter).await;
+        // The plan keeps the flag, which must not absorb the cancel of a later statement.
+        if cancel.swap(true, Ordering::Relaxed) {
+            return Err(Error::cancelled());
+        }
+        planned
+    }
+
+    /// Plans a large statement again on a thread, if `catalog` has outdated it.
+    async fn renew_large(
+        &self,
+        plan: &CachedPlan,
+        catalog: &Arc<Catalog>,
+        context: &Context,
+    ) -> Result<()> {
+        if !long_plans::is_outdated(plan, catalog) {
+            return Ok(());
+        }
+        Box::pin(long_plans::renew(
+            plan,
+            catalog,
+            self.meter(context, &Arc::default()),
+        ))
+        .await
     }
 
     /// The plan of the same statement in `catalog`.

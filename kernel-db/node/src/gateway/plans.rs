@@ -8,7 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use lru::LruCache;
 
+use super::long_plans::Charge;
 use super::submit::Txn;
+use crate::resources::statement::weighed;
+use crate::resources::{lock, memory};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql::catalog::{Catalog, NameScope};
@@ -22,6 +25,8 @@ use kernel_sql::{DataType, Value};
 
 /// Texts longer than this are planned each time: they bring their values along, and hardly come again.
 const KEPT_BYTES_MAX: usize = 16 << 10;
+/// One cache takes at most this fraction of the node's memory.
+const MEMORY_DIVISOR: u64 = 64;
 
 /// A planned statement with the text it came from, so that another node can plan it too.
 #[derive(Debug)]
@@ -42,6 +47,7 @@ pub struct CachedPlan {
     original: Option<Arc<str>>,
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<CachedPlan>>>,
+    pub(super) charge: Option<Arc<Charge>>,
 }
 
 impl CachedPlan {
@@ -55,6 +61,7 @@ impl CachedPlan {
             catalog: Arc::clone(prepared.catalog()),
             prepared: Arc::new(prepared),
             original: None,
+            charge: None,
             next: Mutex::default(),
         }
     }
@@ -63,6 +70,17 @@ impl CachedPlan {
     fn carried_to(&self, catalog: &Arc<Catalog>) -> Option<Arc<Self>> {
         let holds = self.prepared.dependencies.hold_in(catalog);
         holds.then(|| self.copy(catalog.scoped(self.scope()), self.original.clone()))
+    }
+
+    /// True if this plan or its successor is valid in `catalog`.
+    pub(super) fn has_successor_in(&self, catalog: &Arc<Catalog>) -> bool {
+        let next = lock(&self.next);
+        let newest = next.as_deref().unwrap_or(self);
+        self.catalog.is_same(catalog) || newest.prepared.dependencies.hold_in(catalog)
+    }
+
+    pub(super) fn set_successor(&self, next: Arc<Self>) {
+        *lock(&self.next) = Some(next);
     }
 
     fn copy(&self, catalog: Arc<Catalog>, original: Option<Arc<str>>) -> Arc<Self> {
@@ -75,6 +93,7 @@ impl CachedPlan {
             system_tables: self.system_tables.clone(),
             subject: self.subject,
             original,
+            charge: self.charge.clone(),
             next: Mutex::default(),
         })
     }
@@ -179,6 +198,8 @@ pub struct PlanCache {
     /// their plans would push the others out.
     seen_once: LruCache<u64, ()>,
     templates: Templates<CachedPlan>,
+    /// The memory of all plans that it has had.
+    added_bytes: u64,
 }
 
 impl PlanCache {
@@ -188,6 +209,7 @@ impl PlanCache {
             plans: LruCache::new(max),
             seen_once: LruCache::new(max),
             templates: Templates::new(max),
+            added_bytes: 0,
         }
     }
 
@@ -198,9 +220,15 @@ impl PlanCache {
         scope: &Arc<NameScope>,
         text: &Arc<str>,
     ) -> Option<(Arc<CachedPlan>, Vec<Value>)> {
-        let (mut plan, literals) = self
-            .templates
-            .get((catalog, scope), text, CachedPlan::new)?;
+        let (found, bytes) =
+            weighed(|| self.templates.get((catalog, scope), text, CachedPlan::new));
+        if kernel_base::meter::reserve(0).is_err() {
+            self.templates = Templates::new(self.plans.cap());
+            return None;
+        } else if bytes > KEPT_BYTES_MAX {
+            self.count(bytes);
+        }
+        let (mut plan, literals) = found?;
         if !plan.catalog.is_same(catalog) {
             plan = self.successor(&plan, catalog).ok()?;
         }
@@ -230,13 +258,25 @@ impl PlanCache {
                 return Ok(plan);
             }
         }
-        let prepared = prepare(&catalog.scoped(scope), text, &param_types(param_oids)?)?;
-        let plan = Arc::new(CachedPlan::new(text, param_oids, prepared));
+        let types = param_types(param_oids)?;
+        let (prepared, bytes) = weighed(|| prepare(&catalog.scoped(scope), text, &types));
+        // A plan that has met a refusal must not be cached.
+        kernel_base::meter::reserve(0)?;
+        let plan = Arc::new(CachedPlan::new(text, param_oids, prepared?));
         // DDL is run once; keeping it would only push others out.
         if !plan.is_ddl() && text.len() <= KEPT_BYTES_MAX && self.may_recur(&plan) {
+            self.count(bytes);
             self.plans.put(key, Arc::clone(&plan));
         }
         Ok(plan)
+    }
+
+    /// Empties the cache whenever its new plans have added up to a share of the node's memory.
+    fn count(&mut self, bytes: usize) {
+        self.added_bytes += bytes as u64;
+        if self.added_bytes > memory::usage().0 / MEMORY_DIVISOR {
+            *self = Self::new(self.plans.cap().get() as u32);
+        }
     }
 
     /// True for a statement with parameters, and for one whose text was planned before.
@@ -280,7 +320,7 @@ impl PlanCache {
     }
 }
 
-fn param_types(oids: &[u32]) -> Result<Vec<Option<DataType>>> {
+pub(super) fn param_types(oids: &[u32]) -> Result<Vec<Option<DataType>>> {
     let one = |&oid: &u32| match oid {
         0 => Ok(None),
         oid => DataType::from_oid(oid).map(Some).ok_or_else(|| {

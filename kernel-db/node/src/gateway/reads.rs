@@ -27,13 +27,13 @@ use super::past_row::Ran;
 use super::plans::{CachedPlan, system_tables};
 use super::submit::{Txn, in_order};
 use crate::clock::wall_us;
+use crate::resources::statement::on_thread;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG};
 use kernel_replication::txn::busy::{LargeCommits, TABLE_BUSY};
-use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::exec::ExecCtx;
 use kernel_sql::prepare::Prepared;
@@ -148,7 +148,7 @@ impl Gateway {
             let (_, version) = store.schemas(&groups)?;
             Ok((check_retained(until_us).and(outcomes), version))
         };
-        let done = self.finish_read(here, run, &txn.plans).await;
+        let done = self.finish_read(here, run, txn).await;
         done.map_err(|error| match past {
             None => self.fresh_again(error),
             Some(_) => error,
@@ -160,13 +160,13 @@ impl Gateway {
         &self,
         here: Option<Ran>,
         run: impl FnOnce() -> Result<Ran> + Send + 'static,
-        plans: &[Arc<CachedPlan>],
+        txn: &Txn,
     ) -> Result<Vec<Outcome>> {
         let (outcomes, version) = match here {
             Some(ran) => ran,
-            None => (tokio::task::spawn_blocking(run).await).map_err(|_| gone())??,
+            None => on_thread(self.meter(&txn.context(), &txn.cancel), run).await?,
         };
-        self.check_plans(plans, version).await.and(outcomes)
+        self.check_plans(&txn.plans, version).await.and(outcomes)
     }
 
     async fn open_present(

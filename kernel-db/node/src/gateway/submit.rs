@@ -16,9 +16,10 @@ use super::order::Ticket;
 use super::plans::{CachedPlan, work_of};
 use super::reads::EmptyStore;
 use super::reshape::{Described, described, show_columns};
-use super::target::{Target, is_plain_read};
+use super::target::{Target, is_plain_read, runs_at_gateway};
 use super::txn::{cancelled_by, is_too_long};
 use super::{Gateway, lock_wait, statement_timeout};
+use crate::resources::statement::on_thread;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::scratch::Scratch;
@@ -265,6 +266,10 @@ impl Gateway {
             return Ok(());
         }
         self.schema.refresh(give_up).await?;
+        for plan in &txn.plans {
+            self.renew_large(plan, &self.schema.catalog(), &txn.context())
+                .await?;
+        }
         self.plan_again(txn)
     }
 
@@ -404,8 +409,7 @@ impl Gateway {
                 let view = Arc::clone(&self.status.view);
                 let scratch = Some(crate::disk::scratch::for_reads(&self.config));
                 let run = move || run_nowhere(&work, env, &unsent, &view, scratch);
-                let run = tokio::task::spawn_blocking(run);
-                async move { run.await.unwrap_or_else(|_| Err(gone())) }.boxed_local()
+                on_thread(self.meter(&txn.context(), &txn.cancel), run).boxed_local()
             }
             done => std::future::ready(done).boxed_local(),
         }
@@ -510,11 +514,6 @@ fn run_nowhere(
 /// True if another attempt may do, once a leader or the schema is known.
 fn is_recoverable(error: &Error) -> bool {
     error.is_retry(sqlstate::SCHEMA_CHANGED) || is_routing(error)
-}
-
-/// On the event loop nobody takes locks one by one, so nobody could stop waiting for one.
-pub(super) fn runs_at_gateway(plans: &[Arc<CachedPlan>], lock_wait: Option<Duration>) -> bool {
-    lock_wait.is_some() && plans.iter().any(|plan| plan.prepared.writes())
 }
 
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::Gateway;
 use super::plans::CachedPlan;
@@ -133,6 +134,16 @@ pub(super) fn is_plain_read(plans: &[Arc<CachedPlan>]) -> bool {
 
 /// The event loop would give it up after many steps.
 fn is_long_read(plans: &[Arc<CachedPlan>]) -> bool {
-    let long = |plan: &Arc<CachedPlan>| plan.prepared.is_long.load(Ordering::Relaxed);
+    let long = |plan: &Arc<CachedPlan>| {
+        plan.prepared.is_large || plan.prepared.is_long.load(Ordering::Relaxed)
+    };
     is_plain_read(plans) && plans.iter().any(long)
+}
+
+/// True if the statements of one partition cannot run at its leader. The leader takes no locks one
+/// by one, so it cannot time a wait for one, and it runs no large plan.
+pub(super) fn runs_at_gateway(plans: &[Arc<CachedPlan>], lock_wait: Option<Duration>) -> bool {
+    plans
+        .iter()
+        .any(|plan| plan.prepared.is_large || lock_wait.is_some() && plan.prepared.writes())
 }

@@ -9,7 +9,9 @@ use futures::future::LocalBoxFuture;
 use super::Parts;
 use crate::admin::{repartition, steps};
 use crate::gateway;
+use crate::resources::loop_share;
 use kernel_base::error::{Error, Result};
+use kernel_base::meter::Meter;
 use kernel_base::scratch::Scratch;
 use kernel_pg_server::{
     self as pg, Backend, Bound, ConnInfo, ExplicitTxn, Failed, Lane, Outcome, TxnMode,
@@ -66,7 +68,7 @@ impl Backend for Parts {
     fn prepare(
         &self,
         conn: &Rc<ConnInfo>,
-        sql: &str,
+        sql: &Arc<str>,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
         self.gateway.prepare(conn, sql, param_oids)
@@ -109,6 +111,18 @@ impl Backend for Parts {
 
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
         Rc::clone(&self.listeners).start_listening().boxed_local()
+    }
+
+    fn meter(&self, conn: &Rc<ConnInfo>) -> Option<Arc<dyn Meter>> {
+        Some(self.gateway.meter_for(conn))
+    }
+
+    fn served(&self, conn: &ConnInfo, since: std::time::Instant) {
+        loop_share::charge_poll(conn.account, since);
+    }
+
+    fn turn(&self, conn: &ConnInfo, bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {
+        loop_share::turn(conn.account, bytes)
     }
 
     fn scratch(&self) -> Scratch {

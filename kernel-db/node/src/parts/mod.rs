@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::task::spawn_local;
 
 use crate::admin::Jobs;
-use crate::clients::{AuditLog, Listeners, Logins, TempSchemas};
+use crate::clients::{AuditLog, Listeners, Logins, TempSchemas, watch_storage};
 use crate::clock::NodeClock;
 use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::gateway::{Connections, Gateway, InternalSql, StatementCounter};
@@ -72,6 +72,12 @@ impl Parts {
         spawn_local(Rc::clone(&schema).maintain(build_index));
         spawn_local(Rc::clone(&temp_schemas).run());
         spawn_local(Rc::clone(&audit).write(Rc::clone(&sql), cluster.config.audit_retention_days));
+        spawn_local(watch_storage(
+            Rc::clone(&cluster),
+            Rc::clone(&schema),
+            Rc::clone(&status),
+            Rc::clone(&sql),
+        ));
         let parts = Rc::new(Self {
             admin: Jobs::start(&cluster, txns, &schema, &snapshots, &status, &sql, &audit),
             logins: Logins::new(&cluster, &schema, &audit),

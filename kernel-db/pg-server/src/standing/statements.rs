@@ -30,7 +30,7 @@ pub(crate) async fn plan(
 ) -> Result<Option<Statement>> {
     match command {
         Standing::Watch(watch) => {
-            let planned = reader.plan_query(&watch.statement, oids).await;
+            let planned = reader.plan_query(&*watch.statement, oids).await;
             planned.map(Some).map_err(|e| shifted(e, watch.offset))
         }
         Standing::AwaitAll => Ok(Some(Statement {

@@ -20,7 +20,7 @@ impl Reader {
     pub(super) async fn prepare_named(&mut self, prepare: &Prepare) -> Result<Outcome> {
         let held = self.reserve_name(&prepare.name, &prepare.statement)?;
         let oids = self.type_oids(&prepare.types).await?;
-        let statement = self.plan_query(&prepare.statement, &oids).await;
+        let statement = self.plan_query(&*prepare.statement, &oids).await;
         let statement = statement.map_err(|error| shifted(error, self.offset + prepare.offset))?;
         let mut prepared = PreparedStatement::query(statement, &*prepare.statement);
         prepared.held = Some(held);

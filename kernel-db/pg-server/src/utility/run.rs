@@ -44,7 +44,7 @@ impl Reader {
         let query = match &utility {
             Utility::Copy(copy) => Some(self.plan_copy(copy).await?),
             Utility::Declare(declare) => {
-                let planned = self.plan_query(&declare.query, oids).await;
+                let planned = self.plan_query(&*declare.query, oids).await;
                 Some(planned.map_err(|error| shifted(error, declare.offset))?)
             }
             Utility::Standing(command) => standing::plan(self, command, oids).await?,

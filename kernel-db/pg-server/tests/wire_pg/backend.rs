@@ -69,10 +69,10 @@ impl Backend for Words {
     fn prepare(
         &self,
         _: &Rc<ConnInfo>,
-        sql: &str,
+        sql: &Arc<str>,
         oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<Statement>> {
-        self.handle.log().prepared.push(sql.to_owned());
+        self.handle.log().prepared.push(sql.to_string());
         let mut statement = plan(sql.trim().trim_end_matches(';'), oids);
         if let Some(name) = sql.strip_prefix("use ")
             && !self.handle.log().made.iter().any(|made| made == name)

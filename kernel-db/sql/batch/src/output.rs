@@ -45,7 +45,7 @@ impl<'q> Output<'q> {
             return Ok(None);
         };
         let limit = Limit::new(query, frame, ctx)?.filter(|_| query.is_top());
-        let memory = &Memory::new(ctx.env.budget.result_bytes_max());
+        let memory = &Memory::new(ctx.env.budget.spill_bytes());
         let mut executor = Executor { frame, ctx, memory };
         let mut needed = places_of(plan.sort.iter().map(|(key, ..)| key));
         needed.extend(plan.needed.iter().chain(&plan.order));

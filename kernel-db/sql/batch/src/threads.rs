@@ -121,9 +121,11 @@ pub fn run<S: Sink>(
         has_failed: AtomicBool::new(false),
     };
     let (surroundings, may_block) = (Surroundings::of(ctx), ctx.store.pushdown().is_some());
+    let meter = kernel_base::meter::current();
     let help = |number: usize| {
         let mut sink = new_sink();
-        let done = surroundings.enter(|ctx| work.drain(number, &mut sink, ctx, &mut || {}));
+        let drain = || surroundings.enter(|ctx| work.drain(number, &mut sink, ctx, &mut || {}));
+        let done = kernel_base::meter::run(meter.as_ref(), drain);
         work.note(done).map(|()| sink)
     };
     let sinks = std::thread::scope(|scope| {

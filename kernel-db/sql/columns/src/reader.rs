@@ -192,6 +192,7 @@ impl<'r> TableReader<'r> {
         let columns = decoded.columns.iter().map(|(_, vector)| vector.bytes());
         let bytes = columns.sum::<usize>() + decoded.keys.get_buffer_memory_size();
         if rows >= CACHED_ROWS_MIN && bytes <= rows * CACHED_ROW_BYTES_MAX {
+            kernel_base::meter::hand_over(bytes);
             cache.keep(RowGroup {
                 from: Bytes::copy_from_slice(from),
                 to: Bytes::copy_from_slice(to),

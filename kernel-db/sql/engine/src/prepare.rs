@@ -151,6 +151,8 @@ pub struct Prepared {
     pub is_plain_read: bool,
     /// The newest run of it took more steps than an event loop allows: the next one probably does.
     pub is_long: AtomicBool,
+    /// See [`Prepared::mark_large`].
+    pub is_large: bool,
     /// Whether a batch plan would be faster than the event loop.
     pub scan_size: ScanSize,
 }
@@ -230,6 +232,12 @@ pub fn prepare_expr(
 }
 
 impl Prepared {
+    /// Keeps a plan of very many nodes from the event loops, and makes its routing cheap.
+    pub fn mark_large(&mut self) {
+        self.is_large = true;
+        self.routing.drop_repeated_slots();
+    }
+
     /// True if running it may write.
     pub fn writes(&self) -> bool {
         self.writes
@@ -433,6 +441,9 @@ impl Prepared {
     }
 
     fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
+        if self.is_large {
+            ctx.env.budget.leave_event_loop()?;
+        }
         let variant = (self.variants.as_ref()).and_then(|all| all.plan(self, params));
         let done = match variant {
             Some(plan) => {

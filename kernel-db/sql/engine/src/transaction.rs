@@ -159,6 +159,10 @@ impl Transaction for SqlTransaction {
         true
     }
 
+    fn account(&self) -> Option<u32> {
+        self.context.as_deref().map(Context::account)
+    }
+
     fn may_wait(&self) -> bool {
         let first = self.statements.first();
         first.is_some_and(|(first, _)| first.has_waited.load(Ordering::Relaxed))

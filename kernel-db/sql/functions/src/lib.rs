@@ -47,6 +47,7 @@ pub use resolve::{
     choose_own, does_not_exist, is_built_in, is_collecting, is_function, resolve_collecting,
     resolve_function,
 };
+pub use sizes::size_bytes;
 pub use split::match_each;
 pub use subscripts::{array_element, array_slice, array_with_element, name_byte};
 

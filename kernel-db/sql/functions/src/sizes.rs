@@ -46,7 +46,11 @@ fn pretty(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 }
 
 fn bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    let text = args.text(0)?;
+    size_bytes(args.text(0)?).map(Value::Int8)
+}
+
+/// `pg_size_bytes`.
+pub fn size_bytes(text: &str) -> Result<i64> {
     let invalid = || Error::invalid_parameter(format!("invalid size: \"{text}\""));
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit() && c != '.');
     let number = numeric::parse(digits).map_err(|e| {
@@ -63,5 +67,7 @@ fn bytes(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let hint = "Valid units are \"bytes\", \"kB\", \"MB\", \"GB\", \"TB\", and \"PB\".";
     let power = known.ok_or_else(|| invalid().hint(hint))?;
     let size = numeric::multiply(&number, &(1_u64 << (10 * power)).into())?;
-    cast(&size.into(), Int8, CastContext::Explicit)
+    cast(&size.into(), Int8, CastContext::Explicit)?
+        .as_int()
+        .ok_or_else(invalid)
 }

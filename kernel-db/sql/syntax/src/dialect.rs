@@ -145,6 +145,15 @@ impl Dialect for Grammar {
 
     fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
         let (op, precedence) = match parser.peek_token_ref().token {
+            // sqlparser would first try to read a type's name, and build an error.
+            Token::Number(..) | Token::SingleQuotedString(_)
+                if matches!(
+                    parser.peek_nth_token_ref(1).token,
+                    Token::Comma | Token::RParen
+                ) =>
+            {
+                return Some(parser.parse_value().map(Expr::Value));
+            }
             Token::Minus => (UnaryOperator::Minus, UNARY_MINUS),
             Token::Plus => (UnaryOperator::Plus, UNARY_MINUS),
             Token::Tilde => (

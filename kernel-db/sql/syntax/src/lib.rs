@@ -19,6 +19,7 @@ mod dialect;
 pub mod lexer;
 pub mod literals;
 mod long_chains;
+pub mod long_lists;
 mod names;
 mod operand;
 pub mod parser;
@@ -72,6 +73,11 @@ pub fn parse(text: &str) -> Result<Statement> {
 /// 42601 if one statement is malformed. Unlike [`parse`], this reads all of a query.
 pub fn check_syntax(text: &str) -> Result<()> {
     match parse(text)? {
+        Statement::Sql
+            if long_lists::condense(text).is_some_and(|own| own.check_syntax().is_ok()) =>
+        {
+            Ok(())
+        }
         Statement::Sql => parser::parse_request(text).map(drop),
         _ => Ok(()),
     }

@@ -16,6 +16,13 @@ use kernel_base::error::{Error, Result};
 /// Longest statement text taken.
 pub const TEXT_BYTES_MAX: usize = 16 << 20;
 
+/// A shorter text takes a few megabytes at most.
+const UNANNOUNCED_BYTES_MAX: usize = 8 << 10;
+/// The peak memory of parsing, for each byte, each blank and each other token.
+const TEXT_COPIES: usize = 8;
+const BLANK_BYTES: usize = 4 * size_of::<TokenWithSpan>();
+const TOKEN_BYTES: usize = BLANK_BYTES + 2 * size_of::<ast::Expr>();
+
 /// How deep the parser recurses. An operator in parentheses or a subquery takes two levels.
 const NESTING_MAX: usize = 128;
 
@@ -228,11 +235,27 @@ fn parse_one(parser: &mut Parser<'_>) -> std::result::Result<Syntax, ParserError
     })
 }
 
+/// Announces the memory that the tokens and the syntax tree of `text` will take.
+pub fn reserve_tree(text: &str) -> Result<()> {
+    if text.len() <= UNANNOUNCED_BYTES_MAX {
+        return Ok(());
+    }
+    let (mut at, mut bytes) = (0, text.len() * TEXT_COPIES);
+    while at < text.len() {
+        (at, bytes) = match crate::lexer::blank(text, at) {
+            Some(end) => (end, bytes + BLANK_BYTES),
+            None => (crate::lexer::token(text, at), bytes + TOKEN_BYTES),
+        };
+    }
+    kernel_base::meter::reserve(bytes)
+}
+
 fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>> {
     if text.len() > TEXT_BYTES_MAX {
         let message = format!("statement text is longer than {TEXT_BYTES_MAX} bytes");
         return Err(Error::limit_exceeded(message));
     }
+    reserve_tree(text)?;
     let mut tokens = Vec::new();
     if let Err(error) = Tokenizer::new(&DIALECT, text).tokenize_with_location_into_buf(&mut tokens)
     {

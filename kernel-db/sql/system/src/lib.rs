@@ -24,6 +24,7 @@ impl SystemExtension for SystemCatalog {
         vec![
             introspect::functions::FUNCTIONS,
             introspect::privileges::FUNCTIONS,
+            introspect::quotas::FUNCTIONS,
         ]
     }
 

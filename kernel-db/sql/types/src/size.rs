@@ -6,13 +6,14 @@ use kernel_base::error::{Error, Result};
 /// a loop that doubles a text must end sooner.
 const VALUE_BYTES_MAX: usize = 64 << 20;
 
-/// 54000 if a text or byte string of this size is too large.
+/// 54000 if a text or byte string of this size is too large, and 53200 if memory is short.
 #[inline]
 pub fn check_size(bytes: usize) -> Result<()> {
     if bytes > VALUE_BYTES_MAX {
         return Err(too_large());
     }
-    Ok(())
+    // The caller builds the value in a buffer, and then copies it.
+    kernel_base::meter::reserve_large(2 * bytes)
 }
 
 #[cold]

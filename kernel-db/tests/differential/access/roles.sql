@@ -11,8 +11,10 @@ CREATE ROLE pg_mine;
 CREATE ROLE r_twice LOGIN NOLOGIN;
 CREATE ROLE r_time VALID UNTIL 'soon';
 CREATE ROLE r_lost IN ROLE r_nobody;
--- differs: not supported
 CREATE ROLE x_limited CONNECTION LIMIT 3;
+ALTER ROLE x_limited CONNECTION LIMIT -2;
+SELECT rolconnlimit FROM pg_roles WHERE rolname = 'x_limited';
+DROP ROLE x_limited;
 SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolbypassrls, rolpassword, rolvaliduntil, rolconfig FROM pg_roles WHERE rolname ILIKE 'r\_%';
 SELECT usename, usesuper, valuntil FROM pg_user WHERE usename ILIKE 'r\_%';
 SELECT roleid::regrole::text, member::regrole::text, admin_option FROM pg_auth_members WHERE member::regrole::text ILIKE '%r\_%' AND member::regrole::text NOT LIKE 'pg%';

@@ -11,7 +11,8 @@ use super::health::{Check, Probe};
 use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
-use super::owner::Owner;
+use super::owner::{Owner, harmless_variables};
+use super::sandbox::{self, Access, Sandboxes};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::runner::{Cause, Deadline, Ended, Output, Runners, Start};
@@ -27,6 +28,7 @@ pub struct Context {
     pub replica_defaults: ReplicaDefaults,
     pub task_url: TaskUrl,
     pub logins: Logins,
+    pub sandboxes: Sandboxes,
     pub has_provenance: OnceCell<bool>,
     pub lease: watch::Receiver<Deadline>,
     pub events: mpsc::UnboundedSender<Event>,
@@ -100,24 +102,48 @@ pub async fn run(
     let _ = context.events.send(Event::end(order.id, ended));
 }
 
-/// The task's owner, its process and its health check.
+/// An attempt that is ready to start.
+struct Prepared {
+    owner: Option<Owner>,
+    start: Start,
+    check: Option<Check>,
+    /// Dropping it ends the sandbox's database connections.
+    _access: Option<Access>,
+}
+
 async fn prepare(
     context: &Context,
     order: &mut Order,
     gpus: Option<Vec<String>>,
     log: &mut Log<'_>,
-) -> std::io::Result<(Option<Owner>, Start, Option<Check>)> {
+) -> std::io::Result<Prepared> {
     let launch = order.launch()?;
-    let owner = match launch.owned {
-        false => None,
-        true => Some(Owner::of(context, order.id.job_id, log).await?),
-    };
-    let defaults = &context.replica_defaults;
-    let (mut start, check) = order.prepare(launch, gpus.as_deref(), defaults, owner.as_ref())?;
-    if context.has_provenance().await? {
+    let mut owner = None;
+    if launch.owned {
+        owner = Some(Owner::of(context, order.id.job_id, launch.pool_rule.is_some(), log).await?);
+    }
+    let wanted = sandbox::wanted(&launch, order, owner.as_ref())?;
+    let mut defaults = context.replica_defaults.clone();
+    if wanted.is_some() {
+        order
+            .environment
+            .get_or_insert_with(|| harmless_variables().to_string());
+        defaults = sandbox::relayed(defaults);
+    }
+    let (mut start, check) = order.prepare(launch, gpus.as_deref(), &defaults, owner.as_ref())?;
+    let mut access = None;
+    if let Some(wanted) = wanted {
+        let task = (&*order, owner.as_ref(), check.as_ref());
+        access = Some(sandbox::provide(context, task, wanted, &mut start, log).await?);
+    } else if context.has_provenance().await? {
         order.attribute(&mut start, context.jobs.pool())?;
     }
-    Ok((owner, start, check))
+    Ok(Prepared {
+        owner,
+        start,
+        check,
+        _access: access,
+    })
 }
 
 async fn execute(
@@ -127,7 +153,12 @@ async fn execute(
     stop: oneshot::Receiver<()>,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let (owner, start, check) = match prepare(context, order, gpus, log).await {
+    let Prepared {
+        owner,
+        start,
+        check,
+        _access,
+    } = match prepare(context, order, gpus, log).await {
         Err(_) if context.lease.borrow().left().is_zero() => {
             return Ok(Ended::because(Cause::WorkerLost));
         }

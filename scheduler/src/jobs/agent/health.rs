@@ -61,18 +61,20 @@ impl Probe {
 
     async fn passes(&self, context: &Context) -> io::Result<bool> {
         let address = (context.host.as_str(), self.port);
+        if let Some(sandbox) = &self.replica.sandbox
+            && let Some(service) = &sandbox.service
+            && (service.check_command.is_some()
+                || matches!(self.check, Some(Check::Tcp(_))) && !sandbox.grants.allow_network)
+        {
+            let mut init = tokio::net::UnixStream::connect(&service.check_socket).await?;
+            return init.read_u8().await.map(|_| true);
+        }
         match &self.check {
             None => Ok(true),
             Some(Check::Tcp(_)) => TcpStream::connect(address).await.map(|_| true),
             Some(Check::Http(path)) => Ok((200..400).contains(&http_status(address, path).await?)),
             Some(Check::Command(command)) => {
-                let start = Start {
-                    command: command.clone(),
-                    script: None,
-                    stdout: Some("/dev/null".into()),
-                    stderr: Some("/dev/null".into()),
-                    ..self.replica.clone()
-                };
+                let start = self.replica.health_check(command.clone());
                 let lease = context.lease.clone();
                 let ended = context.runners.run(start, lease, std::future::pending());
                 let ended = ended.await;

@@ -13,6 +13,7 @@ mod order;
 mod order_watch;
 mod output;
 mod owner;
+mod sandbox;
 mod session;
 
 use std::collections::BTreeMap;

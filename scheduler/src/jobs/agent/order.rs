@@ -11,7 +11,7 @@ use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
 use crate::jobs::variables::{self as names, SlurmTask};
-use crate::runner::{Account, ScriptMode, Start};
+use crate::runner::{Account, Grants, ScriptMode, Start};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct AttemptId {
@@ -33,9 +33,9 @@ pub struct Order {
     pub gpus: Option<i64>,
     time_limit_s: Option<f64>,
     pub port: Option<i32>,
-    peers: Option<String>,
+    pub peers: Option<String>,
     spec: String,
-    environment: Option<String>,
+    pub environment: Option<String>,
 }
 
 /// `sched.launch.spec`.
@@ -54,6 +54,12 @@ pub struct Launch {
     health: Option<Check>,
     umask: Option<u32>,
     task_name: Option<String>,
+    /// What the job asks for.
+    pub sandbox: Option<Grants>,
+    /// The most that the pool allows, if it requires the sandbox.
+    pub pool_rule: Option<Grants>,
+    /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
+    sandboxed: Option<Box<Launch>>,
 }
 
 impl Order {
@@ -84,7 +90,14 @@ impl Order {
     }
 
     pub fn launch(&self) -> serde_json::Result<Launch> {
-        serde_json::from_str(&self.spec)
+        let outer: Launch = serde_json::from_str(&self.spec)?;
+        Ok(match outer.sandboxed {
+            Some(inner) => Launch {
+                pool_rule: outer.pool_rule,
+                ..*inner
+            },
+            None => outer,
+        })
     }
 
     /// The process to run and its health check. `gpus` are the devices that it may use.
@@ -146,6 +159,7 @@ impl Order {
             time_limit: time_limit.and_then(|limit| limit.ok()),
             cgroup: None,
             account,
+            sandbox: None,
         };
         Ok((start, launch.health))
     }

@@ -5,12 +5,11 @@ use std::io::{self, Error};
 use std::time::Duration;
 
 use dbos_client::{Params, Row, field};
-use serde_json::json;
 
 use super::attempt::Context;
 use super::login::{SharedLogin, TaskLogin};
 use super::output::Log;
-use crate::runner::Account;
+use crate::runner::{Account, Grants};
 
 /// How often a running task checks whether its login is due for renewal.
 const RENEWAL_POLL: Duration = Duration::from_secs(30);
@@ -26,25 +25,44 @@ pub struct Owner {
     login: TaskLogin,
     /// `None` if the login has no password.
     url: Option<String>,
+    pub is_administrator: bool,
+    /// The most that its tasks may ask for, if a rule requires the sandbox for it.
+    pub sandbox_rule: Option<Grants>,
 }
 
-/// The row of `sched.task_owner`.
+/// The row of `sched.task_terms`.
 struct Mapping {
     role: String,
     role_exists: bool,
     is_administrator: bool,
     unix_user: Option<String>,
+    sandbox_rule: Option<String>,
 }
 
 impl Owner {
     /// Fails if this worker must not run the job. `log` learns who may read the reason.
-    pub async fn of(context: &Context, job_id: i64, log: &mut Log<'_>) -> io::Result<Self> {
+    pub async fn of(
+        context: &Context,
+        job_id: i64,
+        has_pool_rule: bool,
+        log: &mut Log<'_>,
+    ) -> io::Result<Self> {
         let mapping = Mapping::read(context, job_id).await;
         let mapping = mapping.map_err(|e| Error::other(format!("cannot run as the owner: {e}")))?;
         let role = mapping.role.clone();
         log.reader = Some(role.clone());
         let own_uid = rustix::process::geteuid().as_raw();
-        let account = tokio::task::spawn_blocking(move || mapping.account(own_uid)).await??;
+        let sandbox_rule = mapping
+            .sandbox_rule
+            .as_deref()
+            .map(serde_json::from_str)
+            .transpose()?;
+        let (is_administrator, is_confined) = (
+            mapping.is_administrator,
+            has_pool_rule || sandbox_rule.is_some(),
+        );
+        let account =
+            tokio::task::spawn_blocking(move || mapping.account(own_uid, is_confined)).await??;
         let shared = context.logins.of(&role);
         let login = shared.fresh(context, job_id).await;
         let login = login.map_err(|e| Error::other(format!("cannot create a login: {e}")))?;
@@ -53,6 +71,8 @@ impl Owner {
             shared,
             url: (login.password.is_some()).then(|| (context.task_url)(&login.user)),
             login,
+            is_administrator,
+            sandbox_rule,
         })
     }
 
@@ -68,12 +88,7 @@ impl Owner {
 
     /// The environment of a job that has stored none, as JSON.
     pub fn environment(&self) -> String {
-        let mut variables = json!({});
-        for name in INHERITED {
-            if let Ok(value) = std::env::var(name) {
-                variables[name] = value.into();
-            }
-        }
+        let mut variables = harmless_variables();
         for (name, value) in self.account.iter().flat_map(Account::variables) {
             variables[name] = value.into();
         }
@@ -103,36 +118,51 @@ impl Owner {
     }
 }
 
+/// The part of the worker's environment that any task may have.
+pub fn harmless_variables() -> serde_json::Value {
+    let own = INHERITED
+        .into_iter()
+        .filter_map(|name| Some((name, std::env::var(name).ok()?)));
+    own.collect()
+}
+
 impl Mapping {
     async fn read(context: &Context, job_id: i64) -> dbos_client::Result<Self> {
         let jobs = &context.jobs;
-        let sql = "SELECT * FROM sched.task_owner($1, $2)";
         let params: Params<'_> = &[&jobs.pool(), &job_id];
-        let read = || jobs.client().read(jobs.pool(), sql, params);
-        let rows = context.while_leased(read).await?;
-        let missing = || dbos_client::Error::request("sched.task_owner returned no row");
+        let read = |sql| context.while_leased(move || jobs.client().read(jobs.pool(), sql, params));
+        let rows = match read("SELECT * FROM sched.task_terms($1, $2)").await {
+            // A service that has not been migrated yet has no rules.
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => {
+                read("SELECT *, NULL::text FROM sched.task_owner($1, $2)").await?
+            }
+            rows => rows?,
+        };
+        let missing = || dbos_client::Error::request("sched.task_terms returned no row");
         let row: &Row = rows.first().ok_or_else(missing)?;
         Ok(Self {
             role: field(row, 0)?,
             role_exists: field(row, 1)?,
             is_administrator: field(row, 2)?,
             unix_user: field(row, 3)?,
+            sandbox_rule: field(row, 4)?,
         })
     }
 
     /// A task under the worker's own user can read the worker's credentials. It therefore needs an
-    /// administrator as its owner, or a mapping to that user.
-    fn account(&self, own_uid: u32) -> io::Result<Option<Account>> {
+    /// administrator as its owner, a mapping to that user, or a rule that confines it.
+    fn account(&self, own_uid: u32, is_confined: bool) -> io::Result<Option<Account>> {
         let role = &self.role;
         let refuse = |reason: String| Err(Error::other(reason));
         let name = match &self.unix_user {
             _ if !self.role_exists => return refuse(format!("the role {role} no longer exists")),
+            _ if is_confined && (own_uid != 0 || self.unix_user.is_none()) => return Ok(None),
             Some(name) => name,
             None if self.is_administrator => return Ok(Account::own()),
             None => {
                 return refuse(format!(
                     "the role {role} has no Unix user; an administrator sets one with \
-                     `dbos job run-as {role} USER`"
+                     `dbos job run-as {role} USER`, or runs `dbos job sandbox {role} --require`"
                 ));
             }
         };
@@ -154,7 +184,7 @@ mod tests {
     use super::Mapping;
 
     fn outcome(mapping: &Mapping, own_uid: u32) -> String {
-        match mapping.account(own_uid) {
+        match mapping.account(own_uid, false) {
             Ok(account) => account.map(|account| account.name).unwrap_or_default(),
             Err(error) => error.to_string(),
         }
@@ -167,8 +197,9 @@ mod tests {
             role_exists: true,
             is_administrator: false,
             unix_user: Some("nobody".into()),
+            sandbox_rule: None,
         };
-        let nobody = mapping.account(0).unwrap().unwrap().uid;
+        let nobody = mapping.account(0, false).unwrap().unwrap().uid;
         assert_eq!(outcome(&mapping, nobody), "nobody");
         assert!(outcome(&mapping, nobody - 1).contains("neither root nor that user"));
         mapping.unix_user = Some("no-such-user".into());

@@ -65,6 +65,7 @@ impl<'a> Session<'a> {
             replica_defaults: options.replica_defaults.clone(),
             task_url: options.task_url.clone(),
             logins: Logins::new(worker_id),
+            sandboxes: Default::default(),
             has_provenance: tokio::sync::OnceCell::new(),
             lease: lease.subscribe(),
             events,

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+pub use crate::runner::Grants;
 pub use array::Array;
 pub use submission::{Submission, directory, no_command, read_text};
 
@@ -90,6 +91,8 @@ pub struct TaskSpec {
     /// Whether the task runs again if its worker is lost or stopped. The default is true.
     pub requeue: Option<bool>,
     pub umask: Option<u32>,
+    /// Runs the task in a sandbox with these grants.
+    pub sandbox: Option<Grants>,
 }
 
 /// A task of a graph.
@@ -218,6 +221,7 @@ impl TaskSpec {
             ("retries", json!(self.retries)),
             ("requeue", json!(self.requeue)),
             ("umask", json!(self.umask)),
+            ("sandbox", json!(self.sandbox)),
         ])
     }
 
@@ -239,6 +243,7 @@ impl TaskSpec {
             retries: self.retries.or(defaults.retries),
             requeue: self.requeue.or(defaults.requeue),
             umask: self.umask.or(defaults.umask),
+            sandbox: self.sandbox.or(defaults.sandbox),
         }
     }
 

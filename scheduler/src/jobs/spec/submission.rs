@@ -13,7 +13,9 @@ use super::{Environment, JobSpec, graph, sbatch};
 use crate::jobs::variables::{INPUT, OPEN_MODE, TRUNCATE, names_task};
 
 /// A worker sets these. A job that a task submits must not inherit them.
-const WORKER_VARIABLES: [&str; 9] = [
+const WORKER_VARIABLES: [&str; 11] = [
+    "DBOS_SANDBOX",
+    "DBOS_FILES",
     "DBOS_JOB_ID",
     "DBOS_TASK_",
     "DBOS_ATTEMPT",

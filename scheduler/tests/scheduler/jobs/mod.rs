@@ -5,6 +5,7 @@ mod dispatch;
 mod lifecycle;
 mod machines;
 mod policies;
+mod quotas;
 mod scale;
 mod services;
 mod spec;

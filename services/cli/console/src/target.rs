@@ -34,7 +34,10 @@ impl Args for TargetArgs {
 impl FromArgMatches for TargetArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Flags { name, target } = Flags::from_arg_matches(matches)?;
-        Ok(Self(Target { name, url: target }))
+        // A sandbox has no local cluster, only its socket.
+        let is_sandboxed = name.is_none() && std::env::var_os("DBOS_SANDBOX").is_some();
+        let url = target.or_else(|| std::env::var("DBOS_TASK_URL").ok().filter(|_| is_sandboxed));
+        Ok(Self(Target { name, url }))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

@@ -301,7 +301,17 @@ pub struct MountArgs {
     /// Let other Unix users use the mount, under the files' permissions
     #[arg(long)]
     pub allow_other: bool,
+    /// Show all files with this user and group, and store new ones without
+    #[arg(long, value_name = "UID:GID", value_parser = owner)]
+    pub owner: Option<(u32, u32)>,
     /// Print one line of JSON when the mount is ready: directory, pid and log
     #[arg(long)]
     pub json: bool,
+}
+
+fn owner(text: &str) -> Result<(u32, u32), &'static str> {
+    let ids = text
+        .split_once(':')
+        .and_then(|(uid, gid)| uid.parse().ok().zip(gid.parse().ok()));
+    ids.ok_or("expected two numbers, such as 1000:1000")
 }

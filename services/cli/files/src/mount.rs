@@ -53,6 +53,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let options = Options {
         allow_other: args.allow_other,
         write_back: args.write_back,
+        owner: args.owner,
     };
     let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options).await;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;

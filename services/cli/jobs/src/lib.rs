@@ -1,6 +1,7 @@
-//! `dbos run`, `job`, `service`, `cron`, `task`, `worker` and `workflow`.
+//! `dbos run`, `job`, `service`, `cron`, `quota`, `task`, `worker` and `workflow`.
 
 mod jobs;
+mod quota;
 mod task;
 mod worker;
 mod workflow;
@@ -9,6 +10,7 @@ use cli_console::{TargetArgs, block_on};
 use dbos_operation::Result;
 
 pub use jobs::args::{CronCommand, JobCommand, PoolArgs, RunArgs, ServiceCommand};
+pub use quota::QuotaArgs;
 pub use task::args::TaskCommand;
 pub use worker::WorkerArgs;
 pub use workflow::args::WorkflowArgs;
@@ -27,6 +29,10 @@ pub fn service(command: ServiceCommand, pool: &PoolArgs) -> Result<()> {
 
 pub fn cron(command: CronCommand, pool: &PoolArgs) -> Result<()> {
     block_on(jobs::cron::run(command, pool))
+}
+
+pub fn quota(args: QuotaArgs) -> Result<()> {
+    block_on(quota::run(args))
 }
 
 pub fn task(command: TaskCommand, target: &TargetArgs) -> Result<()> {

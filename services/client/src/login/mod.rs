@@ -136,6 +136,16 @@ impl Login {
         tls.config().map_err(refused)
     }
 
+    /// As [`Login::anonymous_tls`], with this login's certificate.
+    pub fn own_tls(&self) -> Result<rustls::ClientConfig> {
+        self.tls.config().map_err(refused)
+    }
+
+    /// The files of its certificate and its key.
+    pub fn credential_files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.tls.certificate.iter().chain(&self.tls.key)
+    }
+
     pub(crate) fn requires_tls(&self) -> bool {
         self.tls.mode >= Mode::Require
     }

@@ -18,6 +18,7 @@ mod local_users;
 mod lost_disk;
 mod manual;
 mod members;
+mod memory;
 mod messages;
 mod output;
 mod package;

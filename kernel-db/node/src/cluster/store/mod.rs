@@ -11,6 +11,7 @@ mod partition;
 mod present;
 mod pushdown;
 mod refused;
+mod scan_pool;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -46,6 +47,8 @@ const READ_AHEAD_BYTES: usize = 4 << 20;
 const FETCHES_AT_ONCE: usize = 64;
 /// Prefetched pages that are kept until they are read.
 const PREFETCHED_MAX: usize = 4096;
+/// After so many lookups at other nodes, a read turns to the followers on this one.
+const REMOTE_LOOKUPS_MAX: u64 = 10_000;
 /// Ranges whose read-ahead is kept: nested loops read one inside another.
 const RANGES_KEPT: usize = 8;
 /// How often the cancel flag is checked while another node runs a slice.
@@ -362,6 +365,13 @@ impl ClusterStore {
     }
 
     fn source(&self, group: u32) -> Result<Source> {
+        let is_snapshot = self.ts != u64::MAX && self.present.is_none();
+        if is_snapshot
+            && self.quota.remote_lookups() > REMOTE_LOOKUPS_MAX
+            && let Some(state) = self.state_here(group)
+        {
+            return Ok(Source::Here(state));
+        }
         self.sources.get(&group).cloned().ok_or_else(|| {
             Error::internal(format!("partition {} is not part of this read", group - 1))
         })
@@ -396,7 +406,7 @@ impl ClusterStore {
             self.prefetched.clear();
             bytes = 0;
         }
-        let is_far = |scan: SnapshotScan| match self.sources.get(&scan.group)? {
+        let is_far = |scan: SnapshotScan| match self.source(scan.group).ok()? {
             Source::Node(far) => {
                 let (ts, applied) = (self.ts, far.applied);
                 Some((

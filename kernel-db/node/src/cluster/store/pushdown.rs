@@ -5,21 +5,21 @@
 //! so that concurrent scans take turns.
 
 use std::cell::OnceCell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use crossbeam::channel::{Sender, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use super::refused::Refused;
-use super::{ClusterStore, Fetch};
+use super::{ClusterStore, Fetch, scan_pool};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
+use crate::resources::statement::slice_meter;
 use kernel_base::column_cache::TableCache;
-use kernel_base::error::Result;
+use kernel_base::error::{Result, caught};
+use kernel_base::meter;
 use kernel_base::pushdown::{Pace, Pushdown, Quota, Replica, Request, RowBatch, Slice, Slices};
 use kernel_base::transaction::Slot;
 use kernel_replication::txn_manager::Source;
@@ -43,23 +43,6 @@ const REMOTE_ROW_NANOS: u64 = 1000;
 pub(super) const FOLLOWER_WAIT_MAX: Duration = Duration::from_millis(150);
 const FOLLOWER_POLL: Duration = Duration::from_millis(1);
 
-type Job = Box<dyn FnOnce() + Send>;
-
-/// The queue holds at most one job for each partition of each scan.
-static POOL: LazyLock<Sender<Job>> = LazyLock::new(|| {
-    let (jobs, queue) = unbounded::<Job>();
-    for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-        let queue = queue.clone();
-        let thread = std::thread::Builder::new().name("scan".to_string());
-        // A panic fails only its own scan, whose receiver sees the dropped reply.
-        let run = |job: Job| drop(catch_unwind(AssertUnwindSafe(job)));
-        if let Err(error) = thread.spawn(move || queue.into_iter().for_each(run)) {
-            tracing::warn!("cannot start a scan thread: {error}");
-        }
-    }
-    jobs
-});
-
 /// Queues a slice of a replica on this node.
 pub(in crate::cluster) fn spawn_slice(
     state: Arc<dyn StateSnapshot>,
@@ -67,12 +50,14 @@ pub(in crate::cluster) fn spawn_slice(
     cancel: Arc<AtomicBool>,
 ) -> oneshot::Receiver<Result<Page>> {
     let (reply, response) = oneshot::channel();
-    // If the pool has no thread, the job is dropped and the receiver sees that.
-    let _ = POOL.send(Box::new(move || {
+    let meter = slice_meter(slice.account, Arc::clone(&cancel));
+    scan_pool::submit(slice.account, move || {
         if !reply.is_closed() {
-            let _ = reply.send(run(state, slice, cancel));
+            let _ = reply.send(meter::run(Some(&meter), || {
+                caught(|| run(state, slice, cancel))
+            }));
         }
-    }));
+    });
     response
 }
 
@@ -235,6 +220,7 @@ impl Pushdown for ClusterStore {
                 source: self.source(group)?,
                 slice: RunSlice {
                     scan: None,
+                    account: meter::current().map_or(0, |meter| meter.account()),
                     fragment: request.fragment.clone(),
                     output_bytes: output_bytes as u32,
                 },
@@ -302,7 +288,7 @@ impl ClusterStore {
     }
 
     /// A follower has the snapshot once it has applied all that the leader had when it promised it.
-    fn state_here(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
+    pub(super) fn state_here(&self, group: u32) -> Option<Arc<dyn StateSnapshot>> {
         match self.sources.get(&group)? {
             Source::Here(state) => Some(Arc::clone(state)),
             Source::Node(far) => {

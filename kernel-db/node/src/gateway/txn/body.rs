@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::resources::statement::charged;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
@@ -42,10 +43,16 @@ impl Body for SqlBody {
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Vec<StatementResult>> {
         let mut env = self.env.clone();
-        env.budget = budget;
         // The gateway grants no lease. It only learns which leases to pass.
         env.lease = Some(Lease::default());
-        let result = self.run_program(store, &mut env);
+        let catalog = match &self.program {
+            Program::Statements(work) => work.catalog.as_deref(),
+            Program::Backfill(_) => None,
+        };
+        let result = charged(catalog, self.env.context.as_deref(), budget, |budget| {
+            env.budget = budget;
+            self.run_program(store, &mut env)
+        });
         if let Some(lists) = env.lease.and_then(|lease| lease.lists) {
             store.keep_leases(lists.kept.0, lists.kept.1);
         }

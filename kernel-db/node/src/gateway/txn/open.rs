@@ -286,6 +286,12 @@ impl Gateway {
         if is_dynamic {
             Box::pin(self.provide_ids(open, request)).await?;
         }
+        if request.plan.prepared.is_large
+            && let Some(context) = open.env.context.clone()
+        {
+            let catalog = open.catalog(&self.schema.catalog());
+            self.renew_large(&request.plan, &catalog, &context).await?;
+        }
         let committed = self.schema.catalog();
         open.follow_layout(self.placement.partitions())?;
         let plan = self.current(&request.plan, &open.catalog(&committed))?;

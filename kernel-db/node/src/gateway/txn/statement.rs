@@ -15,6 +15,7 @@ use super::super::Gateway;
 use super::super::plans::CachedPlan;
 use crate::cluster::SnapshotHold;
 use crate::protocol::{self as peer, decode_values, encode_values};
+use crate::resources::statement::charged;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Store, TxnEnv};
@@ -57,9 +58,41 @@ pub(super) fn only_group(plan: &CachedPlan, scope: &[u32]) -> Option<u32> {
     let prepared = &plan.prepared;
     let suits = prepared.touches_tables()
         && !prepared.is_dynamic()
+        && !prepared.is_large
         && !plan.reads_system()
         && !prepared.is_long.load(Ordering::Relaxed);
     scope.first().copied().filter(|_| suits && scope.len() == 1)
+}
+
+impl Statement {
+    fn execute(&self, store: &mut dyn Store, budget: Budget) -> Result<<Self as Body>::Output> {
+        let mut env = TxnEnv {
+            budget,
+            ..self.env.clone()
+        };
+        let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
+        let system: Option<&dyn SystemTables> = Some(&*self.system);
+        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
+        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
+        if let Some(schema) = &mut ctx.state.schema {
+            schema.use_handle(&self.plan.catalog);
+        }
+        ctx.schema_access = access.as_mut();
+        let planned = Some(self.committed.version);
+        ctx.stream = (self.stream.clone()).map(|rows| Box::new(Stream { rows, planned }));
+        let mut run = || match &self.encoded {
+            Some(rows) => self.plan.prepared.run_encoded(&mut ctx, rows),
+            None => self.plan.prepared.run_alone(&mut ctx, &self.params),
+        };
+        let Some((_, report)) = &self.dynamic else {
+            return Ok((run()?, ctx.state, ctx.answers));
+        };
+        let (outcome, read) = Dependencies::record(&self.committed, run);
+        let (state, answers) = (ctx.state, ctx.answers);
+        let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
+        *report = (access.unwrap_or_default(), read);
+        Ok((outcome?, state, answers))
+    }
 }
 
 impl Body for Statement {
@@ -93,32 +126,10 @@ impl Body for Statement {
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
-        let mut env = TxnEnv {
-            budget,
-            ..self.env.clone()
-        };
-        let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
-        let system: Option<&dyn SystemTables> = Some(&*self.system);
-        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
-        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
-        if let Some(schema) = &mut ctx.state.schema {
-            schema.use_handle(&self.plan.catalog);
-        }
-        ctx.schema_access = access.as_mut();
-        let planned = Some(self.committed.version);
-        ctx.stream = (self.stream.clone()).map(|rows| Box::new(Stream { rows, planned }));
-        let mut run = || match &self.encoded {
-            Some(rows) => self.plan.prepared.run_encoded(&mut ctx, rows),
-            None => self.plan.prepared.run_alone(&mut ctx, &self.params),
-        };
-        let Some((_, report)) = &self.dynamic else {
-            return Ok((run()?, ctx.state, ctx.answers));
-        };
-        let (outcome, read) = Dependencies::record(&self.committed, run);
-        let (state, answers) = (ctx.state, ctx.answers);
-        let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
-        *report = (access.unwrap_or_default(), read);
-        Ok((outcome?, state, answers))
+        let context = self.env.context.as_deref();
+        charged(Some(&self.committed), context, budget, |budget| {
+            self.execute(store, budget)
+        })
     }
 
     fn encode_body(&self) -> Option<Bytes> {

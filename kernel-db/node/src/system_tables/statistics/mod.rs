@@ -6,6 +6,7 @@
 mod health;
 mod hot_keys;
 mod procedures;
+mod quotas;
 mod sizes;
 mod snapshots;
 
@@ -22,6 +23,7 @@ const HOT_KEY_PARTS: &str = "hot key parts";
 const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
 const SNAPSHOT_PARTS: &str = "snapshot parts";
+const ACCOUNT_PARTS: &str = "account parts";
 const HEALTH_PARTS: &str = "health parts";
 
 impl ClusterStatus {
@@ -36,10 +38,28 @@ impl ClusterStatus {
                 sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.schema.catalog())
             }
             "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
+            "quotas" => {
+                let (parts, (stored, _)) = (gather(ACCOUNT_PARTS).await, self.stored_bytes().await);
+                quotas::rows(&parts, &stored, &self.schema.catalog())
+            }
             "node_health" => self.health_rows().await,
             LAST_NODE => vec![self.last_node_row().await],
             other => gather(other).await,
         }
+    }
+
+    /// The stored bytes of each role, and whether all partitions have responded.
+    pub async fn stored_bytes(&self) -> (std::collections::HashMap<u32, u64>, bool) {
+        let parts = self
+            .gather(&[TABLE_SIZE_PARTS])
+            .await
+            .remove(TABLE_SIZE_PARTS);
+        let (stored, partitions) =
+            sizes::of_roles(&parts.unwrap_or_default(), &self.schema.catalog());
+        (
+            stored,
+            partitions >= self.cluster.placement.partitions() as usize,
+        )
     }
 
     /// This node's row of `dbos.versions`.
@@ -71,6 +91,8 @@ impl ClusterStatus {
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
                 SNAPSHOT_PARTS => self.snapshot_parts().await,
                 VERSIONS => vec![self.version_row()],
+                ACCOUNT_PARTS => quotas::account_parts(),
+                "memory" => vec![quotas::memory_row(self.cluster.config.node_id)],
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,
             };

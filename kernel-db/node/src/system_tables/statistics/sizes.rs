@@ -63,7 +63,7 @@ impl ClusterStatus {
 }
 
 /// Takes each partition's sizes from its leader, or else from another replica.
-pub(super) fn of_tables(parts: &Rows, catalog: &Catalog) -> Rows {
+fn by_partition(parts: &Rows) -> BTreeMap<i32, HashMap<u64, u64>> {
     let mut partitions: BTreeMap<i32, HashMap<u64, u64>> = BTreeMap::new();
     for part in parts {
         if let [Value::Int4(partition), Value::Bool(is_leader), pairs @ ..] = &part[..]
@@ -74,7 +74,28 @@ pub(super) fn of_tables(parts: &Rows, catalog: &Catalog) -> Rows {
             partitions.insert(*partition, sizes.collect());
         }
     }
-    let mut rows = Rows::new();
+    partitions
+}
+
+/// The stored bytes by the oid of the role that pays, and the number of partitions that they cover.
+pub(super) fn of_roles(parts: &Rows, catalog: &Catalog) -> (HashMap<u32, u64>, usize) {
+    let external = catalog
+        .roles()
+        .filter_map(|role| Some((role.meta.oid, role.quotas.external_storage?)));
+    let (mut stored, partitions) = (HashMap::from_iter(external), by_partition(parts));
+    for table in catalog.all_tables() {
+        if let Some(payer) = catalog.quota_holder(table.meta.owner) {
+            let sizes = partitions
+                .values()
+                .filter_map(|sizes| sizes.get(&table.id.into()));
+            *stored.entry(payer.meta.oid).or_default() += sizes.sum::<u64>();
+        }
+    }
+    (stored, partitions.len())
+}
+
+pub(super) fn of_tables(parts: &Rows, catalog: &Catalog) -> Rows {
+    let (partitions, mut rows) = (by_partition(parts), Rows::new());
     for table in catalog.all_tables() {
         let schema = catalog.object(table.meta.parent);
         let database = schema.and_then(|schema| catalog.object(schema.meta().parent));

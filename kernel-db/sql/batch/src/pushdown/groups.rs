@@ -180,7 +180,7 @@ impl<'q> Merged<'q> {
             let encoded = &start[..start.len() - reader.rest.len()];
             if let Some(group) = self.index.get(key) {
                 self.groups[group].add(&part, self.calls)?;
-            } else if self.bytes < ctx.env.budget.result_bytes_max() {
+            } else if self.bytes < ctx.env.budget.spill_bytes() {
                 let states = self.calls.len() * size_of::<State>();
                 self.bytes += (key.len() + encoded.len() + states + GROUP_OVERHEAD_BYTES) as u64;
                 let group = self.index.insert(key);

@@ -37,7 +37,7 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
 /// event says so. The detail is a JSON object, because alerts and undo read it.
 fn ended_captures(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, String)> {
     let context = change.env.context.as_deref();
-    let job = context.and_then(|own| own.setting("dbos.job"));
+    let job = context.and_then(|own| own.job());
     let ended = |id| {
         let old = before
             .table_by_oid(id)

@@ -10,6 +10,7 @@ mod grant;
 mod membership;
 mod owner;
 mod policy;
+mod quota;
 mod role;
 mod scram;
 

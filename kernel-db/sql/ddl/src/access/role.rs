@@ -1,9 +1,11 @@
 //! CREATE, ALTER and DROP ROLE.
 
 use super::membership::add_member;
+use super::quota::{set_quota, share_quotas};
 use super::{role_oid, session_actor};
 use crate::namespace::{alter_object, describe};
 use crate::{Change, DdlStatement};
+use kernel_base::context::LOGIN_JOB;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Catalog, Meta, Object, Role, denied};
 use kernel_sql_syntax::ddl::access::{Attribute, RoleOption, RoleSpec, RoleStatement};
@@ -157,6 +159,8 @@ fn alter_role(change: &mut Change<'_>, spec: &RoleSpec, options: &[RoleOption]) 
 }
 
 fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOption]) -> Result<()> {
+    let is_job_login =
+        (change.env.context.as_ref()).is_some_and(|own| own.setting(LOGIN_JOB).is_some());
     for (at, option) in options.iter().enumerate() {
         if options[..at].iter().any(|earlier| earlier.repeats(option)) {
             return Err(Error::syntax("conflicting or redundant options"));
@@ -168,6 +172,10 @@ fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOptio
             RoleOption::Attribute(Attribute::Inherit, on) => role.inherit = *on,
             RoleOption::Attribute(Attribute::Login, on) => role.login = *on,
             RoleOption::Attribute(Attribute::BypassRls, on) => role.bypass_rls = *on,
+            // The password would outlast the job.
+            RoleOption::Password(_) if is_job_login => {
+                return Err(denied("the login of a job cannot set a password"));
+            }
             RoleOption::Password(None) => role.password = None,
             RoleOption::Password(Some(password)) if password.is_empty() => {
                 let message = "empty string is not a valid password, clearing password";
@@ -180,6 +188,8 @@ fn set_attributes(change: &mut Change<'_>, role: &mut Role, options: &[RoleOptio
                     role.valid_until_us = Some(us);
                 }
             }
+            RoleOption::Quota(name, value) => set_quota(change, role, name, value.as_deref())?,
+            RoleOption::QuotaOf(holder) => share_quotas(change, role, holder)?,
             RoleOption::Unsupported(what) => return Err(Error::unsupported(what)),
             RoleOption::InRoles(_) | RoleOption::Members(_) | RoleOption::Admins(_) => {}
         }

@@ -222,6 +222,10 @@ pub(super) fn add_index(
     online: bool,
 ) -> Result<()> {
     let mut table = Table::clone(&*change.definition(target.oid)?);
+    let payer = change.catalog.quota_holder(table.meta.owner);
+    if let Some(full) = payer.filter(|role| role.quotas.is_storage_full()) {
+        return Err(full.over_storage_quota());
+    }
     index.id = take_index_id(&mut table)?;
     index.since = Some(change.next_version());
     index.state = if online {

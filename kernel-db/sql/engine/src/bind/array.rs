@@ -4,6 +4,7 @@ use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript};
 
 use super::coerce::cast_target;
 use super::expr::compare_op;
+use super::lists::each_item;
 use super::rows::{row_fields, unnested};
 use super::{Binder, Typed};
 use crate::cast::{CastContext, cannot_cast};
@@ -15,9 +16,9 @@ impl Binder<'_> {
     /// `ARRAY[a, b]`.
     pub(super) fn array(&mut self, list: &[ast::Expr]) -> Result<Typed> {
         let mut items = Vec::with_capacity(list.len());
-        for item in list {
-            items.push(self.expr(item)?);
-        }
+        each_item(self, list, &mut |binder, item| {
+            binder.expr(item).map(|item| items.push(item))
+        })?;
         if items.is_empty() {
             let error = Error::new(
                 sqlstate::INDETERMINATE_DATATYPE,
@@ -34,12 +35,13 @@ impl Binder<'_> {
     /// `ARRAY[a, b]::type[]`: each element is cast by itself, so they need no common type.
     pub(super) fn array_as(&mut self, list: &[ast::Expr], to: DataType) -> Result<Typed> {
         let mut bound = Vec::with_capacity(list.len());
-        for item in list {
+        each_item(self, list, &mut |binder, item| {
             bound.push(match item {
-                ast::Expr::Array(inner) => self.nested(|b| b.array_as(&inner.elem, to))?,
-                other => self.expr(other)?,
+                ast::Expr::Array(inner) => binder.nested(|b| b.array_as(&inner.elem, to))?,
+                other => binder.expr(other)?,
             });
-        }
+            Ok(())
+        })?;
         let nests = bound
             .iter()
             .any(|item| matches!(item.data_type, DataType::Array(_)));

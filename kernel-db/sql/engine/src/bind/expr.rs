@@ -336,9 +336,9 @@ impl Binder<'_> {
         }
         let x = self.expr(x)?;
         let mut all = vec![x];
-        for item in list {
-            all.push(self.expr(item)?);
-        }
+        super::lists::each_item(self, list, &mut |binder, item| {
+            binder.expr(item).map(|item| all.push(item))
+        })?;
         let types: Vec<DataType> = all.iter().map(|t| t.data_type).collect();
         if let Err(e) = cast::common_type(&types, "IN") {
             // Worded as the comparison that fails, as PostgreSQL does.

@@ -24,6 +24,7 @@ mod grouping_sets;
 mod inline;
 mod interval;
 mod join;
+mod lists;
 mod merge;
 mod named_windows;
 mod names;
@@ -71,6 +72,7 @@ pub use as_of::stamp;
 pub(crate) use coerce::cast_expr;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
+use kernel_sql_syntax::long_lists::{Condensed, condense};
 use kernel_sql_syntax::{ident, parser, walk};
 use named_windows::NamedWindows;
 pub use names::column_name;
@@ -93,6 +95,11 @@ const LEVEL_STACK_BYTES: usize = 256 << 10;
 const NODES_MAX: usize = 200_000;
 /// Nodes for each byte of the text.
 const NODES_PER_BYTE: usize = 4;
+const NODES_PER_RESERVATION: usize = 1 << 13;
+/// The planner copies an expression into keys and routes, after the binder has made it.
+const COPIED_NODE_BYTES: usize = 3 * size_of::<Expr>();
+/// A shorter statement with long lists is parsed again after an error, to find its position.
+const LOCATED_BYTES_MAX: usize = 1 << 20;
 
 /// An expression and its type.
 #[derive(Clone, Debug)]
@@ -127,6 +134,8 @@ struct Aggregates {
 pub(super) struct Binder<'a> {
     catalog: &'a Arc<Catalog>,
     text: Option<&'a str>,
+    /// The long lists that were cut out of `text`.
+    condensed: Option<&'a Condensed<'a>>,
     params: Vec<Option<DataType>>,
     names: &'a HashMap<String, Name>,
     /// Over `names`.
@@ -144,6 +153,8 @@ pub(super) struct Binder<'a> {
     depth: usize,
     /// Nodes that the plan may still get.
     nodes_left: usize,
+    /// Nodes that it has.
+    nodes: usize,
     writes: bool,
     /// Ids of the functions and sequences that were named.
     uses: Vec<u32>,
@@ -190,9 +201,32 @@ fn bind_text(
     catalog: &Arc<Catalog>,
     text: &str,
     types: &[Option<DataType>],
-    configure: impl FnOnce(&mut Binder<'_>),
+    configure: impl Fn(&mut Binder<'_>),
 ) -> Result<Prepared> {
-    let mut statements = parser::parse_request(text)?;
+    let whole = || bind_parsed(catalog, (text, None), types, &configure);
+    let Some(condensed) = condense(text) else {
+        return whole();
+    };
+    bind_parsed(catalog, (text, Some(&condensed)), types, &configure).or_else(|error| {
+        let marker_errors = [sqlstate::SYNTAX_ERROR, sqlstate::UNDEFINED_PARAMETER];
+        if text.len() <= LOCATED_BYTES_MAX || marker_errors.contains(&error.sqlstate()) {
+            return whole();
+        }
+        Err(parser::without_position(error))
+    })
+}
+
+fn bind_parsed(
+    catalog: &Arc<Catalog>,
+    (text, condensed): (&str, Option<&Condensed<'_>>),
+    types: &[Option<DataType>],
+    configure: &dyn Fn(&mut Binder<'_>),
+) -> Result<Prepared> {
+    let mut statements = parser::parse_request(condensed.map_or(text, |own| &own.text))?;
+    if condensed.is_some() && statements.iter().any(|own| own.statement.is_ddl()) {
+        // SELECT INTO is bound when it runs.
+        return bind_parsed(catalog, (text, None), types, configure);
+    }
     if statements.len() > 1 {
         return Err(Error::syntax(
             "cannot insert multiple commands into a prepared statement",
@@ -202,6 +236,8 @@ fn bind_text(
     let mut binder = Binder::new(catalog, types.to_vec(), &names, (0..types.len()).collect());
     binder.text = Some(text);
     binder.growable = true;
+    binder.condensed = condensed;
+    binder.nodes_left += condensed.map_or(0, |_| text.len() * NODES_PER_BYTE);
     configure(&mut binder);
     match statements.pop() {
         Some(parsed) => {
@@ -282,6 +318,8 @@ impl<'a> Binder<'a> {
         Self {
             catalog,
             text: None,
+            condensed: None,
+            nodes: 0,
             params: params.into_iter().map(declared).collect(),
             names,
             columns_win: false,
@@ -341,6 +379,15 @@ impl<'a> Binder<'a> {
                 "statement is too complex: its nested expressions expand to too many nodes";
             Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
         })?;
+        self.reserve(nodes)
+    }
+
+    /// Announces the memory of a plan that has `nodes` more.
+    fn reserve(&mut self, nodes: usize) -> Result<()> {
+        self.nodes += nodes;
+        if self.nodes % NODES_PER_RESERVATION < nodes {
+            kernel_base::meter::reserve(self.nodes * COPIED_NODE_BYTES)?;
+        }
         Ok(())
     }
 
@@ -416,6 +463,7 @@ impl<'a> Binder<'a> {
             hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
             is_long: AtomicBool::new(false),
+            is_large: false,
             scan_size: Default::default(),
         }
     }

@@ -144,19 +144,20 @@ impl Binder<'_> {
     }
 
     fn values_in_scope(&mut self, rows: &[ast::Parens<Vec<ast::Expr>>]) -> Result<Query> {
-        let rows: Vec<_> = rows.iter().map(|row| self.spread_all(row)).collect();
-        let width = rows.first().map_or(0, |r| r.len());
-        let mut by_column: Vec<Vec<Typed>> =
-            (0..width).map(|_| Vec::with_capacity(rows.len())).collect();
-        for row in &rows {
+        let width = rows.first().map_or(0, |row| self.spread_all(row).len());
+        let mut by_column: Vec<Vec<Typed>> = vec![Vec::new(); width];
+        let mut out: Vec<Vec<Expr>> = Vec::with_capacity(rows.len());
+        super::lists::each_row(self, rows, |binder, row| {
+            let row = binder.spread_all(row);
             if row.len() != width {
                 return Err(uneven_values());
             }
             for (column, e) in by_column.iter_mut().zip(row.iter()) {
-                column.push(self.expr(e)?);
+                column.push(binder.expr(e)?);
             }
-        }
-        let mut out: Vec<Vec<Expr>> = (0..rows.len()).map(|_| Vec::with_capacity(width)).collect();
+            out.push(Vec::with_capacity(width));
+            Ok(())
+        })?;
         let mut columns = Vec::with_capacity(width);
         for (i, column) in by_column.into_iter().enumerate() {
             let (exprs, data_type) = self.unify(column, "VALUES")?;

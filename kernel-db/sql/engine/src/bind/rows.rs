@@ -189,15 +189,16 @@ impl Binder<'_> {
         negated: bool,
     ) -> Result<Typed> {
         let mut any = Vec::with_capacity(list.len());
-        for item in list {
+        super::lists::each_item(self, list, &mut |binder, item| {
             any.push(match row_fields(item) {
-                Some(right) => self.compare_rows(CompareOp::Eq, fields, &right)?,
+                Some(right) => binder.compare_rows(CompareOp::Eq, fields, &right)?,
                 None => {
-                    let (row, item) = (self.expr(row)?, self.expr(item)?);
-                    self.compare(CompareOp::Eq, row, item)?
+                    let (row, item) = (binder.expr(row)?, binder.expr(item)?);
+                    binder.compare(CompareOp::Eq, row, item)?
                 }
             });
-        }
+            Ok(())
+        })?;
         let expr = match negated {
             true => Expr::Not(Box::new(Expr::Or(any))),
             false => Expr::Or(any),

@@ -137,27 +137,22 @@ impl Binder<'_> {
             && query.order_by.is_none()
             && query.limit_clause.is_none()
         {
-            if values
-                .rows
-                .iter()
-                .any(|row| row.len() != values.rows[0].len())
-            {
+            let is_uneven = |row: &[ast::Expr]| row.len() != values.rows[0].len();
+            if self.condensed.is_none() && values.rows.iter().any(|row| is_uneven(row)) {
                 return Err(super::query::uneven_values());
             }
             let mut rows = Vec::with_capacity(values.rows.len());
             self.scopes.push(Scope::default());
-            for row in &values.rows {
-                let made = self.full_row(table, targets, Some(&self.spread_all(row)));
-                match made {
-                    Ok(made) => rows.push(made),
-                    Err(e) => {
-                        self.scopes.pop();
-                        return Err(e);
-                    }
+            let bound = super::lists::each_row(self, &values.rows, |binder, row| {
+                if is_uneven(row) {
+                    return Err(super::query::uneven_values());
                 }
-            }
+                binder.reserve(table.columns.len().saturating_sub(row.len()))?;
+                rows.push(binder.full_row(table, targets, Some(&binder.spread_all(row)))?);
+                Ok(())
+            });
             self.scopes.pop();
-            return Ok(InsertSource::Values(rows));
+            return bound.map(|()| InsertSource::Values(rows));
         }
         // DISTINCT compares, and must know the types before.
         if let ast::SetExpr::Select(select) = query.body.as_ref()

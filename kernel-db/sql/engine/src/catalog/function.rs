@@ -218,6 +218,9 @@ impl FunctionDef {
                     Language::Plpgsql => crate::plpgsql::compile(catalog, self),
                     Language::Sql => crate::exec::compile_sql_function(catalog, self),
                 };
+                // Later statements use the result, so no refusal may become part of it.
+                kernel_sql_syntax::parser::reserve_tree(&self.body)?;
+                let compile = || kernel_base::meter::unmetered(compile);
                 let made = compiling::within(self.id, || Dependencies::record(catalog, compile))?;
                 self.compiled.get_or_init(|| made)
             }

@@ -22,6 +22,7 @@ mod object;
 pub mod oid;
 mod options;
 mod past;
+mod quota;
 mod released;
 mod resolve;
 mod restore;
@@ -56,6 +57,7 @@ pub use materialized::Materialized;
 pub use object::{Database, Meta, Object, Schema, View};
 pub use options::{FunctionOptions, Parallel};
 pub use past::Past;
+pub use quota::Quotas;
 pub use resolve::{DO_BLOCK, PG_CATALOG, PG_TEMP, Relation, is_built_in_schema, no_schema};
 pub use restore::Restore;
 pub use role::{

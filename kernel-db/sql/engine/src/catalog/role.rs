@@ -42,6 +42,8 @@ pub struct Role {
     /// The defaults of new connections, from ALTER ROLE ... SET.
     pub settings: BTreeMap<String, String>,
     pub default_acls: Vec<DefaultAcl>,
+    #[serde(skip_serializing_if = "super::Quotas::is_empty")]
+    pub quotas: super::Quotas,
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for the objects that one role creates.

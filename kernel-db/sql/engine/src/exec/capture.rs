@@ -94,12 +94,14 @@ impl Draft {
             _ => [""; 2],
         };
         let setting = |name| context.and_then(|c| c.setting(name)).unwrap_or_default();
+        let mut acts_for = ACTS_FOR.map(setting);
+        acts_for[0] = context.and_then(|own| own.job()).unwrap_or_default();
         let origin = Origin {
             transaction,
             database: context.map_or("", |context| &context.database),
             user: ctx.env.user(),
             procedure,
-            acts_for: ACTS_FOR.map(setting),
+            acts_for,
         };
         let mut body = Pooled::new();
         origin.put(&mut body);

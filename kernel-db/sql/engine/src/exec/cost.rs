@@ -7,8 +7,11 @@
 //! Left out on purpose: a function that has begun is not interrupted. Its arguments are paid for
 //! before, so a long one runs off the event loop.
 
+use super::ExecCtx;
 use crate::Value;
 use crate::functions::Function;
+use kernel_base::error::Result;
+use kernel_base::meter;
 
 /// Of texts, which are mostly gone through character by character.
 const TEXT_BYTES_PER_STEP: usize = 256;
@@ -21,8 +24,25 @@ const ROW_BYTES_PER_STEP: usize = 4096;
 const ELEMENTS_PER_STEP: usize = 32;
 /// Of numerics. Products, quotients and digits take the square of it.
 const NUMERIC_BITS_PER_STEP: u64 = 1024;
+/// A result of more steps is paid for in advance.
+const MADE_STEPS_MAX: u64 = 50_000;
 /// Of a power or logarithm of numerics with the usual number of digits.
 const SERIES_STEPS: u64 = 50;
+
+/// Work of more steps announces its memory.
+const UNANNOUNCED_STEPS_MAX: u64 = 2048;
+/// The copies of its arguments that a function or a cast may make.
+const COPIES: usize = 3;
+
+/// Takes the steps of work on `args`, and reserves memory if they are large.
+#[inline]
+pub(super) fn pay(steps: u64, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    ctx.steps(steps)?;
+    if steps > UNANNOUNCED_STEPS_MAX {
+        meter::reserve(COPIES * args.iter().map(Value::bytes).sum::<usize>())?;
+    }
+    Ok(())
+}
 
 /// To make a value, or to go through it once.
 #[inline]
@@ -91,6 +111,15 @@ pub(super) fn of_call(function: &Function, args: &[Value]) -> u64 {
         }
         ([Value::Numeric(_), ..], "exp" | "ln" | "log" | "log10" | "power" | "pow" | "^") => {
             SERIES_STEPS + of_values(args)
+        }
+        (
+            [Value::Text(text), Value::Int4(count @ 0..), ..],
+            name @ ("repeat" | "lpad" | "rpad"),
+        ) => {
+            let unit = if name == "repeat" { text.len() } else { 1 };
+            // A large result must leave the event loop before it is made.
+            let steps = (unit * *count as usize / TEXT_BYTES_PER_STEP) as u64;
+            of_values(args) + if steps > MADE_STEPS_MAX { steps } else { 0 }
         }
         ([Value::Int8(n)], "factorial") => {
             n.unsigned_abs().min(1 << 15).pow(2) / NUMERIC_BITS_PER_STEP

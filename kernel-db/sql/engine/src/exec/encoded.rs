@@ -204,6 +204,7 @@ impl EncodedRows {
                 None => with_row_id(rules, row, ctx)?,
             };
             let values = is_watched.then(|| rules.decode(&row)).transpose()?;
+            super::storage_quota::add_row(rules, row.len(), ctx)?;
             ctx.store.put_new_at(key, row, slot)?;
             if let Some(values) = values {
                 foreign_keys::note(rules, None, Some(&values), ctx);

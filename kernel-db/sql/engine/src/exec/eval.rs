@@ -91,7 +91,7 @@ pub(super) fn built_in(
     args: &[Value],
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Value> {
-    ctx.steps(cost::of_call(function, args))?;
+    cost::pay(cost::of_call(function, args), args, ctx)?;
     let made = function.call(args, &mut ctx.functions())?;
     ctx.steps(cost::of_value(&made))?;
     Ok(made)
@@ -132,7 +132,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             ..
         } => {
             value!(v, expr, frame, ctx);
-            ctx.steps(cost::of_value(v))?;
+            cost::pay(cost::of_value(v), std::slice::from_ref(v), ctx)?;
             cast_value(v, *to, *explicit, *max_len, ctx)
         }
         Expr::Array { .. }

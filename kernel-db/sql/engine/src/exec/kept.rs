@@ -23,10 +23,10 @@ impl Kept {
         }
     }
 
-    /// True if `add` would accept the row.
+    /// False if the row should go to disk.
     #[inline]
     pub fn fits(&self, ctx: &ExecCtx<'_>, row: &[Value]) -> bool {
-        self.rows < ROWS_MAX && self.bytes + row_bytes(row) <= ctx.env.budget.result_bytes_max()
+        self.rows < ROWS_MAX && self.bytes + row_bytes(row) <= ctx.env.budget.spill_bytes()
     }
 
     /// One more; 54000 past a bound.

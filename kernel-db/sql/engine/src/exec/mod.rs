@@ -48,6 +48,7 @@ mod spool;
 mod state;
 pub mod statement;
 pub mod steps;
+mod storage_quota;
 mod stream;
 mod triggers;
 pub mod truth;

@@ -18,6 +18,8 @@ pub struct TxnState {
     pub outbox: super::notify::Outbox,
     pub advisory: super::advisory::Held,
     pub(super) captured: super::capture::Numbers,
+    /// A role with a storage quota, and the bytes that the transaction has added to its tables.
+    pub(super) growth: (u32, u64),
 }
 
 /// A [`TxnState`] that holds nothing else, as it travels between nodes.
@@ -31,12 +33,17 @@ pub struct TxnCounters {
     records: u64,
     #[prost(uint64, tag = "4")]
     calls: u64,
+    #[prost(uint32, tag = "5")]
+    payer: u32,
+    #[prost(uint64, tag = "6")]
+    added_bytes: u64,
 }
 
 impl From<TxnCounters> for TxnState {
     fn from(counters: TxnCounters) -> Self {
         Self {
             stamps: counters.stamps,
+            growth: (counters.payer, counters.added_bytes),
             captured: super::capture::Numbers {
                 transaction: counters.transaction,
                 records: counters.records,
@@ -58,6 +65,7 @@ impl TxnState {
             outbox,
             advisory,
             captured,
+            growth,
         } = self;
         let has_lists = !(deferred.is_empty() && outbox.is_empty() && advisory.is_empty());
         (schema.is_none() && copying.is_none() && !has_lists).then_some(TxnCounters {
@@ -65,6 +73,8 @@ impl TxnState {
             transaction: captured.transaction,
             records: captured.records,
             calls: captured.calls,
+            payer: growth.0,
+            added_bytes: growth.1,
         })
     }
 

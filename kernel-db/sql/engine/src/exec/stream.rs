@@ -14,6 +14,9 @@ use crate::Value;
 use crate::plan::Query;
 use crate::transaction::{schema_changed, schema_version_key};
 
+/// The most memory that a row takes beside its values.
+const ROW_OVERHEAD_BYTES: usize = 256;
+
 pub struct Stream {
     pub rows: Arc<dyn RowStream>,
     /// A schema version in which the plan is valid. None if the caller has checked the plan since
@@ -42,6 +45,9 @@ pub(super) fn run(
                     return Err(schema_changed(planned, version));
                 }
             }
+            // The rows must not leave a statement that was refused.
+            kernel_base::meter::reserve(0)?;
+            kernel_base::meter::hand_over(2 * bytes as usize + rows.len() * ROW_OVERHEAD_BYTES);
             capture::send_reads(ctx);
             if !stream.rows.send(std::mem::take(&mut rows))? {
                 return Ok(false);

@@ -136,6 +136,7 @@ fn in_list(list: &InList, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Op
             _ => None,
         };
         let constants = kept_at(std::ptr::from_ref(list).addr(), ctx, |_| {
+            kernel_base::meter::reserve_large(3 * list.list.len() * size_of::<Value>())?;
             let all: Option<Vec<Value>> = list.list.iter().map(constant).collect();
             Ok(all.map_or(Value::Null, in_order))
         })?;

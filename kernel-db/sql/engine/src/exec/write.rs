@@ -172,6 +172,7 @@ pub(super) fn check_length(table: &Table, length: usize) -> Result<()> {
 pub fn put_row(rules: &RowRules, row: &[Value], key: &[u8], ctx: &mut ExecCtx<'_>) -> Result<()> {
     let value = row_value(&rules.table, row)?;
     ctx.steps(1 + cost::of_row(value.len()))?;
+    super::storage_quota::add_row(rules, value.len(), ctx)?;
     ctx.put_new(key, value, keys::slot_of(&rules.table, row))?;
     put_entries(rules, row, ctx)
 }
@@ -185,6 +186,7 @@ pub(super) fn insert_row(
 ) -> Result<bool> {
     let value = row_value(&rules.table, row)?;
     ctx.steps(1 + cost::of_row(value.len()))?;
+    super::storage_quota::add_row(rules, value.len(), ctx)?;
     if !ctx.insert(key, value, keys::slot_of(&rules.table, row))? {
         return Ok(false);
     }
@@ -278,6 +280,7 @@ pub(super) fn replace_row(
     triggers::check_untouched(rules, old, "updated", ctx)?;
     policies::check(rules, Checked::Updated, new, ctx)?;
     check_row(rules, new, frame, ctx)?;
+    super::storage_quota::replace_row(rules, (old, new), ctx)?;
     let moved = table.primary_key.iter().any(|c| old[*c] != new[*c]);
     let key = keys::pooled_row_key(table, new);
     let (slot_before, slot) = (keys::slot_of(table, old), keys::slot_of(table, new));

@@ -89,6 +89,26 @@ impl Routing {
         self.has(|site| matches!(site, Site::Computed))
     }
 
+    /// Keeps one constant key for each slot.
+    pub fn drop_repeated_slots(&mut self) {
+        let Self::Sites(sites) = self else { return };
+        let mut seen = std::collections::HashSet::new();
+        let mut is_needed = |key: &Expr| {
+            let mut slots = Slots::default();
+            add(key, false, &[], &mut slots).is_err() || seen.insert(slots.first)
+        };
+        sites.retain_mut(|site| match site {
+            Site::Key(key) => is_needed(key),
+            Site::AnyOf(keys) => {
+                keys.retain(&mut is_needed);
+                keys.shrink_to_fit();
+                true
+            }
+            _ => true,
+        });
+        sites.shrink_to_fit();
+    }
+
     /// The slots touched under `params`.
     pub fn route(&self, params: &[Value], writes: bool) -> Result<Route> {
         let Self::Sites(sites) = self else {

@@ -39,6 +39,8 @@ pub struct RowRules {
     /// In addition, UPDATE or DELETE writes each row before it searches for the next, and so cannot
     /// lock rows in batches.
     pub interleaves_search: bool,
+    /// The role that pays for the table, if it has a storage quota.
+    pub payer: Option<Arc<crate::catalog::Role>>,
 }
 
 /// What row-level security requires of the rows that a statement writes.
@@ -73,6 +75,7 @@ impl RowRules {
         Self {
             table: Arc::clone(table),
             types: table.types(),
+            payer: None,
             checks: Vec::new(),
             computed: Vec::new(),
             generated: Vec::new(),

@@ -14,6 +14,7 @@ pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;
 pub(crate) mod privileges;
+pub(crate) mod quotas;
 pub(crate) mod reg;
 mod relations;
 mod rows;

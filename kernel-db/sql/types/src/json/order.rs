@@ -24,7 +24,8 @@ pub fn sort_key(text: &str, out: &mut Vec<u8>) {
         // PostgreSQL sorts an empty array at the top level before everything else.
         Ok(Node::Array(items)) if items.is_empty() => out.push(0),
         Ok(node) => write_key(&node, out),
-        // A canonical text always parses. Any other sorts last, by its bytes.
+        // A canonical text parses unless the meter refuses, which fails the whole statement. Any
+        // other text sorts last, by its bytes.
         Err(_) => {
             out.push(7);
             write_text_key(text, out);

@@ -5,6 +5,11 @@ use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 use super::{Node, check_depth, number};
 use crate::size::check_size;
 use kernel_base::error::{Error, Result};
+use kernel_base::meter;
+
+const NODES_PER_RESERVATION: usize = 1 << 15;
+/// The memory of a small array or object.
+const NODE_BYTES: usize = 256;
 
 /// Checks the input of the type `json`.
 pub fn validate(text: &str) -> Result<()> {
@@ -20,7 +25,11 @@ pub fn validate(text: &str) -> Result<()> {
 
 /// Converts the input of the type `jsonb` to its canonical text.
 pub fn canonical(text: &str) -> Result<String> {
-    Node::parse(text)?.to_text()
+    let (mut parser, mut out) = (Parser::new(text), String::new());
+    let peek = parser.jiter.peek().map_err(invalid)?;
+    parser.copy(peek, 0, &mut out)?;
+    parser.jiter.finish().map_err(invalid)?;
+    Ok(out)
 }
 
 fn invalid(error: JiterError) -> Error {
@@ -84,14 +93,13 @@ struct Parser<'a> {
     jiter: Jiter<'a>,
     /// The length of all numbers so far. An exponent makes a short text long.
     number_bytes: usize,
+    /// The nodes so far.
+    nodes: usize,
 }
 
 impl Node {
     pub fn parse(text: &str) -> Result<Self> {
-        let mut parser = Parser {
-            jiter: Jiter::new(text.as_bytes()),
-            number_bytes: 0,
-        };
+        let mut parser = Parser::new(text);
         let peek = parser.jiter.peek().map_err(invalid)?;
         let node = parser.value(peek, 0)?;
         parser.jiter.finish().map_err(invalid)?;
@@ -99,8 +107,37 @@ impl Node {
     }
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(text: &'a str) -> Self {
+        Self {
+            jiter: Jiter::new(text.as_bytes()),
+            number_bytes: 0,
+            nodes: 0,
+        }
+    }
+
+    /// Appends a value's canonical text. Only an object needs a tree, which sorts its keys.
+    fn copy(&mut self, peek: Peek, depth: usize, out: &mut String) -> Result<()> {
+        if peek != Peek::Array {
+            return self.value(peek, depth)?.write(out, depth, false);
+        }
+        check_depth(depth + 1)?;
+        out.push('[');
+        let mut next = self.jiter.known_array().map_err(invalid)?;
+        while let Some(peek) = next {
+            self.copy(peek, depth + 1, out)?;
+            next = self.jiter.array_step().map_err(invalid)?;
+            out.extend(next.map(|_| ", "));
+        }
+        out.push(']');
+        check_size(out.len())
+    }
+
     fn value(&mut self, peek: Peek, depth: usize) -> Result<Node> {
+        self.nodes += 1;
+        if self.nodes.is_multiple_of(NODES_PER_RESERVATION) {
+            meter::reserve(NODES_PER_RESERVATION * NODE_BYTES)?;
+        }
         match peek {
             Peek::Array => self.array(depth + 1),
             Peek::Object => self.object(depth + 1),
@@ -113,6 +150,9 @@ impl Parser<'_> {
         let mut items = Vec::new();
         let mut next = self.jiter.known_array().map_err(invalid)?;
         while let Some(peek) = next {
+            if items.len() == items.capacity() {
+                meter::reserve_large(2 * size_of_val(&items[..]))?;
+            }
             items.push(self.value(peek, depth)?);
             next = self.jiter.array_step().map_err(invalid)?;
         }

@@ -57,7 +57,7 @@ impl Node {
         Ok(out)
     }
 
-    fn write(&self, out: &mut String, depth: usize, pretty: bool) -> Result<()> {
+    pub(super) fn write(&self, out: &mut String, depth: usize, pretty: bool) -> Result<()> {
         match self {
             Self::Null => out.push_str("null"),
             Self::Bool(truth) => out.push_str(if *truth { "true" } else { "false" }),

@@ -91,6 +91,7 @@ pub(super) static GENERAL: &[Definition] = &[
         one_of(v, &["auto", "on", "off"])
     }),
     free("dbos.job", "", "string", any),
+    fixed(kernel_base::context::LOGIN_JOB, "", "string"),
     free("dbos.mount", "", "string", any),
     free("dbos.pipeline_flush", "each", "enum", |v| {
         only(v, &["each", "last"])

@@ -215,6 +215,15 @@ pub enum ClusterCommand {
         #[arg(long)]
         all: bool,
     },
+    /// Restart the workers that die; `dbos up` uses this internally
+    #[command(hide = true)]
+    Supervise {
+        #[command(flatten)]
+        name: Name,
+        /// Data directory of the cluster, which identifies the process
+        #[arg(long)]
+        data: PathBuf,
+    },
     /// Run the background worker; `dbos up` uses this internally
     #[command(hide = true)]
     Worker {

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use cli_console::exit::written;
 use cli_console::output::{ColumnType, Rows};
-use dbos_cluster::{ClusterSpec, Lock, background, members, process, system};
+use dbos_cluster::{ClusterSpec, Lock, background, members, process, supervisor, system};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 
@@ -48,6 +48,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             name,
         } => rollback::run(&name.cluster()?, &to, &tables, yes, json).await,
         ClusterCommand::Down(args) => up::down(&args).await,
+        ClusterCommand::Supervise { name, data } => supervisor::run(&name.name, &data).await,
         ClusterCommand::Worker { name, data, node } => {
             let spec = name.cluster()?;
             let totals = dbos_worker::run_in_background(&spec, &data, node).await?;

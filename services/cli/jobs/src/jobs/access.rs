@@ -72,7 +72,7 @@ async fn is_privileged(jobs: &Jobs, user: &str) -> bool {
     user == "root" || workers.is_ok_and(|rows| !rows.is_empty())
 }
 
-async fn require_rules(jobs: &Jobs) -> Result<()> {
+pub async fn require_rules(jobs: &Jobs) -> Result<()> {
     let installed = scheduler::has_access_rules(jobs.client()).await;
     match installed.map_err(failure)? {
         true => Ok(()),

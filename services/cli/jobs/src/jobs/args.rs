@@ -47,6 +47,15 @@ pub struct TaskArgs {
     /// Higher priorities start first [default: 0]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub priority: Option<i32>,
+    /// Run in a sandbox, with the system's directories, a private /tmp, your files at $DBOS_FILES
+    /// and the database. The next four options imply it
+    #[arg(long)]
+    pub sandbox: bool,
+    #[command(flatten)]
+    pub grants: super::sandbox::GrantArgs,
+    /// Take the sandbox's system directories from this directory of the worker
+    #[arg(long, value_name = "DIR")]
+    pub rootfs: Option<PathBuf>,
     /// The program and its arguments, after --. No shell reads them unless you name one
     #[arg(trailing_var_arg = true)]
     pub command: Vec<String>,
@@ -221,6 +230,10 @@ pub enum JobCommand {
         #[arg(long, requires = "role", conflicts_with = "unix_user")]
         remove: bool,
     },
+    /// List, set or remove the rules that require the sandbox
+    ///
+    /// The --allow options of a rule are the most that a job may ask for.
+    Sandbox(super::sandbox::RuleArgs),
     /// List the pool's workers and their free resources
     Workers,
     /// Show the scheduling policies, or switch to one

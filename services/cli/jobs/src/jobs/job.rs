@@ -74,6 +74,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
             unix_user,
             remove,
         } => access::run_as(jobs, role, unix_user, remove, json).await,
+        JobCommand::Sandbox(rule) => super::sandbox::rules(jobs, rule, json).await,
         JobCommand::Workers => workers(jobs, json).await,
         JobCommand::Policy { name } => policy(jobs, name, json).await,
     }

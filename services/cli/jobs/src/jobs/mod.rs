@@ -7,6 +7,7 @@ mod integrity;
 pub mod job;
 mod logs;
 pub mod run;
+mod sandbox;
 pub mod service;
 mod show;
 mod spec;

@@ -2,7 +2,7 @@
 
 use dbos_operation::Result;
 use scheduler::jobs::spec::{
-    Environment, Health, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
+    Environment, Grants, Health, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
 };
 
 use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
@@ -10,7 +10,12 @@ use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
 impl TaskArgs {
     fn options(&self) -> Result<JobSpec> {
         let cwd = self.cwd.as_deref().map(|path| directory(Some(path)));
+        let grants = self.grants.with_root(self.rootfs.as_deref())?;
+        let is_sandboxed = self.sandbox
+            || grants != Grants::default()
+            || std::env::var_os("DBOS_SANDBOX").is_some();
         let task = TaskSpec {
+            sandbox: is_sandboxed.then_some(grants),
             command: self.command.clone(),
             cwd: cwd.transpose()?,
             env: self.env.iter().cloned().collect(),

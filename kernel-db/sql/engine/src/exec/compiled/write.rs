@@ -73,7 +73,7 @@ impl Compiler {
         });
         let is_plain =
             !subqueries && !rules.in_order && rules.triggers.is_empty() && has_simple_policies;
-        is_plain.then(|| Wanted::new(rules))
+        (is_plain && rules.payer.is_none()).then(|| Wanted::new(rules))
     }
 
     fn search(

@@ -70,7 +70,7 @@ pub struct Sorter {
 impl Sorter {
     /// None if the store has no temporary files.
     pub fn new(ctx: &mut ExecCtx<'_>) -> Result<Option<Self>> {
-        let bytes_max = ctx.env.budget.result_bytes_max().min(BUFFER_BYTES_MAX) as usize;
+        let bytes_max = ctx.env.budget.spill_bytes().min(BUFFER_BYTES_MAX) as usize;
         Ok(ctx.store.scratch_file()?.map(|file| Self {
             file,
             bytes_max,

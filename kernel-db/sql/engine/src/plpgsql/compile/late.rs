@@ -161,7 +161,8 @@ impl<'p> LateCompiler<'p> {
         compiler.outs.clone_from(&self.program.outs);
         compiler.shape = self.program.shape.clone();
         (compiler.handling, compiler.targets) = (body.handling, self.targets);
-        let (code, dependencies) = Dependencies::record(&catalog, || compiler.statement(statement));
+        let compile = || kernel_base::meter::unmetered(|| compiler.statement(statement));
+        let (code, dependencies) = Dependencies::record(&catalog, compile);
         (self.scopes, self.targets) = (compiler.scopes, compiler.targets);
         let code = code?.map(Arc::new);
         *cache = Some(Compiled {

@@ -72,6 +72,10 @@ pub enum RoleOption {
     InRoles(Vec<RoleSpec>),
     Members(Vec<RoleSpec>),
     Admins(Vec<RoleSpec>),
+    /// `QUOTA name value`, or `QUOTA name NONE`.
+    Quota(String, Option<String>),
+    /// The role shares the quotas of another.
+    QuotaOf(RoleSpec),
     Unsupported(&'static str),
 }
 
@@ -79,6 +83,7 @@ impl RoleOption {
     pub fn repeats(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Attribute(own, _), Self::Attribute(other, _)) => own == other,
+            (Self::Quota(own, _), Self::Quota(other, _)) => own == other,
             _ => discriminant(self) == discriminant(other),
         }
     }

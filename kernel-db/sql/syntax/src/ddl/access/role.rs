@@ -102,10 +102,12 @@ fn option(p: &mut Parser<'_>) -> Parsed<Option<RoleOption>> {
         } else if eat(p, "replication") {
             RoleOption::Unsupported("the role attribute REPLICATION")
         } else if eat(p, "connection limit") {
-            match value(p)?.as_str() {
-                "-1" => return Ok(None),
-                _ => RoleOption::Unsupported("a connection limit of a role"),
-            }
+            let limit = Some(value(p)?).filter(|limit| limit != "-1");
+            RoleOption::Quota("connections".into(), limit)
+        } else if eat(p, "quota of") {
+            RoleOption::QuotaOf(RoleSpec::parse(p)?)
+        } else if eat(p, "quota") {
+            RoleOption::Quota(name(p)?, Some(value(p)?).filter(|limit| limit != "none"))
         } else {
             return p.expected("a role option", p.peek_token());
         },

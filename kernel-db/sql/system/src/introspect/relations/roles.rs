@@ -51,7 +51,7 @@ pub(super) fn roles(rows: &mut Rows<'_>, catalog: &Catalog, context: Option<&Con
             rolcreatedb = role.create_db,
             rolcanlogin = role.login,
             rolreplication = role.meta.oid == BOOTSTRAP_ROLE,
-            rolconnlimit = -1,
+            rolconnlimit = role.quotas.connections.map_or(-1, |limit| limit as i32),
             rolpassword = HIDDEN_PASSWORD,
             rolvaliduntil = role.valid_until_us.map(Value::Timestamptz),
             rolbypassrls = role.bypass_rls,

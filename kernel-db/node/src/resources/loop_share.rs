@@ -1,0 +1,187 @@
+//! The shares of the roles in one event loop.
+//!
+//! An event loop cannot interrupt a request. Serving roles in turn would thus give a role with
+//! calls of 10 µs one call for each 5 ms request of another. So the loop times each piece of work,
+//! and calls a role *heavy* if its pieces are long on average. After a piece of a heavy role, all
+//! heavy roles pause for as long as that piece took. The pause ends early when the other roles fall
+//! silent, so a role that is alone never waits.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+
+use super::processors;
+
+const HEAVY_MEAN_US: u64 = 120;
+/// A piece counts as no longer, because Linux may have preempted the loop.
+const SAMPLE_US_MAX: u64 = 1500;
+/// The mean is over about so many pieces.
+const SAMPLES: u64 = 64;
+/// A role that has not been served for so long is silent.
+const SILENCE: Duration = Duration::from_millis(4);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// A role with so many pieces in one report's time keeps the loop busy.
+const BUSY_PIECES_MIN: u32 = 40;
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+const ROLES_MAX: usize = 4096;
+/// A connection yields after working for so long.
+const POLL_MAX: Duration = Duration::from_millis(5);
+const TIMER_STEP: Duration = Duration::from_millis(1);
+
+thread_local! {
+    static SHARES: RefCell<Shares> = RefCell::new(Shares::new(Instant::now()));
+}
+
+struct Shares {
+    roles: BTreeMap<u32, Load>,
+    /// The last role that was served and is not heavy, and when.
+    light: Option<(u32, Instant)>,
+    heavy_end: Instant,
+    pause_end: Instant,
+    /// When the connection that is being polled began its first message.
+    poll_start: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Load {
+    /// The mean length of its pieces, times [`SAMPLES`].
+    weight_us: u64,
+    pieces: u32,
+    reported: Option<Instant>,
+    /// Its waiting connections, in their order.
+    line: Rc<tokio::sync::Mutex<()>>,
+}
+
+impl Load {
+    fn is_heavy(&self) -> bool {
+        self.weight_us > HEAVY_MEAN_US * SAMPLES
+    }
+}
+
+impl Shares {
+    fn new(now: Instant) -> Self {
+        Self {
+            roles: BTreeMap::new(),
+            light: None,
+            heavy_end: now,
+            pause_end: now,
+            poll_start: None,
+        }
+    }
+
+    fn charge(&mut self, role: u32, since: Instant, now: Instant) {
+        if self.roles.len() > ROLES_MAX {
+            self.roles.clear();
+        }
+        let load = self.roles.entry(role).or_default();
+        let sample_us = ((now - since).as_micros() as u64).min(SAMPLE_US_MAX);
+        load.weight_us = load.weight_us - load.weight_us / SAMPLES + sample_us;
+        load.pieces += 1;
+        if load
+            .reported
+            .is_none_or(|last| now - last >= REPORT_INTERVAL)
+        {
+            processors::note_calls(role, load.pieces >= BUSY_PIECES_MIN, now);
+            (load.pieces, load.reported) = (0, Some(now));
+        }
+        if !load.is_heavy() {
+            self.light = Some((role, now));
+            return;
+        }
+        // A piece may contain another.
+        let since = since.max(self.heavy_end);
+        if self
+            .light
+            .is_some_and(|(other, at)| other != role && since - at < SILENCE)
+        {
+            let owed = (self.pause_end - since) + (now - since);
+            self.pause_end = now + owed.min(PAUSE_MAX);
+        }
+        self.heavy_end = now;
+    }
+
+    fn is_paused(&self, role: u32, now: Instant) -> bool {
+        now < self.pause_end
+            && self
+                .light
+                .is_some_and(|(_, at)| now - at.max(self.heavy_end) < SILENCE)
+            && self.roles.get(&role).is_some_and(Load::is_heavy)
+    }
+}
+
+/// Reports that this loop has worked for `role` from `since` until now.
+pub fn charge(role: u32, since: Instant) {
+    SHARES.with_borrow_mut(|shares| shares.charge(role, since, Instant::now()));
+}
+
+/// As [`charge`], for one poll of a connection.
+pub fn charge_poll(role: u32, since: Instant) {
+    SHARES.with_borrow_mut(|shares| shares.poll_start = None);
+    charge(role, since);
+}
+
+/// True if the role's requests must wait.
+pub fn is_paused(role: u32, now: Instant) -> bool {
+    SHARES.with_borrow(|shares| shares.is_paused(role, now))
+}
+
+/// See [`kernel_pg_server::Backend::turn`].
+pub fn turn(role: u32, bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {
+    let now = Instant::now();
+    SHARES.with_borrow_mut(|shares| {
+        let is_overdue = now - *shares.poll_start.get_or_insert(now) > POLL_MAX;
+        if !is_overdue
+            && bytes <= kernel_pg_server::COPIED_BYTES_MAX
+            && !shares.is_paused(role, now)
+        {
+            return None;
+        }
+        let line = Rc::clone(&shares.roles.entry(role).or_default().line);
+        let wait = async move {
+            let _first = line.lock().await;
+            tokio::task::yield_now().await;
+            // Requests at the partitions may start one pause after another.
+            let end = SHARES.with_borrow(|shares| shares.pause_end);
+            while Instant::now() < end && is_paused(role, Instant::now()) {
+                tokio::time::sleep(TIMER_STEP).await;
+            }
+        };
+        Some(wait.boxed_local())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The percentage of one second that a role with requests of 5 ms gets. Another role makes
+    /// calls of 20 µs, with gaps of `gap_us`.
+    fn heavy_percent(gap_us: u64) -> u64 {
+        let start = Instant::now();
+        let at = |us| start + Duration::from_micros(us);
+        let (mut shares, mut now, mut next_call, mut heavy_us) = (Shares::new(start), 0, 0, 0);
+        while now < 1_000_000 {
+            if now >= next_call {
+                shares.charge(2, at(now), at(now + 20));
+                next_call = now + gap_us;
+            }
+            now += 20;
+            if !shares.is_paused(1, at(now)) {
+                shares.charge(1, at(now), at(now + 5000));
+                (now, heavy_us) = (now + 5000, heavy_us + 5000);
+            }
+            assert!(!shares.is_paused(2, at(now)));
+        }
+        heavy_us * 100 / now
+    }
+
+    #[test]
+    fn a_heavy_role_gets_half_of_a_contested_loop_and_all_of_a_quiet_one() {
+        assert!((48..=53).contains(&heavy_percent(50)));
+        assert!(heavy_percent(200_000) >= 97);
+    }
+}

@@ -1,0 +1,70 @@
+//! `dbos.quotas` and `dbos.memory`.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{Rows, unsigned};
+use crate::resources::{accounts, memory};
+use crate::system_tables::int8;
+use kernel_sql::Value;
+use kernel_sql::catalog::Catalog;
+
+/// One row per role on this node: its oid, its connections and its statements' bytes.
+pub(super) fn account_parts() -> Rows {
+    let all = accounts::all().into_iter();
+    let numbers = all.map(|own| {
+        [
+            own.role.into(),
+            own.connections.load(Relaxed),
+            own.bytes.load(Relaxed).max(0) as u64,
+        ]
+    });
+    numbers.map(|row| row.map(int8).into()).collect()
+}
+
+/// This node's row of `dbos.memory`.
+pub(super) fn memory_row(node: u64) -> Vec<Value> {
+    let (limit, used, refusals) = memory::usage();
+    let statements = account_parts().iter().map(|row| unsigned(&row[2])).sum();
+    let numbers = [limit, used, statements, refusals].map(int8);
+    [Value::Int4(node as i32)]
+        .into_iter()
+        .chain(numbers)
+        .collect()
+}
+
+/// Three rows for each role that can have quotas. The busiest node gives the use of the first two.
+pub(super) fn rows(parts: &Rows, stored: &HashMap<u32, u64>, catalog: &Catalog) -> Rows {
+    let mut rows = Rows::new();
+    for role in catalog.roles().filter(|role| !role.is_predefined()) {
+        let (oid, quotas) = (role.meta.oid, &role.quotas);
+        if catalog
+            .quota_holder(oid)
+            .is_none_or(|holder| holder.meta.oid != oid)
+        {
+            continue;
+        }
+        let own = parts
+            .iter()
+            .filter(|part| part.first().map(unsigned) == Some(oid.into()));
+        let most = |column: usize| {
+            own.clone()
+                .filter_map(|part| part.get(column))
+                .map(unsigned)
+                .max()
+        };
+        for (name, limit, used) in [
+            ("connections", quotas.connections, most(1)),
+            ("statement_memory", quotas.statement_memory, most(2)),
+            ("storage", quotas.storage, stored.get(&oid).copied()),
+        ] {
+            rows.push(vec![
+                role.name.as_str().into(),
+                name.into(),
+                limit.map_or(Value::Null, int8),
+                int8(used.unwrap_or(0)),
+            ]);
+        }
+    }
+    rows
+}

@@ -1,0 +1,81 @@
+//! The options `CONNECTION LIMIT` and `QUOTA` of a role.
+
+use super::role_oid;
+use crate::Change;
+use kernel_base::error::{Error, Result};
+use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Role};
+use kernel_sql_syntax::ddl::access::RoleSpec;
+
+/// A node of an older version would ignore a quota, and drop it at the role's next change.
+const FIRST_PROTOCOL: u32 = 14;
+
+pub(super) fn set_quota(
+    change: &Change<'_>,
+    role: &mut Role,
+    name: &str,
+    value: Option<&str>,
+) -> Result<()> {
+    // As in PostgreSQL, CREATEROLE is enough for a connection limit.
+    if name != "connections" {
+        change.catalog.require_superuser("change a quota")?;
+    }
+    if value.is_some() {
+        check_possible(change, role)?;
+    }
+    let quotas = &mut role.quotas;
+    let (field, parse) = (
+        quotas.named(name)?,
+        if name == "connections" {
+            connections
+        } else {
+            bytes
+        },
+    );
+    *field = value.map(parse).transpose()?;
+    if quotas.storage.is_none() {
+        (quotas.external_storage, quotas.measured_storage) = (None, None);
+    }
+    Ok(())
+}
+
+/// `QUOTA OF holder`. A role that names itself has its own quotas again.
+pub(super) fn share_quotas(
+    change: &mut Change<'_>,
+    role: &mut Role,
+    holder: &RoleSpec,
+) -> Result<()> {
+    change.catalog.require_superuser("change a quota")?;
+    check_possible(change, role)?;
+    let named = Some(role_oid(change, holder)?).filter(|oid| *oid != role.meta.oid);
+    let holder = named.and_then(|oid| change.catalog.quota_holder(oid));
+    role.quotas.shared_with = holder.map(|holder| holder.meta.oid);
+    Ok(())
+}
+
+fn check_possible(change: &Change<'_>, role: &Role) -> Result<()> {
+    if role.meta.oid == BOOTSTRAP_ROLE {
+        return Err(Error::unsupported("a quota of the role \"dbos\"")
+            .hint("the system services run as that role; create a role for each user"));
+    }
+    if change.protocol() < FIRST_PROTOCOL {
+        let message = format!("a quota needs protocol version {FIRST_PROTOCOL}");
+        return Err(
+            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("upgrade all nodes first"),
+        );
+    }
+    Ok(())
+}
+
+fn connections(text: &str) -> Result<u64> {
+    let limit = text
+        .parse::<i32>()
+        .ok()
+        .and_then(|limit| u64::try_from(limit).ok());
+    limit.ok_or_else(|| Error::invalid_parameter(format!("invalid connection limit: {text}")))
+}
+
+fn bytes(text: &str) -> Result<u64> {
+    let bytes = kernel_sql_engine::functions::size_bytes(text)?;
+    u64::try_from(bytes).map_err(|_| Error::invalid_parameter("a quota cannot be negative"))
+}

@@ -1,0 +1,47 @@
+-- The grants of a sandbox. A job asks for some, and a rule of a pool or a role bounds them. The
+-- worker compares the two, because only it can resolve the paths.
+
+-- Checks grants, and returns them as an object. `true` grants nothing, and `false` is no sandbox.
+CREATE OR REPLACE FUNCTION sched.check_grants(in_grants jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    g     record;
+    paths text[];
+BEGIN
+    IF coalesce(jsonb_typeof(in_grants), 'null') IN ('null', 'boolean') THEN
+        RETURN CASE WHEN in_grants = 'true' THEN '{}'::jsonb END;
+    END IF;
+    PERFORM sched.check_keys(in_grants, ARRAY['allow_read', 'allow_write', 'allow_network', 'rootfs']);
+    SELECT * INTO g FROM jsonb_to_record(in_grants)
+        AS x (allow_read text[], allow_write text[], allow_network bool, rootfs text);
+    paths := g.allow_read || g.allow_write || coalesce(g.rootfs, '/');
+    PERFORM sched.require(cardinality(paths) <= 65, 'a sandbox has at most 64 paths');
+    PERFORM sched.require(starts_with(p, '/') AND length(p) < 4096,
+        format('the path "%s" of the sandbox must be absolute, and shorter than 4096', left(p, 99)))
+    FROM unnest(paths) p;
+    RETURN jsonb_strip_nulls(jsonb_build_object('allow_read', nullif(g.allow_read, '{}'),
+        'allow_write', nullif(g.allow_write, '{}'), 'allow_network', nullif(g.allow_network, false),
+        'rootfs', g.rootfs));
+END
+$$;
+
+-- Requires the sandbox for all tasks that start in the pool from now on. NULL ends that.
+CREATE OR REPLACE FUNCTION sched.set_pool_sandbox(in_pool int4, in_grants jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.lock_pool(in_pool);
+    UPDATE sched.pool p SET sandbox = sched.check_grants(in_grants) WHERE p.pool = in_pool;
+END
+$$;
+
+-- Keeps a sandboxed task from leaving its sandbox through a job that it submits.
+CREATE OR REPLACE FUNCTION sched.check_submitter(in_spec jsonb) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('dbos.login_job', true) <> '' AND (
+        sched.check_grants(in_spec -> 'sandbox') IS DISTINCT FROM '{}'
+        OR EXISTS (SELECT 1 FROM jsonb_array_elements(in_spec -> 'tasks') t WHERE t ? 'sandbox'))
+    THEN
+        RAISE EXCEPTION 'a sandboxed task submits only sandboxed jobs without grants'
+            USING ERRCODE = '42501', HINT = 'use --sandbox, or "sandbox": true';
+    END IF;
+END
+$$;

@@ -1,0 +1,195 @@
+//! What a worker provides to a sandboxed attempt: a socket to the database, and its owner's files.
+//!
+//! The worker logs in for each connection at that socket, so the task never holds a credential.
+//! The socket and its connections end with the attempt.
+
+mod files;
+mod socket;
+
+use std::collections::BTreeMap;
+use std::io::{self, Error};
+use std::sync::Arc;
+
+use dbos_client::url_encode;
+
+use super::ReplicaDefaults;
+use super::attempt::Context;
+use super::health::Check;
+use super::order::{Launch, Order};
+use super::output::Log;
+use super::owner::Owner;
+use crate::runner::{Account, FILES, PROGRAMS, RUNTIME, Sandbox, Service, Start};
+use files::Mount;
+pub use files::Sandboxes;
+use socket::Relay;
+
+/// The relay ignores the user that a client names.
+const USER: &str = "task";
+/// The submitter's variables with these prefixes name a server, credentials or local directories.
+const DROPPED: [&str; 9] = [
+    "PGHOST",
+    "PGPASS",
+    "PGSERVICE",
+    "PGSSL",
+    "PGCHANNELBINDING",
+    "PGREQUIRE",
+    "PGGSS",
+    "XDG_",
+    "DBOS_FILES",
+];
+const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+
+/// What lasts for one attempt.
+pub struct Access {
+    _relay: Relay,
+    _files: Arc<Mount>,
+}
+
+/// The sandbox that the job asks for, or that a rule requires.
+pub fn wanted(
+    launch: &Launch,
+    order: &Order,
+    owner: Option<&Owner>,
+) -> io::Result<Option<Sandbox>> {
+    let of_role = owner.and_then(|owner| owner.sandbox_rule.as_ref());
+    let rules = Vec::from_iter(launch.pool_rule.iter().chain(of_role).cloned());
+    if launch.sandbox.is_none() && rules.is_empty() {
+        return Ok(None);
+    }
+    let grants = launch.sandbox.clone().unwrap_or_default();
+    if order.peers.is_some() && !grants.allow_network {
+        return Err(Error::other(
+            "the members of a sandboxed gang need --allow-network to reach each other",
+        ));
+    }
+    let is_trusted = owner.is_none_or(|owner| owner.is_administrator);
+    Ok(Some(Sandbox {
+        job_id: order.id.job_id,
+        grants,
+        rules,
+        is_trusted,
+        ..Sandbox::default()
+    }))
+}
+
+/// The same defaults, with each database URL leading to the sandbox's socket.
+pub fn relayed(defaults: ReplicaDefaults) -> ReplicaDefaults {
+    Arc::new(move |instance, login| {
+        let mut variables = defaults(instance, login);
+        for (_, url) in variables
+            .iter_mut()
+            .filter(|(name, _)| name.ends_with("_URL"))
+        {
+            let database = url
+                .split('?')
+                .next()
+                .and_then(|front| front.rsplit('/').next());
+            *url = format!(
+                "postgresql://{USER}@localhost/{}?host={RUNTIME}",
+                database.unwrap_or_default()
+            );
+        }
+        variables
+    })
+}
+
+/// Opens the attempt's socket and files, and puts `start` into the sandbox.
+pub async fn provide(
+    context: &Context,
+    (order, owner, check): (&Order, Option<&Owner>, Option<&Check>),
+    mut sandbox: Sandbox,
+    start: &mut Start,
+    log: &mut Log<'_>,
+) -> io::Result<Access> {
+    let host = context
+        .runners
+        .host
+        .as_ref()
+        .ok_or_else(|| Error::other("this worker's program has no sandbox"))?;
+    if start.account.is_none() && rustix::process::geteuid().is_root() {
+        start.account = Some(Account::nobody());
+    }
+    let job = format!("{}/{}", context.jobs.pool(), order.id.job_id);
+    let open = |path| {
+        Relay::open(
+            &**host,
+            path,
+            owner.map(|owner| owner.login().clone()),
+            job.clone(),
+        )
+    };
+    let files = context
+        .sandboxes
+        .mount(order.id.job_id, host, start.account.as_ref(), &open)
+        .await;
+    let relay = open(socket::new_path()?)?;
+    sandbox.socket = relay.path().into();
+    sandbox.secrets.clone_from(&files.secrets);
+    sandbox.program.clone_from(&files.program);
+    match files.directory() {
+        Ok(directory) => sandbox.files = Some(directory),
+        Err(reason) => log.notice(&format!("the task runs without $DBOS_FILES: {reason}")),
+    }
+    sandbox.service = order
+        .port
+        .filter(|_| order.is_service())
+        .map(|port| Service {
+            host: context.host.clone(),
+            port: port as u16,
+            check_socket: relay.check_path(),
+            check_command: match check {
+                Some(Check::Command(command)) => Some(command.clone()),
+                _ => None,
+            },
+        });
+    set_variables(start, host.database(), sandbox.files.is_some())?;
+    if start.memory == 0 {
+        start.memory = files.default_memory;
+    }
+    start.sandbox = Some(sandbox);
+    Ok(Access {
+        _relay: relay,
+        _files: files,
+    })
+}
+
+fn set_variables(start: &mut Start, database: &str, has_files: bool) -> io::Result<()> {
+    let mut stored: BTreeMap<String, String> =
+        serde_json::from_str(start.environment.as_deref().unwrap_or("{}"))?;
+    stored.retain(|name, _| !DROPPED.iter().any(|prefix| name.starts_with(prefix)));
+    let defaults = [
+        ("PGHOST", RUNTIME),
+        ("PGPORT", "5432"),
+        ("PGUSER", USER),
+        ("PGDATABASE", database),
+        ("TMPDIR", "/tmp"),
+    ];
+    stored.extend(defaults.map(|(name, value)| (name.into(), value.into())));
+    let path = start
+        .variables
+        .get("PATH")
+        .or(stored.get("PATH"))
+        .map_or(SYSTEM_PATH, String::as_str);
+    let url = format!(
+        "postgresql://{USER}@{}/{}",
+        url_encode(RUNTIME),
+        url_encode(database)
+    );
+    let path = format!("{path}:{PROGRAMS}");
+    let own = [
+        ("PATH", &*path),
+        ("HOME", "/tmp"),
+        ("DBOS_SANDBOX", "1"),
+        ("DBOS_TASK_URL", &url),
+        ("DBOS_TASK_USER", USER),
+        ("DBOS_TASK_PASSWORD", ""),
+    ];
+    let own = own
+        .into_iter()
+        .chain(has_files.then_some(("DBOS_FILES", FILES)));
+    start
+        .variables
+        .extend(own.map(|(name, value)| (name.into(), value.into())));
+    start.environment = Some(serde_json::to_string(&stored)?);
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! The sockets of sandboxes, in a directory that all workers of one Unix user share.
+//!
+//! Every sandbox hides that one directory, and with it the sockets and mounts of all other tasks.
+//! It holds mounts of users' files, so nothing here removes a directory recursively.
+
+use std::fs::{self, DirBuilder, Permissions};
+use std::io::{self, Error};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use tokio::net::UnixListener;
+use tokio::task::JoinHandle;
+
+use crate::jobs::agent::TaskLogin;
+use crate::runner::Host;
+
+/// It is in memory, where a socket costs least and no cleaner of old files comes by.
+pub fn directory() -> PathBuf {
+    format!(
+        "/dev/shm/dbos-sandboxes-{}",
+        rustix::process::geteuid().as_raw()
+    )
+    .into()
+}
+
+/// A new name in the directory. It starts with the worker's pid.
+pub fn new_path() -> io::Result<PathBuf> {
+    let directory = directory();
+    let created = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&directory);
+    let is_private = |found: fs::Metadata| {
+        found.is_dir()
+            && found.uid() == rustix::process::geteuid().as_raw()
+            && found.mode() & 0o777 == 0o700
+    };
+    if !created
+        .and_then(|()| directory.symlink_metadata())
+        .is_ok_and(is_private)
+    {
+        return Err(Error::other(format!(
+            "a sandbox needs {} as the worker's own directory, with mode 0700",
+            directory.display()
+        )));
+    }
+    let random = uuid::Uuid::new_v4().as_u64_pair().1;
+    Ok(directory.join(format!("{}-{random:x}", std::process::id())))
+}
+
+/// The paths of workers that have ended.
+pub fn abandoned_paths() -> impl Iterator<Item = PathBuf> {
+    let has_ended = |entry: &fs::DirEntry| {
+        let name = entry.file_name();
+        let pid = name.to_str().and_then(|name| name.split('-').next());
+        pid.is_some_and(|pid| !Path::new("/proc").join(pid).exists())
+    };
+    fs::read_dir(directory())
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(has_ended)
+        .map(|entry| entry.path())
+}
+
+/// A socket to the database. Dropping it closes all its connections.
+pub struct Relay {
+    path: PathBuf,
+    task: JoinHandle<()>,
+}
+
+impl Relay {
+    pub fn open(
+        host: &dyn Host,
+        path: PathBuf,
+        login: Option<TaskLogin>,
+        job: String,
+    ) -> io::Result<Self> {
+        let task = tokio::spawn(host.relay(UnixListener::bind(&path)?, login, job));
+        let relay = Self { path, task };
+        // The task may be another Unix user. The directory keeps all others out.
+        fs::set_permissions(&relay.path, Permissions::from_mode(0o666)).map(|()| relay)
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Where the attempt may have the socket of its health checks.
+    pub fn check_path(&self) -> PathBuf {
+        self.path.with_extension("check")
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.task.abort();
+        let _ = fs::remove_file(&self.path);
+        let _ = fs::remove_file(self.check_path());
+    }
+}

@@ -1,0 +1,76 @@
+//! Runs a task that its worker does not trust.
+//!
+//! The runner leaves the worker's network (`dedicated`), and forks into new user, mount, pid and
+//! IPC namespaces. The child is process 1 there. It refuses the task if one of its steps fails:
+//!
+//! 1. It waits until the runner has mapped its ids and moved it into the task's cgroup.
+//! 2. It builds a new root directory (`root`), from the paths that the task may have (`grants`).
+//! 3. It gives up its capabilities, and applies Landlock and a seccomp filter (`restrict`).
+//! 4. It starts the command, and reports its status. For a service it also forwards the port and
+//!    runs the health checks (`service`).
+//!
+//! Linux kills all processes of the namespace when process 1 ends.
+//!
+//! Left out: a defence against faults of Linux itself, and limits on the disk space of granted
+//! directories.
+
+mod dedicated;
+mod grants;
+mod init;
+mod restrict;
+mod root;
+mod service;
+mod sys;
+
+use std::path::{Path, PathBuf};
+
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use crate::jobs::agent::TaskLogin;
+pub use grants::Grants;
+pub use init::Init;
+pub use service::Service;
+
+/// Where a task finds what its worker provides. The last part is `dbos_client::RELAY_DIRECTORY`.
+pub const RUNTIME: &str = "/run/dbos-task";
+pub const SOCKET_NAME: &str = ".s.PGSQL.5432";
+pub const FILES: &str = "/run/dbos-task/files";
+pub const PROGRAMS: &str = "/run/dbos-task/bin";
+
+/// What sandboxes need of the program that runs the worker.
+pub trait Host: Send + Sync {
+    /// Serves the database connections that arrive at `listener`, until it is dropped. They use
+    /// `login`, or the worker's own if the job has no owner. `job` is the value of `dbos.job`.
+    fn relay(
+        &self,
+        listener: tokio::net::UnixListener,
+        login: Option<TaskLogin>,
+        job: String,
+    ) -> BoxFuture<'static, ()>;
+    /// The scheduler's database.
+    fn database(&self) -> &str;
+    /// The files and directories with the cluster's data and the worker's credentials.
+    fn secrets(&self) -> Vec<PathBuf>;
+    /// The program `dbos`.
+    fn program(&self) -> Option<&Path>;
+}
+
+/// The sandbox of one attempt. All paths are the worker's.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Sandbox {
+    pub job_id: i64,
+    pub grants: Grants,
+    /// Each of these must cover the grants.
+    pub rules: Vec<Grants>,
+    /// The job is an administrator's, so its grants may name all that the worker can reach.
+    pub is_trusted: bool,
+    /// No grant shows these paths, which have no symbolic links.
+    pub secrets: Vec<PathBuf>,
+    /// The socket of the database.
+    pub socket: PathBuf,
+    /// The mount of the owner's files.
+    pub files: Option<PathBuf>,
+    pub program: Option<PathBuf>,
+    pub service: Option<Service>,
+}

@@ -1,0 +1,70 @@
+//! `dbos quota` on a cluster with the access rules.
+
+use testkit::wait_until;
+
+use super::Site;
+
+#[test]
+fn storage_counts_tables_files_and_queues_together() {
+    let site = Site::new(1);
+    site.ok("install --access-rules");
+    site.ok("up --no-dashboard");
+    site.ok("sql -c 'CREATE USER ann; CREATE USER bob; CREATE SCHEMA AUTHORIZATION ann'");
+    let [ann, bob] = ["ann", "bob"].map(|role| {
+        format!(
+            "--target postgres://{role}@127.0.0.1:{}/dbos",
+            site.home.port()
+        )
+    });
+    site.assert_fails(&format!("quota set ann --storage 1T {ann}"), 1, "superuser");
+    site.assert_fails(
+        &format!("quota set ann --cpus 9 {ann}"),
+        1,
+        "permission denied",
+    );
+    site.assert_fails("quota set anne --cpus 1", 1, "no role anne");
+    site.assert_fails("quota set ann --connections 1 --cpus=-1", 1, "negative");
+    site.ok("quota set ann --storage 1M --cpus 2");
+    let listed = site.rows(&format!("quota {ann}"));
+    assert_eq!(
+        Vec::from_iter(listed.iter().map(|row| row["limit"].as_i64().unwrap())),
+        [1 << 20, 2]
+    );
+
+    site.write("data", &"x".repeat(400_000));
+    let table = "CREATE TABLE t AS SELECT md5(g::text) FROM generate_series(1, 7000) g";
+    site.sh(&format!(
+        "dbos sql {ann} -c '{table}'; dbos fs {ann} put data /data; dbos queue {ann} create q"
+    ));
+    site.sh(&format!(
+        "dbos sql {ann} -c \"SELECT mq.send('q', repeat('x', 400000)::bytea)\""
+    ));
+    let insert = format!("sql {ann} -c 'INSERT INTO t VALUES (1)'");
+    wait_until("ann is over her quota", || {
+        site.run(&insert).code != Some(0)
+    });
+    for write in [
+        &insert,
+        &format!("fs {ann} put data /more"),
+        &format!("queue {ann} send q hi"),
+        &format!("topic {ann} publish news hi"),
+    ] {
+        site.assert_fails(write, 1, "quota storage of 1048576 bytes");
+        site.assert_fails(write, 1, "dbos quota set ann --storage");
+    }
+    site.ok(&format!("fs {bob} put data /data"));
+
+    assert_eq!(site.ok(&format!("fs {ann} cat /data")).len(), 400_000);
+    site.ok(&format!("fs {ann} mv /data /old"));
+    site.ok(&format!("fs {ann} rm /old"));
+    site.ok(&format!("queue {ann} receive --ack q"));
+    wait_until("ann has room again", || site.run(&insert).code == Some(0));
+    site.ok(&format!("queue {ann} send q hi"));
+
+    site.ok("quota set ann --storage none --cpus none");
+    assert!(site.rows("quota").is_empty());
+    let triggers = "sql -c \"SELECT tgname FROM pg_trigger WHERE tgname LIKE 'require_storage%'\"";
+    wait_until("the triggers are gone", || {
+        !site.ok(triggers).contains("require")
+    });
+}

@@ -1,0 +1,279 @@
+//! Sandboxed tasks, on files and sockets that these tests make.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+
+use testkit::{Home, wait_until};
+
+use super::{Process, Site};
+
+/// No file of the machine belongs to this user.
+const UNPRIVILEGED: u32 = 61_234;
+
+fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+fn has_fuse() -> bool {
+    is_root() && fs::File::open("/dev/fuse").is_ok()
+}
+
+/// A secure cluster with the user ann. Returns her `--target`.
+fn secure(start: &str) -> (Site, String) {
+    let site = Site { home: Home::new() };
+    fs::create_dir(site.path("")).unwrap();
+    site.ok(&format!(
+        "{start} --secure --nodes 1 --partitions 2 --durability memory"
+    ));
+    site.ok("install");
+    site.ok("sql -c 'CREATE USER ann; CREATE USER wrk IN ROLE dbos_worker'");
+    let ann = format!("--target '{}'", certificate(&site, "ann"));
+    (site, ann)
+}
+
+fn certificate(site: &Site, role: &str) -> String {
+    let issued = site.rows(&format!("cluster cert issue {role} --out {role}"));
+    issued[0]["url"].as_str().unwrap().into()
+}
+
+/// A worker of another user runs a copy of the program and of its libraries.
+fn worker(site: &Site, uid: Option<u32>) -> Process {
+    let (url, mut command) = (certificate(site, "wrk"), site.command(""));
+    if let Some(uid) = uid {
+        let libraries = "$(ldd $(which dbos) | grep -o '/[^ ]*' | grep -v '^/lib')";
+        site.sh(&format!(
+            "mkdir own; cp $(which dbos) {libraries} own; chown -R {uid} wrk"
+        ));
+        command = Command::new(site.path("own/dbos"));
+        command
+            .uid(uid)
+            .gid(uid)
+            .env("LD_LIBRARY_PATH", site.path("own"));
+    }
+    command
+        .args(["worker", "--target", &url])
+        .current_dir("/")
+        .env("WORKER_SECRET", "x");
+    let worker = Process(command.stdout(Stdio::null()).spawn().unwrap());
+    wait_until("the worker has joined", || {
+        site.worker_row(&worker).is_some()
+    });
+    worker
+}
+
+fn check_reach(uid: Option<u32>) {
+    let (site, ann) = secure("cluster up");
+    let worker = worker(&site, uid);
+    site.sh("umask 0; mkdir open other; touch open/file other/file; ln -s ../other open/link; chmod a+rX .. . wrk wrk/ca.crt");
+    site.assert_fails(
+        &format!("run {ann} --sandbox -- true"),
+        126,
+        "dbos job sandbox ann --require",
+    );
+    site.assert_fails(&format!("job sandbox ann --require {ann}"), 1, "42501");
+    site.ok("job sandbox ann --require --allow-write open --allow-read wrk --allow-network");
+
+    let own = site.path("").canonicalize().unwrap().display().to_string();
+    let port = TcpListener::bind("127.0.0.1:0").unwrap();
+    let _sockets = [
+        SocketAddr::from_abstract_name(&own),
+        SocketAddr::from_pathname(site.path("socket")),
+    ]
+    .map(|address| UnixListener::bind_addr(&address.unwrap()).unwrap());
+    let key = site.sh("chmod 777 socket; grep -l KEY $PWD/wrk/*");
+    let (port, pid) = (port.local_addr().unwrap().port(), worker.0.id());
+    let run = format!(
+        "run {ann} --no-env --env PATH=/usr/bin:/bin --env W={own} --env PORT={port} --env WORKER={pid} --env KEY={key}"
+    );
+    let mut wrong = Vec::new();
+    for line in include_str!("sandbox_reach.txt").lines() {
+        if let [expected, options, script] = line.splitn(3, " | ").collect::<Vec<_>>()[..] {
+            let script = format!("if {{ {script}; }} >&2; then echo yes; else echo no; fi");
+            let ended = site.run(&format!(
+                "{run} {options} -- sh -c {}",
+                shlex::try_quote(&script).unwrap()
+            ));
+            wrong.extend(
+                (ended.stdout.trim() != expected.trim()).then(|| format!("{line}: {ended:?}")),
+            );
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    for grant in [
+        "--allow-read other",
+        "--allow-read open/link",
+        "--allow-write wrk",
+        "--rootfs other",
+    ] {
+        site.assert_fails(&format!("{run} {grant} -- true"), 126, "it is not allowed");
+    }
+    site.assert_fails(
+        &format!("{run} --output {own}/other/out -- true"),
+        127,
+        "cannot write",
+    );
+}
+
+#[test]
+fn a_task_reaches_only_what_it_was_granted() {
+    check_reach(None);
+}
+
+#[test]
+fn a_worker_that_is_not_root_confines_its_tasks_too() {
+    check_reach(is_root().then_some(UNPRIVILEGED));
+}
+
+#[test]
+fn a_new_secure_cluster_sandboxes_users_and_provenance_has_their_true_job() {
+    let (site, ann) = secure("up --no-dashboard");
+    site.ok("sql -c 'CREATE TABLE t (k int PRIMARY KEY); GRANT ALL ON t TO ann'");
+    site.ok("provenance enable t");
+    let claim = "--env 'PGOPTIONS=-c dbos.login_job=0/77 -c dbos.job=0/77'";
+    site.ok(&format!("run {ann} {claim} -- psql -c 'RESET ALL' -c \"SET dbos.job = '0/77'\" -c 'INSERT INTO t VALUES (1)'"));
+    let jobs = "sql --csv -c \"SELECT job FROM dbos.provenance_events WHERE table_name = 't'\"";
+    assert_eq!(site.ok(jobs).lines().nth(1), Some("0/1"));
+    site.assert_fails(
+        &format!("run {ann} --allow-network -- true"),
+        126,
+        "network is not allowed",
+    );
+
+    site.sh(&format!("echo hello | dbos fs {ann} put - /notes"));
+    let appended = site.run(&format!(
+        "run {ann} -- sh -c 'echo again >> ${{DBOS_FILES?}}/notes'"
+    ));
+    if appended.code == Some(0) || has_fuse() {
+        assert_eq!(
+            site.ok(&format!("fs {ann} cat /notes")),
+            "hello\nagain\n",
+            "{appended:?}"
+        );
+    } else {
+        assert!(appended.stderr.contains("runs without $DBOS_FILES"));
+    }
+
+    // Not even an administrator's grant shows the cluster's directory.
+    site.sh("chmod -R a+rX .. ../dbos/default/cluster.toml; chmod go= ../dbos/default/tls/*.pem ../dbos/default/node-1/tls/*.pem ann/*");
+    assert_eq!(
+        site.ok("run --allow-read .. -- sh -c 'ls ../dbos || echo hidden'"),
+        "hidden\n"
+    );
+    for grant in ["--allow-read ../dbos/default", "--allow-write .."] {
+        site.assert_fails(
+            &format!("run {grant} -- true"),
+            126,
+            "belongs to the cluster",
+        );
+    }
+
+    // The task's login counts against its owner's quota.
+    site.ok("quota set ann --statement-memory 8M");
+    let large = "SELECT length(repeat('x', 30000000))";
+    site.assert_fails(
+        &format!("run {ann} -- psql -c \"{large}\""),
+        1,
+        "statement_memory",
+    );
+}
+
+#[test]
+fn a_task_that_exhausts_its_sandbox_ends_alone() {
+    let site = Site::new(1);
+    let _worker = site.worker("--cpus 4");
+    site.ok("job sandbox --require");
+    let neighbour = site.submit("-- sleep 600");
+    let forks = "run -- sh -c 'for i in $(seq 700); do sleep 600 & done; wait'";
+    site.assert_fails(forks, 137, "at most 512 processes");
+    site.assert_fails(
+        "run --memory 32M -- sh -c 'dd if=/dev/zero bs=100M count=1 | sleep 600'",
+        137,
+        "memory",
+    );
+    site.assert_fails(
+        "run --memory 32M -- dd if=/dev/zero of=/tmp/full bs=1M count=40",
+        1,
+        "No space left",
+    );
+    site.assert_fails(
+        "run -- sh -c 'sleep 600 & kill -KILL -1; kill -SEGV $$'",
+        139,
+        "signal",
+    );
+    site.assert_fails("run -- no-such-program", 127, "no such program");
+    site.assert_fails("run --gang 2 -- true", 126, "--allow-network");
+    let stopped =
+        site.run("run --time-limit 2s -- sh -c 'trap \"echo bye; exit\" TERM; sleep 600 & wait'");
+    assert_eq!(stopped.stdout, "bye\n");
+    assert_eq!(site.show(neighbour)["state"], "running");
+    site.write_program("script", "#!/bin/sh\r\necho $DBOS_SANDBOX\r\n");
+    assert_eq!(site.ok("run -- ./script"), "1\n");
+    site.ok("job sandbox --remove");
+    assert_eq!(site.ok("run -- ./script"), "\n");
+}
+
+#[test]
+fn a_task_runs_in_another_root_directory() {
+    let site = Site::new(1);
+    let _worker = site.worker("");
+    site.sh("umask 22; mkdir -p root/etc; echo inner > root/etc/name; cp --parents /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*') root");
+    let script = "read name < /etc/name; echo $name /etc/*; echo > /etc/new || echo read-only";
+    assert_eq!(
+        site.ok(&format!("run --rootfs root -- /bin/sh -c '{script}'")),
+        "inner /etc/name\nread-only\n"
+    );
+    site.assert_fails("run --rootfs nowhere -- true", 127, "nowhere");
+}
+
+#[test]
+fn a_task_is_refused_where_linux_has_no_user_namespaces() {
+    let site = Site::new(1);
+    let script = "echo 1 > /proc/sys/user/max_user_namespaces; exec unshare --map-user 1 --map-group 1 $0 worker";
+    let mut command = Command::new("unshare");
+    command
+        .args(["--map-root-user", "sh", "-c", script])
+        .arg(testkit::binary().unwrap());
+    let _worker = Process(command.envs(site.home.environment()).spawn().unwrap());
+    site.assert_fails("run --sandbox -- true", 126, "user.max_user_namespaces");
+    site.ok("run -- true");
+}
+
+#[test]
+fn a_sandboxed_service_has_its_port_and_its_health_checks() {
+    let site = Site::new(1);
+    let _worker = site.worker("");
+    let serve = "psql $DBOS_DATABASE_URL -Atc \"SELECT 42\" > index.html; exec /usr/bin/python3 -m http.server -b 127.0.0.1 $PORT";
+    for (name, health) in [
+        ("a", "--health-tcp"),
+        ("b", "--health-http /"),
+        ("c", "--health-cmd 'grep 42 /tmp/index.html'"),
+    ] {
+        site.ok(&format!(
+            "service create {name} --sandbox {health} -- sh -c '{serve}'"
+        ));
+    }
+    site.ok("service create deaf --sandbox --health-tcp -- sleep 600");
+    site.ok("cron add tick '* * * * * *' --sandbox -- test -S /run/dbos-task/.s.PGSQL.5432");
+    let ports = || site.ok("sql --csv -c 'SELECT port FROM sched.running WHERE healthy'");
+    wait_until("three replicas are healthy", || ports().lines().count() > 3);
+    for port in ports().lines().skip(1) {
+        wait_until("the replica responds", || {
+            let (mut socket, mut page) = (
+                TcpStream::connect(format!("127.0.0.1:{port}")).unwrap(),
+                String::new(),
+            );
+            let _ = socket
+                .write_all(b"GET / HTTP/1.0\r\n\r\n")
+                .and_then(|()| socket.read_to_string(&mut page));
+            page.ends_with("42\n")
+        });
+    }
+    wait_until("the schedule has run", || {
+        !site.rows("job list --state succeeded").is_empty()
+    });
+}

@@ -1,0 +1,3 @@
+-- Undoes enforce.sql.
+DROP FUNCTION IF EXISTS fs.require_storage() CASCADE;
+DROP FUNCTION IF EXISTS mq_core.require_storage() CASCADE;

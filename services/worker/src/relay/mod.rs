@@ -1,0 +1,259 @@
+//! Connects sandboxed tasks to the database.
+//!
+//! A task connects to a Unix socket without a password. The relay reads its startup message, logs
+//! in as the task's owner, and then copies bytes in both directions. It adds `dbos.login_job`, which
+//! the task cannot change, so provenance has the true job.
+
+mod upstream;
+
+use std::collections::HashMap;
+use std::io::{self, Error};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::{BufMut, BytesMut};
+use dbos_client::{Client, Login};
+use dbos_cluster::Target;
+use dbos_cluster::security::ADMINISTRATOR;
+use dbos_operation::{Result, Servers, program};
+use futures::future::BoxFuture;
+use pg_wire::startup::{self, Encryption, Hello, Opened};
+use scheduler::jobs::agent::TaskLogin;
+use scheduler::runner::Host;
+use tokio::io::AsyncWriteExt;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use upstream::{Credentials, Upstream};
+
+/// Of one attempt. A further connection waits until another has closed.
+const CONNECTIONS_MAX: usize = 128;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const LOGIN_JOB: &str = "dbos.login_job";
+
+/// The worker's side of its sandboxes.
+#[derive(Clone)]
+pub struct SandboxHost(Arc<Shared>);
+
+struct Shared {
+    client: Client,
+    /// The worker's own logins. There is at least one.
+    logins: Vec<Login>,
+    /// The login of `dbos`, if the worker belongs to a local cluster.
+    administrator: Option<Login>,
+    secrets: Vec<PathBuf>,
+}
+
+impl SandboxHost {
+    /// `urls` are those with which the worker logs in to `target`.
+    pub fn new(client: &Client, urls: &[String], target: &Target) -> Result<Self> {
+        let logins = urls.iter().map(|url| Login::parse(url));
+        let logins = logins.collect::<Result<Vec<_>, _>>()?;
+        let local = target.cluster()?;
+        let administrator = target.urls()?.pop().filter(|_| local.is_some());
+        let mut secrets = Vec::from_iter(
+            logins
+                .iter()
+                .take(1)
+                .flat_map(Login::credential_files)
+                .cloned(),
+        );
+        secrets.extend(
+            dbos_cluster::home()
+                .ok()
+                .into_iter()
+                .chain(local.map(|spec| spec.data)),
+        );
+        Ok(Self(Arc::new(Shared {
+            client: client.clone(),
+            administrator: administrator.as_deref().map(Login::parse).transpose()?,
+            logins,
+            secrets,
+        })))
+    }
+}
+
+impl Host for SandboxHost {
+    fn relay(
+        &self,
+        listener: UnixListener,
+        login: Option<TaskLogin>,
+        job: String,
+    ) -> BoxFuture<'static, ()> {
+        let attempt = Arc::new(Attempt {
+            host: self.clone(),
+            login,
+            job,
+            servers: Mutex::default(),
+        });
+        Box::pin(async move {
+            let mut connections = JoinSet::new();
+            loop {
+                tokio::select! {
+                    Some(_) = connections.join_next() => {}
+                    accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                        Ok((task, _)) => drop(connections.spawn(attempt.clone().serve(task))),
+                        Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+                    },
+                }
+            }
+        })
+    }
+
+    fn database(&self) -> &str {
+        let config = &self.0.logins[0].config;
+        config.get_dbname().or(config.get_user()).unwrap_or("dbos")
+    }
+
+    fn secrets(&self) -> Vec<PathBuf> {
+        self.0.secrets.clone()
+    }
+
+    fn program(&self) -> Option<&Path> {
+        program::path().ok()
+    }
+}
+
+struct Attempt {
+    host: SandboxHost,
+    login: Option<TaskLogin>,
+    job: String,
+    /// The server of each open connection, by its pid.
+    servers: Mutex<HashMap<i32, Login>>,
+}
+
+impl Attempt {
+    fn servers(&self) -> MutexGuard<'_, HashMap<i32, Login>> {
+        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn serve(self: Arc<Self>, mut task: UnixStream) -> io::Result<()> {
+        let mut input = BytesMut::new();
+        let hello = match startup::open(&mut task, &mut input, Encryption::Unavailable).await {
+            Ok(Opened::Hello(hello)) => hello,
+            Ok(Opened::Cancel { pid, secret }) => {
+                let server = self
+                    .servers()
+                    .get(&pid)
+                    .cloned()
+                    .ok_or(io::ErrorKind::NotFound)?;
+                return Upstream::connect(&server, &self.credentials()?)
+                    .await?
+                    .cancel(pid, &secret)
+                    .await;
+            }
+            Ok(Opened::Tls | Opened::Gone) => return Ok(()),
+            Err(_) => {
+                return task
+                    .write_all(&refusal(
+                        sqlstate::PROTOCOL_VIOLATION,
+                        "invalid startup message",
+                    ))
+                    .await;
+            }
+        };
+        let (server, mut upstream) = match self.log_in(&hello).await {
+            Ok(connected) => connected,
+            Err(error) => {
+                let is_final = error.kind() == io::ErrorKind::PermissionDenied;
+                let code = if is_final {
+                    sqlstate::INVALID_AUTHORIZATION_SPECIFICATION
+                } else {
+                    sqlstate::CANNOT_CONNECT_NOW
+                };
+                return task
+                    .write_all(&refusal(
+                        code,
+                        &format!("the worker cannot log in for the task: {error}"),
+                    ))
+                    .await;
+            }
+        };
+        task.write_all(&upstream.greeting).await?;
+        upstream.stream.write_all(&input).await?;
+        self.servers().insert(upstream.pid, server);
+        let copied = tokio::io::copy_bidirectional(&mut task, &mut upstream.stream).await;
+        self.servers().remove(&upstream.pid);
+        copied.map(drop)
+    }
+
+    fn credentials(&self) -> io::Result<Credentials> {
+        let (own, administrator) = (&self.host.0.logins[0], &self.host.0.administrator);
+        match (&self.login, administrator) {
+            (None, _) => Credentials::of(own),
+            (Some(login), _) if login.password.is_some() || !own.has_credentials() => {
+                Credentials::of_task(login, own)
+            }
+            (Some(login), Some(administrator)) if login.user == ADMINISTRATOR => {
+                Credentials::of(administrator)
+            }
+            (Some(login), _) => {
+                let message = format!(
+                    "the role {} is an administrator, and its tasks get no login",
+                    login.user
+                );
+                Err(Error::new(io::ErrorKind::PermissionDenied, message))
+            }
+        }
+    }
+
+    /// Tries the worker's own servers, and then the other nodes.
+    async fn log_in(&self, hello: &Hello) -> io::Result<(Login, Upstream)> {
+        let (shared, credentials) = (&self.host.0, self.credentials()?);
+        let topology = shared.client.topology();
+        let nodes = topology
+            .nodes
+            .iter()
+            .filter(|node| node.alive)
+            .filter_map(|node| {
+                let (host, port) = node.address.rsplit_once(':')?;
+                Some(shared.logins[0].at(host.trim_matches(['[', ']']), port.parse().ok()?))
+            });
+        let servers = Vec::from_iter(shared.logins.iter().cloned().chain(nodes));
+        let database = hello.database.as_deref().unwrap_or(self.host.database());
+        let (options, mut last) = (
+            options(hello, &self.job),
+            Error::other("it knows no server"),
+        );
+        for server in servers {
+            let open = async {
+                let mut upstream =
+                    timeout(CONNECT_TIMEOUT, Upstream::connect(&server, &credentials)).await??;
+                upstream
+                    .log_in(&credentials, database, &options)
+                    .await
+                    .map(|()| upstream)
+            };
+            match open.await {
+                Ok(upstream) => return Ok((server, upstream)),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+}
+
+/// The job and then all settings of the client, as the startup parameter `options`.
+fn options(hello: &Hello, job: &str) -> String {
+    let mut options = format!("-c {LOGIN_JOB}={job}");
+    for (name, value) in hello.options.iter().chain(&hello.parameters) {
+        options += " -c ";
+        for letter in format!("{name}={value}").chars() {
+            options.extend((letter == '\\' || letter.is_whitespace()).then_some('\\'));
+            options.push(letter);
+        }
+    }
+    options
+}
+
+/// A fatal ErrorResponse.
+fn refusal(sqlstate: &str, message: &str) -> Vec<u8> {
+    let body = format!("SFATAL\0VFATAL\0C{sqlstate}\0M{message}\0\0");
+    let mut out = vec![b'E'];
+    out.put_u32(body.len() as u32 + 4);
+    out.put_slice(body.as_bytes());
+    out
+}
