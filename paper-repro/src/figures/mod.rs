@@ -42,6 +42,7 @@ mod scheduler;
 mod scheduling;
 mod services;
 mod snapshot_reads;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod tpcb;
@@ -139,7 +140,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 57] = [
+pub const ALL: [&Figure; 59] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -195,6 +196,8 @@ pub const ALL: [&Figure; 57] = [
     &costs::REPARTITION,
     &costs::OLD_VERSIONS,
     &costs::COLUMN_CACHE,
+    &tenants::FAIRNESS,
+    &tenants::SANDBOX,
     &costs::AGE,
     &dashboard::OPEN_PAGE,
 ];
