@@ -214,7 +214,7 @@ long-upgrade: setup-long rocksdb $(RELEASED)
 	$(LONG) --test commands -- --ignored live_upgrade::long_
 
 long-boot: long-build
-	$(LONG) --test commands -- --ignored boot::long_
+	$(LONG) --test commands -- --ignored boot::long_ boot::systemd::long_
 
 # The figures of the archive and of the mount's peers need further programs.
 long-report: export PATH := $(PATH):$(HISTORY_TARGET)/debug
@@ -246,7 +246,7 @@ repro-publish:
 
 check: setup-check
 	$(CARGO) fmt --all --check
-	shellcheck --severity=warning .ci/run scripts/*/*.sh
+	shellcheck --severity=warning .ci/run scripts/*/*.sh services/dbos/tests/commands/boot/*.sh
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples

@@ -72,6 +72,7 @@ if [[ $goal == @(image|boot|long) ]]; then
   PATH=$PATH:/usr/sbin:/sbin command -v mke2fs >/dev/null || missing+=(e2fsprogs)
 fi
 [[ $goal != @(boot|long) ]] || command -v qemu-system-x86_64 >/dev/null || missing+=(qemu-system-x86)
+[ "$goal" != long ] || [ -x /lib/systemd/systemd ] || missing+=(systemd)
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then

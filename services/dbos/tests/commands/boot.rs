@@ -1,5 +1,7 @@
 //! The boot image in three QEMU guests: `scripts/boot/image.sh` and `scripts/boot/boot.sh`.
 
+mod systemd;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -34,6 +36,15 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
+/// Builds the image from `DBOS_IMAGE_BINARY`, or from the binary under test.
+fn build_image(folder: &str) -> PathBuf {
+    let image = Path::new(env!("CARGO_TARGET_TMPDIR")).join(folder);
+    let binary = std::env::var_os("DBOS_IMAGE_BINARY");
+    let binary = binary.unwrap_or(env!("CARGO_BIN_EXE_dbos").into());
+    succeed(script("image.sh").arg(binary).arg(&image));
+    image
+}
+
 /// Dropping it cuts the guests' power.
 struct Guests {
     home: Home,
@@ -42,12 +53,8 @@ struct Guests {
 }
 
 impl Guests {
-    /// Builds the image from `DBOS_IMAGE_BINARY`, or from the binary under test.
     fn new() -> Self {
-        let image = Path::new(env!("CARGO_TARGET_TMPDIR")).join("image");
-        let binary = std::env::var_os("DBOS_IMAGE_BINARY");
-        let binary = binary.unwrap_or(env!("CARGO_BIN_EXE_dbos").into());
-        succeed(script("image.sh").arg(binary).arg(&image));
+        let image = build_image("image");
         let home = Home::new();
         let folder = home.path().join("three guests");
         Self {
