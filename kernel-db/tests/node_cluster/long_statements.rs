@@ -49,6 +49,10 @@ async fn long_lists_mean_the_same_as_short_ones() {
             ),
             "20000",
         ),
+        (
+            format!("SELECT k FROM t WHERE k IN ({numbers}) ORDER BY k DESC OFFSET 19999"),
+            "0",
+        ),
         (format!("SELECT k FROM t WHERE k NOT IN ({numbers})"), "-1"),
         (
             format!("SELECT count(*) FROM t WHERE k NOT IN ({numbers}, NULL)"),

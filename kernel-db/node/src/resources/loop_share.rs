@@ -4,7 +4,8 @@
 //! calls of 10 µs one call for each 5 ms request of another. So the loop times each piece of work,
 //! and calls a role *heavy* if its pieces are long on average. After a piece of a heavy role, all
 //! heavy roles pause for as long as that piece took. The pause ends early when the other roles fall
-//! silent, so a role that is alone never waits.
+//! silent, so a role that is alone never waits. Between pauses, a heavy role that is not alone runs one
+//! connection each time that the loop looks at its sockets.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ const SAMPLE_US_MAX: u64 = 1500;
 const SAMPLES: u64 = 64;
 /// A role that has not been served for so long is silent.
 const SILENCE: Duration = Duration::from_millis(4);
+/// A role is alone if no other has been served for so long.
+const SOLITUDE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// A role with so many pieces in one report's time keeps the loop busy.
 const BUSY_PIECES_MIN: u32 = 40;
@@ -40,6 +43,9 @@ struct Shares {
     roles: BTreeMap<u32, Load>,
     /// The last role that was served and is not heavy, and when.
     light: Option<(u32, Instant)>,
+    last_role: Option<u32>,
+    /// No role is alone until then.
+    contest_end: Instant,
     heavy_end: Instant,
     pause_end: Instant,
     /// When the connection that is being polled began its first message.
@@ -67,6 +73,8 @@ impl Shares {
         Self {
             roles: BTreeMap::new(),
             light: None,
+            last_role: None,
+            contest_end: now,
             heavy_end: now,
             pause_end: now,
             poll_start: None,
@@ -76,6 +84,13 @@ impl Shares {
     fn charge(&mut self, role: u32, since: Instant, now: Instant) {
         if self.roles.len() > ROLES_MAX {
             self.roles.clear();
+        }
+        if self
+            .last_role
+            .replace(role)
+            .is_some_and(|last| last != role)
+        {
+            self.contest_end = now + SOLITUDE;
         }
         let load = self.roles.entry(role).or_default();
         let sample_us = ((now - since).as_micros() as u64).min(SAMPLE_US_MAX);
@@ -133,8 +148,12 @@ pub fn is_paused(role: u32, now: Instant) -> bool {
 pub fn turn(role: u32, bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {
     let now = Instant::now();
     SHARES.with_borrow_mut(|shares| {
+        let must_queue = shares.poll_start.is_none()
+            && now < shares.contest_end
+            && shares.roles.get(&role).is_some_and(Load::is_heavy);
         let is_overdue = now - *shares.poll_start.get_or_insert(now) > POLL_MAX;
-        if !is_overdue
+        if !must_queue
+            && !is_overdue
             && bytes <= kernel_pg_server::COPIED_BYTES_MAX
             && !shares.is_paused(role, now)
         {
@@ -149,6 +168,7 @@ pub fn turn(role: u32, bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {
             while Instant::now() < end && is_paused(role, Instant::now()) {
                 tokio::time::sleep(TIMER_STEP).await;
             }
+            SHARES.with_borrow_mut(|shares| shares.poll_start = Some(Instant::now()));
         };
         Some(wait.boxed_local())
     })

@@ -44,7 +44,7 @@ pub fn input_rows(
     if is_inner && ctx.statement_state().by_rows.contains(&address) {
         return Ok(false);
     }
-    let is_done = match tables_of(query, is_forced, ctx) {
+    let is_done = match tables_of(query, frame.params, is_forced, ctx) {
         Some(tables) if is_forced || ctx.batch.expects_many => {
             run_batches(query, &tables, frame, ctx, sink)?
         }
@@ -58,7 +58,12 @@ pub fn input_rows(
 }
 
 /// The stored tables of a query that a batch plan may run, and that may run twice.
-pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Option<Vec<Arc<Table>>> {
+pub fn tables_of(
+    query: &Query,
+    params: &[Value],
+    is_forced: bool,
+    ctx: &mut ExecCtx<'_>,
+) -> Option<Vec<Arc<Table>>> {
     let QueryBody::Select {
         steps,
         grouping,
@@ -83,7 +88,12 @@ pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Optio
                 access: Access::Range(range),
                 ..
             } if range.index.is_some() && !query.sort.is_empty() => true,
-            _ => is_forced || query.distinct || has_subquery(step),
+            _ => {
+                is_forced
+                    || query.distinct
+                    || has_subquery(step)
+                    || listed_keys(step, params) > FIRST_TRIAL_STEPS
+            }
         },
         _ => true,
     };
@@ -102,6 +112,14 @@ pub fn tables_of(query: &Query, is_forced: bool, ctx: &mut ExecCtx<'_>) -> Optio
     let is_partial = grouping.iter().any(|g| pushdown::is_aggregated(steps, g));
     let is_remote = is_partial && replicas(ctx).iter().any(Option::is_none);
     (!is_remote).then_some(tables)
+}
+
+/// The keys of an `IN` list or an array that the step looks up. Each costs time, also without a row.
+pub fn listed_keys(step: &Step, params: &[Value]) -> u64 {
+    step.each
+        .as_ref()
+        .and_then(|each| each.known_len(params))
+        .unwrap_or(0) as u64
 }
 
 /// True if the query neither groups nor limits the rows of its FROM. Otherwise its own plan is better,

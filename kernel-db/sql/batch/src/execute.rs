@@ -224,7 +224,8 @@ impl Executor<'_, '_> {
 
     /// The rows of a table through its index or its keys, unless they are more than the plan allows.
     fn looked_up(&mut self, scan: &Scan<'_>, read: &Places) -> Result<Option<Vec<Batch>>> {
-        let Some(mut left) = scan.lookups_max else {
+        let keys = crate::choice::listed_keys(scan.step, self.frame.params);
+        let Some(mut left) = scan.lookups_max.filter(|most| keys <= *most) else {
             return Ok(None);
         };
         let mut rows = Collected::new(scan.base, read, self.memory);

@@ -21,7 +21,7 @@ pub fn expected_plans(
     if !ctx.allows_batches() {
         return;
     }
-    if let Some(tables) = tables_of(query, is_forced, ctx)
+    if let Some(tables) = tables_of(query, frame.params, is_forced, ctx)
         && !query.may_stop(false)
         && (is_forced
             || tables

@@ -146,8 +146,16 @@ impl Buffer {
 
     /// True if the buffer must spill before the next write.
     pub fn is_full(&self) -> bool {
-        self.bytes.max(self.undo_bytes) > self.limits.memory_bytes
-            || self.rows.len().max(self.undo.len()) > self.limits.memory_writes
+        const WRITE_OVERHEAD_BYTES: usize = 100;
+        const UNMETERED_BYTES_MAX: usize = 1 << 20;
+        let (bytes, writes) = (
+            self.bytes.max(self.undo_bytes),
+            self.rows.len().max(self.undo.len()),
+        );
+        let held = bytes + writes * WRITE_OVERHEAD_BYTES;
+        bytes > self.limits.memory_bytes
+            || writes > self.limits.memory_writes
+            || (held > UNMETERED_BYTES_MAX && held as u64 > kernel_base::meter::spill_bytes())
     }
 
     /// The keys that were first written since `mark`, unless the buffer has spilled since.

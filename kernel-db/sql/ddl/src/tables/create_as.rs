@@ -42,7 +42,8 @@ pub(super) fn create_from_query(
     if !source.with_data {
         return Ok(None);
     }
-    let (rules, params) = (RowRules::of(&change.definition(oid)?), change.params());
+    let (mut rules, params) = (RowRules::of(&change.definition(oid)?), change.params());
+    rules.payer = change.catalog.storage_payer(&rules.table);
     change.with_executor(|ctx| rebuild::store_query(&prepared, &params, &rules, ctx).map(Some))
 }
 

@@ -222,7 +222,7 @@ pub(super) fn add_index(
     online: bool,
 ) -> Result<()> {
     let mut table = Table::clone(&*change.definition(target.oid)?);
-    let payer = change.catalog.quota_holder(table.meta.owner);
+    let payer = change.catalog.storage_payer(&table);
     if let Some(full) = payer.filter(|role| role.quotas.is_storage_full()) {
         return Err(full.over_storage_quota());
     }

@@ -88,8 +88,7 @@ impl Binder<'_> {
 
     fn table_rules(&mut self, table: &Arc<Table>) -> Result<RowRules> {
         let mut rules = self.index_rules(table)?;
-        let holder = self.catalog.quota_holder(table.meta.owner);
-        rules.payer = holder.filter(|role| role.quotas.storage.is_some()).cloned();
+        rules.payer = self.catalog.storage_payer(table);
         for check in &table.checks {
             let bound = self.check(table, &check.expr)?;
             rules.checks.push((check.name.clone(), bound));

@@ -80,6 +80,12 @@ impl Role {
 }
 
 impl Catalog {
+    /// The role whose storage quota bounds the table, if there is one.
+    pub fn storage_payer(&self, table: &super::Table) -> Option<Arc<Role>> {
+        let holder = self.quota_holder(table.meta.owner);
+        holder.filter(|role| role.quotas.storage.is_some()).cloned()
+    }
+
     /// The role whose quotas apply to `role`. None for `dbos`, which has none.
     pub fn quota_holder(&self, role: u32) -> Option<&Arc<Role>> {
         if role == 0 || role == BOOTSTRAP_ROLE {

@@ -287,7 +287,7 @@ impl<'a> ExecCtx<'a> {
 /// The rows that an expression can see.
 #[derive(Clone, Copy)]
 pub struct Frame<'f> {
-    params: &'f [Value],
+    pub params: &'f [Value],
     row: &'f [Value],
     pub outer: Option<&'f Frame<'f>>,
 }

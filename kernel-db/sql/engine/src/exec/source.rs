@@ -141,6 +141,7 @@ pub(super) fn lookups(
         }
     };
     for batch in values.chunks(KEYS_AT_ONCE) {
+        ctx.check_trial()?;
         if batch.len() > 1 && !step.stops_early && ctx.store.prefetches() {
             let mut wanted = scan::Prefetch::default();
             for value in batch {

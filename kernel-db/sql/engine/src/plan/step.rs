@@ -82,6 +82,17 @@ pub enum SiteKeys {
 }
 
 impl Each {
+    /// The number of values, if it is known before any expression runs.
+    pub fn known_len(&self, params: &[crate::Value]) -> Option<usize> {
+        let array = match self {
+            Self::List(list) => return Some(list.len()),
+            Self::Elements(Expr::Const(array)) => array,
+            Self::Elements(Expr::Param(index)) => params.get(*index)?,
+            _ => return None,
+        };
+        crate::array::items(array).map(|items| items.len())
+    }
+
     pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
         match self {
             Self::List(list) => list.iter().for_each(f),
