@@ -72,7 +72,7 @@ impl Script {
     }
 
     /// The options that the script sets. `cwd` is where the submission looks for it.
-    pub fn spec(&mut self, cwd: &Path) -> Result<JobSpec> {
+    pub fn spec(&mut self, cwd: &Path, is_sandboxed: bool) -> Result<JobSpec> {
         let name = &self.name;
         let warn =
             |line: usize, text: &str| notify(format!("warning: {name}, line {line}: {text}"));
@@ -89,7 +89,8 @@ impl Script {
             if self.encoding == Encoding::Bytes {
                 spec.task.set_variable(SCRIPT, LATIN1);
             }
-        } else if self.text.starts_with("#!") && !(name.contains('/') && is_executable(&self.path))
+        } else if self.text.starts_with("#!")
+            && (is_sandboxed || !(name.contains('/') && is_executable(&self.path)))
         {
             spec.task.set_variable(SCRIPT, IN_PLACE);
             // The text serves a worker that does not have the file.

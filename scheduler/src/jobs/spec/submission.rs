@@ -68,7 +68,7 @@ impl Submission {
         let mut script = script.transpose()?.flatten();
         let defaults = match (&self.graph, &mut script) {
             (Some(file), _) => graph::read(file, &cwd)?,
-            (None, Some(script)) => script.spec(&cwd)?,
+            (None, Some(script)) => script.spec(&cwd, task.sandbox.is_some())?,
             (None, None) if program.is_some() => JobSpec::default(),
             (None, None) => return Err(no_command()),
         };

@@ -202,7 +202,13 @@ fn launch(
         std::thread::sleep(time);
         Ok(())
     };
-    Ok((start_process(&start, stored, None, &mut pause)?, checks))
+    match start_process(&start, stored, None, &mut pause) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let hint = "a sandbox sees your paths only with --allow-read or --allow-write";
+            Err(io::Error::new(error.kind(), format!("{error}; {hint}")))
+        }
+        started => Ok((started?, checks)),
+    }
 }
 
 /// Collects processes until none is left. After a stop, the others may outlive the command.

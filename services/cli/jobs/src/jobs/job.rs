@@ -205,6 +205,12 @@ pub fn failure_text(task: &Value, names_task: bool) -> String {
         "not_started" => table::cell("", &task["detail"]),
         other => other.replace('_', " "),
     };
+    let cause = match task["cause"].as_str().zip(task["detail"].as_str()) {
+        Some(("signal" | "out_of_memory", detail)) if !detail.is_empty() => {
+            format!("{cause}: {}", table::cell("", &task["detail"]))
+        }
+        _ => cause,
+    };
     match (names_task, task["name"].as_str()) {
         (false, _) => cause,
         (true, Some(name)) => format!("task {name}: {cause}"),

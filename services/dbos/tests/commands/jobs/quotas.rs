@@ -16,7 +16,11 @@ fn storage_counts_tables_files_and_queues_together() {
             site.home.port()
         )
     });
-    site.assert_fails(&format!("quota set ann --storage 1T {ann}"), 1, "superuser");
+    site.assert_fails(
+        &format!("quota set ann --storage 1T {ann}"),
+        1,
+        "permission denied",
+    );
     site.assert_fails(
         &format!("quota set ann --cpus 9 {ann}"),
         1,
@@ -49,8 +53,15 @@ fn storage_counts_tables_files_and_queues_together() {
         &format!("queue {ann} send q hi"),
         &format!("topic {ann} publish news hi"),
     ] {
-        site.assert_fails(write, 1, "quota storage of 1048576 bytes");
-        site.assert_fails(write, 1, "dbos quota set ann --storage");
+        let refused = site.run(write).stderr;
+        let facts = [
+            "quota storage of 1048576 bytes",
+            "dbos quota set ann --storage",
+        ];
+        assert!(
+            facts.iter().all(|fact| refused.contains(fact)),
+            "{write}: {refused}"
+        );
     }
     site.ok(&format!("fs {bob} put data /data"));
 

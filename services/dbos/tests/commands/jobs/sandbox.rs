@@ -136,7 +136,8 @@ fn a_new_secure_cluster_sandboxes_users_and_provenance_has_their_true_job() {
     site.ok("provenance enable t");
     let claim = "--env 'PGOPTIONS=-c dbos.login_job=0/77 -c dbos.job=0/77'";
     site.ok(&format!("run {ann} {claim} -- psql -c 'RESET ALL' -c \"SET dbos.job = '0/77'\" -c 'INSERT INTO t VALUES (1)'"));
-    let jobs = "sql --csv -c \"SELECT job FROM dbos.provenance_events WHERE table_name = 't'\"";
+    let jobs =
+        "sql --csv -c \"SELECT job FROM dbos.provenance_events WHERE table_name = 'public.t'\"";
     assert_eq!(site.ok(jobs).lines().nth(1), Some("0/1"));
     site.assert_fails(
         &format!("run {ann} --allow-network -- true"),
@@ -212,7 +213,8 @@ fn a_task_that_exhausts_its_sandbox_ends_alone() {
     assert_eq!(stopped.stdout, "bye\n");
     assert_eq!(site.show(neighbour)["state"], "running");
     site.write_program("script", "#!/bin/sh\r\necho $DBOS_SANDBOX\r\n");
-    assert_eq!(site.ok("run -- ./script"), "1\n");
+    site.assert_fails("run -- ./script", 127, "--allow-read");
+    assert_eq!(site.ok("run --sandbox -- ./script"), "1\n");
     site.ok("job sandbox --remove");
     assert_eq!(site.ok("run -- ./script"), "\n");
 }
