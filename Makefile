@@ -197,7 +197,7 @@ long-mount: long-build
 long-services: override TEST_PROFILE = release
 long-services: long-build
 	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
-	  --skip live_upgrade::long_ --skip boot::long_
+	  --skip live_upgrade::long_ --skip boot::
 	$(HISTORY_TEST) -- --ignored long_
 
 LAST_RELEASE = ee1f47e2

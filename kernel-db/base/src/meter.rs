@@ -9,7 +9,7 @@
 //! A refusal is final: [`run`] returns it even if the statement's code has ignored the error. Code
 //! whose result outlives the statement must therefore run [`unmetered`], or must pass errors on.
 //!
-//! A thread without a meter is never refused. The simulator has none, and neither has an event loop
+//! A thread without a meter is never refused. The simulator has none, and neither has a partition
 //! while it runs a transaction, whose steps are bounded.
 
 use std::cell::RefCell;

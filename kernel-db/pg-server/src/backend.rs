@@ -250,6 +250,8 @@ pub struct Login {
     pub method: Option<Method>,
     /// The startup message's values of `role` and `session_authorization`.
     pub identity: BTreeMap<String, String>,
+    /// The startup option `dbos.relay`: `task` or `mount`, if a worker connects for a sandbox.
+    pub relay: Option<String>,
 }
 
 /// What the backend knows about a new connection.

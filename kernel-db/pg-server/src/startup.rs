@@ -20,6 +20,7 @@ pub type Opened = wire::Opened<Hello>;
 /// What a client that starts asks for.
 #[derive(Default)]
 pub struct Hello {
+    pub relay: Option<String>,
     pub user: String,
     pub database: String,
     pub session: Option<u128>,
@@ -49,6 +50,7 @@ impl Hello {
             database: self.database.clone(),
             client: client.to_owned(),
             method: self.method,
+            relay: self.relay.clone(),
             identity: identity
                 .map(|(name, value)| (name.clone(), value.clone()))
                 .collect(),
@@ -87,6 +89,7 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         PARTITION => hello.partition = Some(value.parse().map_err(|_| invalid_partition(value))?),
         REQUEST => hello.next_request = parse_request(value)?,
         // The first value stays, so a relay can put its own before those of its client.
+        "dbos.relay" => drop(hello.relay.get_or_insert_with(|| value.into())),
         kernel_base::context::LOGIN_JOB => hello.settings.inherit(name.into(), value.into()),
         name => {
             if let Err(error) = hello.settings.start(name, value) {

@@ -10,26 +10,9 @@ fn list(item: &str) -> String {
     Vec::from_iter((0..20_000).map(|n| item.replace('#', &n.to_string()))).join(",\n")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn long_lists_mean_the_same_as_short_ones() {
-    let cluster = Cluster::steady(3, 3, 3, Durability::Memory);
-    let client = cluster.connect(1).await;
-    cluster.ready(&client).await;
-    query(
-        &client,
-        "CREATE TABLE t (k int PRIMARY KEY, v text, d int DEFAULT 7); CREATE VIEW w AS TABLE t",
-    )
-    .await;
-    query(
-        &client,
-        &format!(
-            "INSERT INTO w VALUES {}, (-1, lower('X'), 0)",
-            list("(#, 'it''s, (#)', DEFAULT)")
-        ),
-    )
-    .await;
-    let numbers = list("#");
-    let cases = [
+/// Statements and their results.
+fn cases(numbers: &str) -> Vec<(String, &'static str)> {
+    vec![
         (
             "SELECT concat(count(*), max(v), sum(d)) FROM t".into(),
             "20001x140000",
@@ -53,7 +36,10 @@ async fn long_lists_mean_the_same_as_short_ones() {
             format!("SELECT k FROM t WHERE k IN ({numbers}) ORDER BY k DESC OFFSET 19999"),
             "0",
         ),
-        (format!("SELECT k FROM t WHERE k NOT IN ({numbers})"), "-1"),
+        (
+            format!("(SELECT k FROM t WHERE k NOT IN ({numbers}))"),
+            "-1",
+        ),
         (
             format!("SELECT count(*) FROM t WHERE k NOT IN ({numbers}, NULL)"),
             "0",
@@ -85,9 +71,30 @@ async fn long_lists_mean_the_same_as_short_ones() {
             ),
             "2000",
         ),
-    ];
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn long_lists_mean_the_same_as_short_ones() {
+    let cluster = Cluster::steady(3, 3, 3, Durability::Memory);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    query(
+        &client,
+        "CREATE TABLE t (k int PRIMARY KEY, v text, d int DEFAULT 7); CREATE VIEW w AS TABLE t",
+    )
+    .await;
+    query(
+        &client,
+        &format!(
+            "INSERT INTO w VALUES {}, (-1, lower('X'), 0)",
+            list("(#, 'it''s, (#)', DEFAULT)")
+        ),
+    )
+    .await;
+    let numbers = list("#");
     for (begin, end) in [("", ""), ("BEGIN;", "; COMMIT")] {
-        for (sql, expected) in &cases {
+        for (sql, expected) in &cases(&numbers) {
             assert_eq!(
                 query(&client, &format!("{begin}{sql}{end}")).await,
                 *expected,

@@ -61,6 +61,12 @@ async fn a_role_and_those_that_share_its_quotas_have_a_limit_of_connections() {
             "22023"
         );
     }
+    assert_eq!(
+        state(&admin, "ALTER ROLE helper QUOTA storage 1").await,
+        "55000"
+    );
+    let claim = format!("{url}?options=-c%20dbos.relay%3Dmount");
+    assert!(try_connect(&claim).await.is_err());
     drop(helper);
     connect(&url).await;
 }
@@ -80,6 +86,7 @@ async fn a_statement_beyond_its_memory_spills_or_is_refused() {
         "SELECT v FROM t GROUP BY v",
         "SELECT v FROM t ORDER BY v OFFSET 0",
         "SELECT a.k FROM t a JOIN t b USING (v)",
+        "SELECT a.k FROM t a JOIN t b ON -a.k = -b.k",
     ] {
         assert_eq!(
             query(&ann, &format!("SELECT count(*) FROM ({spills}) s")).await,
@@ -99,6 +106,10 @@ async fn a_statement_beyond_its_memory_spills_or_is_refused() {
         "DO $$ BEGIN PERFORM repeat('x', 40000000); EXCEPTION WHEN OTHERS THEN NULL; END $$".into(),
         "SELECT jsonb_typeof(('{\"a\": [' || repeat('[1],', 500000) || '1]}')::jsonb)".into(),
         format!("SELECT 0 IN ({}1)", "1,".repeat(500_000)),
+        format!(
+            "CREATE FUNCTION f() RETURNS bool LANGUAGE sql AS 'SELECT 0 IN ({}1)'",
+            "1,".repeat(25_000)
+        ),
         format!("SELECT 0 IN ({}1)", "abs(1),".repeat(30_000)),
     ] {
         for begin in ["", "BEGIN;"] {

@@ -127,6 +127,27 @@ impl NodeConfig {
         within("unsent_bytes_max", self.unsent_bytes_max, 1 << 20, 1 << 40)
     }
 
+    fn validate_caches(&self) -> Result<()> {
+        if self.memory_bytes_max != 0 {
+            within(
+                "memory_bytes_max",
+                self.memory_bytes_max,
+                Self::MEMORY_BYTES_MIN,
+                1 << 50,
+            )?;
+        }
+        within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
+        within("column_cache_bytes", self.column_cache_bytes, 0, 1 << 40)?;
+        let bytes = self.block_cache_bytes;
+        within("block_cache_bytes", bytes, 1 << 20, 1 << 40)?;
+        within(
+            "write_buffer_bytes",
+            self.write_buffer_bytes,
+            8 << 20,
+            1 << 40,
+        )
+    }
+
     fn validate_memory_bounds(&self) -> Result<()> {
         within("run_limit_steps", self.run_limit_steps, 1_000, 10_000_000)?;
         within(
@@ -155,24 +176,7 @@ impl NodeConfig {
         within("log_prefill_bytes", self.log_prefill_bytes, 0, 1 << 30)?;
         within("flush_log_bytes", self.flush_log_bytes, 1 << 20, 1 << 40)?;
         within("flush_interval_s", self.flush_interval_s, 1, 86_400)?;
-        if self.memory_bytes_max != 0 {
-            within(
-                "memory_bytes_max",
-                self.memory_bytes_max,
-                Self::MEMORY_BYTES_MIN,
-                1 << 50,
-            )?;
-        }
-        within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
-        within("column_cache_bytes", self.column_cache_bytes, 0, 1 << 40)?;
-        let bytes = self.block_cache_bytes;
-        within("block_cache_bytes", bytes, 1 << 20, 1 << 40)?;
-        within(
-            "write_buffer_bytes",
-            self.write_buffer_bytes,
-            8 << 20,
-            1 << 40,
-        )?;
+        self.validate_caches()?;
         let retention_s = self.provenance_retention_s;
         within("provenance_retention_s", retention_s, 1, 10 * 365 * 86_400)?;
         let bytes = self.provenance_bytes_max;

@@ -118,7 +118,11 @@ impl Logins {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
         warnings.extend(unfinished_warning(&catalog));
-        let permit = Some(Rc::new(ConnectionPermit::take(&catalog, &context)?) as _);
+        let permit = Some(Rc::new(ConnectionPermit::take(
+            &catalog,
+            &context,
+            login.relay.as_deref(),
+        )?) as _);
         Ok(Admission {
             context,
             warnings,

@@ -22,11 +22,29 @@ static ACCOUNTS: Mutex<BTreeMap<u32, Arc<Account>>> = Mutex::new(BTreeMap::new()
 
 pub struct Account {
     pub role: u32,
-    pub connections: AtomicU64,
+    /// By [`Origin`].
+    connections: [AtomicU64; 3],
     /// What its statements hold or have announced.
     pub bytes: AtomicI64,
     pub(super) running_threads: AtomicI64,
     pub(super) threads: Arc<Semaphore>,
+}
+
+/// Tasks have their own count, so that their owner can always connect to cancel them. Their mounts
+/// have no quota.
+#[derive(Clone, Copy, PartialEq)]
+enum Origin {
+    Client,
+    Task,
+    Mount,
+}
+
+impl Account {
+    /// The count that is nearest to the quota.
+    pub fn connections(&self) -> u64 {
+        let count = |origin: Origin| self.connections[origin as usize].load(Relaxed);
+        count(Origin::Client).max(count(Origin::Task))
+    }
 }
 
 pub(super) fn of(role: u32) -> Arc<Account> {
@@ -37,7 +55,7 @@ pub(super) fn of(role: u32) -> Arc<Account> {
     all.retain(|_, account| Arc::strong_count(account) > 1);
     let account = Account {
         role,
-        connections: AtomicU64::new(0),
+        connections: Default::default(),
         bytes: AtomicI64::new(0),
         running_threads: AtomicI64::new(0),
         threads: Arc::new(Semaphore::new(THREADS_MAX)),
@@ -50,19 +68,25 @@ pub fn all() -> Vec<Arc<Account>> {
 }
 
 /// One open connection of a role.
-pub struct ConnectionPermit(Arc<Account>);
+pub struct ConnectionPermit(Arc<Account>, Origin);
 
 impl ConnectionPermit {
     /// 53300 beyond the role's quota, and 53200 if memory is short. A superuser is never refused.
-    pub fn take(catalog: &Catalog, context: &Context) -> Result<Self> {
-        let permit = Self(of(context.account()));
-        let others = permit.0.connections.fetch_add(1, Relaxed);
+    pub fn take(catalog: &Catalog, context: &Context, relay: Option<&str>) -> Result<Self> {
+        // Only a superuser can create a login that shares another role's quotas.
+        let origin = match relay.filter(|_| context.quota_role_id != 0) {
+            None => Origin::Client,
+            Some("mount") => Origin::Mount,
+            Some(_) => Origin::Task,
+        };
+        let permit = Self(of(context.account()), origin);
+        let others = permit.0.connections[origin as usize].fetch_add(1, Relaxed);
         let holder = catalog.quota_holder(context.role_id);
         let Some(role) = holder.filter(|role| !role.superuser) else {
             return Ok(permit);
         };
         match role.quotas.connections {
-            Some(limit) if others >= limit => Err(role.over_quota(
+            Some(limit) if others >= limit && origin != Origin::Mount => Err(role.over_quota(
                 sqlstate::TOO_MANY_CONNECTIONS,
                 ("connections", limit),
                 "close a connection",
@@ -74,6 +98,6 @@ impl ConnectionPermit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.0.connections.fetch_sub(1, Relaxed);
+        self.0.connections[self.1 as usize].fetch_sub(1, Relaxed);
     }
 }

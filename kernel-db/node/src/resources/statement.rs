@@ -26,7 +26,7 @@ const UNCHECKED_BYTES_MAX: i64 = 256 << 10;
 /// A sort, grouping or join spills at this fraction of its statement's share.
 const SPILL_DIVISOR: i64 = 6;
 const SPILL_BYTES_MIN: i64 = 256 << 10;
-/// Planning that needs more leaves the event loop.
+/// Work that needs more leaves the event loop.
 const LOOP_BYTES_MAX: i64 = 16 << 20;
 
 thread_local! {
@@ -73,11 +73,12 @@ pub async fn on_thread<T: Send + 'static>(
     tokio::task::spawn_blocking(run).await.map_err(|_| gone())?
 }
 
-/// Charges one run of a gateway's transaction. Its budget tells whether it has a thread.
+/// Charges one run of a gateway's transaction. Its budget tells whether it has a thread. Without
+/// one, it fails with `TOO_LONG` if it `is_large`, or once it parses a long definition.
 pub fn charged<T>(
     catalog: Option<&Catalog>,
     context: Option<&Context>,
-    budget: Budget,
+    (budget, is_large): (Budget, bool),
     run: impl FnOnce(Budget) -> Result<T>,
 ) -> Result<T> {
     let Some((catalog, context)) = catalog.zip(context) else {
@@ -87,8 +88,11 @@ pub fn charged<T>(
         let meter = meter(catalog, context, Arc::clone(cancel));
         return meter::run(Some(&meter), || caught(|| run(budget)));
     }
+    if is_large {
+        return Err(too_large());
+    }
     let since = Instant::now();
-    let result = run(budget);
+    let result = on_loop(|| run(budget));
     loop_share::charge(context.account(), since);
     result
 }
@@ -211,7 +215,11 @@ impl Drop for OnThreads {
     }
 }
 
-/// The meter of planning on an event loop.
+fn too_large() -> Error {
+    Error::retry(TOO_LONG, "the statement is too large for the event loop")
+}
+
+/// The meter of a gateway's work on its event loop.
 struct OnLoop {
     first_balance: i64,
     is_exceeded: AtomicBool,
@@ -238,10 +246,7 @@ impl Meter for OnLoop {
 
     fn leave(&self) -> Result<()> {
         if self.is_exceeded.load(Relaxed) {
-            return Err(Error::retry(
-                TOO_LONG,
-                "the plan is too large for the event loop",
-            ));
+            return Err(too_large());
         }
         Ok(())
     }

@@ -26,7 +26,9 @@ const ITEM_TOKENS_MAX: usize = 8192;
 const ITEM_DEPTH_MAX: usize = 8;
 const MARKER: &str = "$list";
 
-const FIRST_WORDS: [&str; 6] = ["select", "insert", "update", "delete", "with", "values"];
+const FIRST_WORDS: [&str; 8] = [
+    "(", "explain", "select", "insert", "update", "delete", "with", "values",
+];
 /// Reserved words that a constant may have.
 const CONSTANT_WORDS: [&str; 6] = [
     "null",

@@ -197,6 +197,7 @@ fn launch(
 ) -> io::Result<(Launched, Checks)> {
     let mut start = start.clone();
     start.cwd = start.cwd.filter(|cwd| cwd.is_dir()).or(Some("/tmp".into()));
+    keep_output(&mut start)?;
     let checks = listeners.serve(&start, stored)?;
     let mut pause = |time| {
         std::thread::sleep(time);
@@ -204,11 +205,34 @@ fn launch(
     };
     match start_process(&start, stored, None, &mut pause) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let hint = "a sandbox sees your paths only with --allow-read or --allow-write";
+            let hint = "a sandbox needs --allow-read for your paths, or --sandbox for a script";
             Err(io::Error::new(error.kind(), format!("{error}; {hint}")))
         }
         started => Ok((started?, checks)),
     }
+}
+
+/// A stream whose file would end with the private `/tmp` goes to the job's log instead.
+fn keep_output(start: &mut Start) -> io::Result<()> {
+    use std::os::unix::fs::MetadataExt;
+    let device = |path: &std::path::Path| Some(path.metadata().ok()?.dev());
+    let granted = start.sandbox.iter().flat_map(|own| &own.grants.allow_write);
+    let lasting = Vec::from_iter(granted.map(|path| device(path.as_ref())));
+    let cwd = start.cwd.clone().unwrap_or_default();
+    for stream in [&mut start.stdout, &mut start.stderr] {
+        let lost = stream.take_if(|file| {
+            let own = cwd.join(file).ancestors().take(2).find_map(device);
+            own == device("/tmp".as_ref()) && !lasting.contains(&own)
+        });
+        if let Some(file) = lost {
+            let notice = format!(
+                "dbos: {} needs --allow-write, so the job's log has its text\n",
+                file.display()
+            );
+            io::stderr().write_all(notice.as_bytes())?;
+        }
+    }
+    Ok(())
 }
 
 /// Collects processes until none is left. After a stop, the others may outlive the command.

@@ -47,6 +47,7 @@ pub trait Host: Send + Sync {
         listener: tokio::net::UnixListener,
         login: Option<TaskLogin>,
         job: String,
+        is_mount: bool,
     ) -> BoxFuture<'static, ()>;
     /// The scheduler's database.
     fn database(&self) -> &str;

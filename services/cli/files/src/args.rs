@@ -304,6 +304,9 @@ pub struct MountArgs {
     /// Show all files with this user and group, and store new ones without
     #[arg(long, value_name = "UID:GID", value_parser = owner)]
     pub owner: Option<(u32, u32)>,
+    /// Exit so many seconds after a signal, even if the database is unreachable
+    #[arg(long, hide = true)]
+    pub stop_timeout_s: Option<u64>,
     /// Print one line of JSON when the mount is ready: directory, pid and log
     #[arg(long)]
     pub json: bool,

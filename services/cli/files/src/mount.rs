@@ -83,7 +83,8 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     let twice = async {
         interrupts.recv().await;
         drop(stop);
-        interrupts.recv().await;
+        let patience = std::time::Duration::from_secs(args.stop_timeout_s.unwrap_or(u64::MAX));
+        let _ = tokio::time::timeout(patience, interrupts.recv()).await;
     };
     tokio::select! {
         served = served => {

@@ -82,11 +82,13 @@ impl Host for SandboxHost {
         listener: UnixListener,
         login: Option<TaskLogin>,
         job: String,
+        is_mount: bool,
     ) -> BoxFuture<'static, ()> {
+        let origin = if is_mount { "mount" } else { "task" };
         let attempt = Arc::new(Attempt {
             host: self.clone(),
             login,
-            job,
+            options: format!("-c {LOGIN_JOB}={job} -c dbos.relay={origin}"),
             servers: Mutex::default(),
         });
         Box::pin(async move {
@@ -120,7 +122,8 @@ impl Host for SandboxHost {
 struct Attempt {
     host: SandboxHost,
     login: Option<TaskLogin>,
-    job: String,
+    /// A node takes the first value of each of these.
+    options: String,
     /// The server of each open connection, by its pid.
     servers: Mutex<HashMap<i32, Login>>,
 }
@@ -215,7 +218,7 @@ impl Attempt {
         let servers = Vec::from_iter(shared.logins.iter().cloned().chain(nodes));
         let database = hello.database.as_deref().unwrap_or(self.host.database());
         let (options, mut last) = (
-            options(hello, &self.job),
+            options(hello, &self.options),
             Error::other("it knows no server"),
         );
         for server in servers {
@@ -236,9 +239,9 @@ impl Attempt {
     }
 }
 
-/// The job and then all settings of the client, as the startup parameter `options`.
-fn options(hello: &Hello, job: &str) -> String {
-    let mut options = format!("-c {LOGIN_JOB}={job}");
+/// The relay's `own` and then all settings of the client, as the startup parameter `options`.
+fn options(hello: &Hello, own: &str) -> String {
+    let mut options = own.to_owned();
     for (name, value) in hello.options.iter().chain(&hello.parameters) {
         options += " -c ";
         for letter in format!("{name}={value}").chars() {

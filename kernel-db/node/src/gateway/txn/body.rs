@@ -45,14 +45,22 @@ impl Body for SqlBody {
         let mut env = self.env.clone();
         // The gateway grants no lease. It only learns which leases to pass.
         env.lease = Some(Lease::default());
-        let catalog = match &self.program {
-            Program::Statements(work) => work.catalog.as_deref(),
-            Program::Backfill(_) => None,
+        let (catalog, is_large) = match &self.program {
+            Program::Statements(work) => (
+                work.catalog.as_deref(),
+                work.statements.iter().any(|(plan, _)| plan.is_large),
+            ),
+            Program::Backfill(_) => (None, false),
         };
-        let result = charged(catalog, self.env.context.as_deref(), budget, |budget| {
-            env.budget = budget;
-            self.run_program(store, &mut env)
-        });
+        let result = charged(
+            catalog,
+            self.env.context.as_deref(),
+            (budget, is_large),
+            |budget| {
+                env.budget = budget;
+                self.run_program(store, &mut env)
+            },
+        );
         if let Some(lists) = env.lease.and_then(|lease| lease.lists) {
             store.keep_leases(lists.kept.0, lists.kept.1);
         }

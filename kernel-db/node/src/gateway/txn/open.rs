@@ -286,21 +286,14 @@ impl Gateway {
         if is_dynamic {
             Box::pin(self.provide_ids(open, request)).await?;
         }
-        if request.plan.prepared.is_large
-            && let Some(context) = open.env.context.clone()
-        {
-            let catalog = open.catalog(&self.schema.catalog());
-            self.renew_large(&request.plan, &catalog, &context).await?;
-        }
+        self.renew_if_large(open, request).await?;
         let committed = self.schema.catalog();
         open.follow_layout(self.placement.partitions())?;
         let plan = self.current(&request.plan, &open.catalog(&committed))?;
         open.check_snapshot(&plan)?;
         check_ids(&committed, &open.access)?;
-        let isolation = match plan.prepared.takes_snapshot() {
-            true => request.isolation,
-            false => Isolation::ReadCommitted,
-        };
+        let isolation = plan.prepared.takes_snapshot().then_some(request.isolation);
+        let isolation = isolation.unwrap_or(Isolation::ReadCommitted);
         if isolation != Isolation::ReadCommitted {
             open.snapshot_version.get_or_insert(committed.version);
         }
@@ -351,6 +344,16 @@ impl Gateway {
         request.calls.borrow_mut().finish(answers);
         open.state = state;
         Ok(Some(outcome))
+    }
+
+    async fn renew_if_large(&self, open: &mut OpenTxn, request: &Request) -> Result<()> {
+        if request.plan.prepared.is_large
+            && let Some(context) = open.env.context.clone()
+        {
+            let catalog = open.catalog(&self.schema.catalog());
+            self.renew_large(&request.plan, &catalog, &context).await?;
+        }
+        Ok(())
     }
 
     fn scope_of(&self, plan: &CachedPlan, request: &Request, env: &TxnEnv) -> Result<Arc<[u32]>> {

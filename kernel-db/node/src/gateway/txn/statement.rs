@@ -127,9 +127,12 @@ impl Body for Statement {
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
         let context = self.env.context.as_deref();
-        charged(Some(&self.committed), context, budget, |budget| {
-            self.execute(store, budget)
-        })
+        charged(
+            Some(&self.committed),
+            context,
+            (budget, self.plan.prepared.is_large),
+            |budget| self.execute(store, budget),
+        )
     }
 
     fn encode_body(&self) -> Option<Bytes> {

@@ -15,7 +15,7 @@ pub(super) fn account_parts() -> Rows {
     let numbers = all.map(|own| {
         [
             own.role.into(),
-            own.connections.load(Relaxed),
+            own.connections(),
             own.bytes.load(Relaxed).max(0) as u64,
         ]
     });

@@ -21,6 +21,20 @@ pub(super) fn set_quota(
     }
     if value.is_some() {
         check_possible(change, role)?;
+        if let Some(holder) = role
+            .quotas
+            .shared_with
+            .and_then(|oid| change.catalog.role_by_oid(oid))
+        {
+            let message = format!(
+                "role \"{}\" uses the quotas of \"{}\"",
+                role.name, holder.name
+            );
+            return Err(
+                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .hint("change those, or end that with QUOTA OF and the role's own name"),
+            );
+        }
     }
     let quotas = &mut role.quotas;
     let (field, parse) = (
@@ -48,7 +62,13 @@ pub(super) fn share_quotas(
     check_possible(change, role)?;
     let named = Some(role_oid(change, holder)?).filter(|oid| *oid != role.meta.oid);
     let holder = named.and_then(|oid| change.catalog.quota_holder(oid));
-    role.quotas.shared_with = holder.map(|holder| holder.meta.oid);
+    let holder = holder
+        .map(|holder| holder.meta.oid)
+        .filter(|oid| *oid != role.meta.oid);
+    if holder.is_some() {
+        role.quotas = Default::default();
+    }
+    role.quotas.shared_with = holder;
     Ok(())
 }
 

@@ -3,11 +3,9 @@
 //! The nodes measure stored bytes in the background. They record a measurement only when a role has
 //! crossed its limit, because that replaces the plans which write the role's tables.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use super::{BOOTSTRAP_ROLE, Catalog, Role};
+use super::Role;
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::quote::quoted_identifier;
 
@@ -76,23 +74,5 @@ impl Role {
         Error::new(sqlstate, message).hint(format!(
             "{remedy}, or ask an administrator to run `dbos quota set {quoted} --{flag} LIMIT`"
         ))
-    }
-}
-
-impl Catalog {
-    /// The role whose storage quota bounds the table, if there is one.
-    pub fn storage_payer(&self, table: &super::Table) -> Option<Arc<Role>> {
-        let holder = self.quota_holder(table.meta.owner);
-        holder.filter(|role| role.quotas.storage.is_some()).cloned()
-    }
-
-    /// The role whose quotas apply to `role`. None for `dbos`, which has none.
-    pub fn quota_holder(&self, role: u32) -> Option<&Arc<Role>> {
-        if role == 0 || role == BOOTSTRAP_ROLE {
-            return None;
-        }
-        let own = self.role_by_oid(role)?;
-        let shared = own.quotas.shared_with.and_then(|oid| self.role_by_oid(oid));
-        shared.or(Some(own))
     }
 }

@@ -94,6 +94,22 @@ static BUILT_IN: LazyLock<[Arc<Role>; 5]> = LazyLock::new(|| {
 });
 
 impl Catalog {
+    /// The role whose storage quota bounds the table, if there is one.
+    pub fn storage_payer(&self, table: &super::Table) -> Option<Arc<Role>> {
+        let holder = self.quota_holder(table.meta.owner);
+        holder.filter(|role| role.quotas.storage.is_some()).cloned()
+    }
+
+    /// The role whose quotas apply to `role`. None for `dbos`, which has none.
+    pub fn quota_holder(&self, role: u32) -> Option<&Arc<Role>> {
+        if role == 0 || role == BOOTSTRAP_ROLE {
+            return None;
+        }
+        let own = self.role_by_oid(role)?;
+        let shared = own.quotas.shared_with.and_then(|oid| self.role_by_oid(oid));
+        shared.or(Some(own))
+    }
+
     pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
         let oid = match BUILT_IN.iter().find(|role| role.name == name) {
             Some(built_in) => built_in.meta.oid,

@@ -6,6 +6,8 @@ use kernel_base::error::{Error, Result};
 
 /// Most rows that a sort, a grouping, a DISTINCT or the like keeps.
 const ROWS_MAX: usize = 2_000_000;
+/// What a row takes in a hash table, beside its values.
+const ENTRY_BYTES: usize = 128;
 
 /// Counts what one part of a query keeps: at most `ROWS_MAX` rows, and as many bytes as a result may have.
 pub struct Kept {
@@ -26,7 +28,11 @@ impl Kept {
     /// False if the row should go to disk.
     #[inline]
     pub fn fits(&self, ctx: &ExecCtx<'_>, row: &[Value]) -> bool {
-        self.rows < ROWS_MAX && self.bytes + row_bytes(row) <= ctx.env.budget.spill_bytes()
+        let bytes = self.bytes + row_bytes(row);
+        let overhead = self.rows * (ENTRY_BYTES + size_of_val(row));
+        self.rows < ROWS_MAX
+            && bytes <= ctx.env.budget.result_bytes_max()
+            && bytes + overhead as u64 <= kernel_base::meter::spill_bytes()
     }
 
     /// One more; 54000 past a bound.

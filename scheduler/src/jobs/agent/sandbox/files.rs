@@ -189,6 +189,7 @@ fn command(host: &dyn Host, account: Option<&Account>, sockets: &Path) -> io::Re
     let mut command = Command::new(program);
     command
         .args(["fs", "mount", &format!("--owner={uid}:{gid}")])
+        .arg(format!("--stop-timeout-s={}", STOP_TIMEOUT.as_secs()))
         .args(account.map(|_| "--allow-other"));
     command.arg(format!(
         "--target=postgresql://{}@{sockets}/{database}",

@@ -110,19 +110,22 @@ pub async fn provide(
         start.account = Some(Account::nobody());
     }
     let job = format!("{}/{}", context.jobs.pool(), order.id.job_id);
-    let open = |path| {
+    let open = |path, is_mount| {
         Relay::open(
             &**host,
             path,
             owner.map(|owner| owner.login().clone()),
             job.clone(),
+            is_mount,
         )
     };
     let files = context
         .sandboxes
-        .mount(order.id.job_id, host, start.account.as_ref(), &open)
+        .mount(order.id.job_id, host, start.account.as_ref(), &|path| {
+            open(path, true)
+        })
         .await;
-    let relay = open(socket::new_path()?)?;
+    let relay = open(socket::new_path()?, false)?;
     sandbox.socket = relay.path().into();
     sandbox.secrets.clone_from(&files.secrets);
     sandbox.program.clone_from(&files.program);

@@ -75,8 +75,9 @@ impl Relay {
         path: PathBuf,
         login: Option<TaskLogin>,
         job: String,
+        is_mount: bool,
     ) -> io::Result<Self> {
-        let task = tokio::spawn(host.relay(UnixListener::bind(&path)?, login, job));
+        let task = tokio::spawn(host.relay(UnixListener::bind(&path)?, login, job, is_mount));
         let relay = Self { path, task };
         // The task may be another Unix user. The directory keeps all others out.
         fs::set_permissions(&relay.path, Permissions::from_mode(0o666)).map(|()| relay)

@@ -50,8 +50,8 @@ fn a_task_runs_as_its_submitter_would_run_it() {
     );
     site.assert_fails("run --time-limit 200ms -- sleep 600", 143, "time limit");
     site.assert_fails(
-        "run --memory 20M -- dd if=/dev/zero of=/dev/null bs=99M count=1",
-        1,
+        "run --memory 20M -- sh -c 'dd if=/dev/zero bs=99M count=1 | sleep 600'",
+        137,
         "memory",
     );
     site.assert_fails("job show 999", 4, "there is no job 999");

@@ -4,18 +4,7 @@ use testkit::wait_until;
 
 use super::Site;
 
-#[test]
-fn storage_counts_tables_files_and_queues_together() {
-    let site = Site::new(1);
-    site.ok("install --access-rules");
-    site.ok("up --no-dashboard");
-    site.ok("sql -c 'CREATE USER ann; CREATE USER bob; CREATE SCHEMA AUTHORIZATION ann'");
-    let [ann, bob] = ["ann", "bob"].map(|role| {
-        format!(
-            "--target postgres://{role}@127.0.0.1:{}/dbos",
-            site.home.port()
-        )
-    });
+fn bad_quotas_are_refused(site: &Site, ann: &str) {
     site.assert_fails(
         &format!("quota set ann --storage 1T {ann}"),
         1,
@@ -28,6 +17,21 @@ fn storage_counts_tables_files_and_queues_together() {
     );
     site.assert_fails("quota set anne --cpus 1", 1, "no role anne");
     site.assert_fails("quota set ann --connections 1 --cpus=-1", 1, "negative");
+}
+
+#[test]
+fn storage_counts_tables_files_and_queues_together() {
+    let site = Site::new(1);
+    site.ok("install --access-rules");
+    site.ok("up --no-dashboard");
+    site.ok("sql -c 'CREATE USER ann; CREATE USER bob; CREATE SCHEMA AUTHORIZATION ann'");
+    let [ann, bob] = ["ann", "bob"].map(|role| {
+        format!(
+            "--target postgres://{role}@127.0.0.1:{}/dbos",
+            site.home.port()
+        )
+    });
+    bad_quotas_are_refused(&site, &ann);
     site.ok("quota set ann --storage 1M --cpus 2");
     let listed = site.rows(&format!("quota {ann}"));
     assert_eq!(

@@ -206,6 +206,7 @@ fn a_task_that_exhausts_its_sandbox_ends_alone() {
         139,
         "signal",
     );
+    assert_eq!(site.ok("run --output out -- echo kept"), "kept\n");
     site.assert_fails("run -- no-such-program", 127, "no such program");
     site.assert_fails("run --gang 2 -- true", 126, "--allow-network");
     let stopped =
@@ -217,6 +218,26 @@ fn a_task_that_exhausts_its_sandbox_ends_alone() {
     assert_eq!(site.ok("run --sandbox -- ./script"), "1\n");
     site.ok("job sandbox --remove");
     assert_eq!(site.ok("run -- ./script"), "\n");
+}
+
+#[test]
+fn tasks_leave_their_owner_connections_and_mounts_end_with_their_worker() {
+    let (site, ann) = secure("cluster up");
+    let worker = worker(&site, None);
+    site.ok("job sandbox ann --require");
+    site.ok("quota set ann --connections 12");
+    site.submit(&format!(
+        "{ann} -- sh -c 'for i in $(seq 14); do psql -c \"SELECT pg_sleep(25)\" & done; sleep 600'"
+    ));
+    wait_until("the task is refused", || {
+        site.run("job logs 1").stderr.contains("connections of 12")
+    });
+    site.ok(&format!("job show {ann} 1"));
+    let children = site.sh(&format!("cat /proc/{}/task/*/children", worker.0.id()));
+    site.sh(&format!("kill -9 {}", worker.0.id()));
+    wait_until("its mount has ended", || {
+        !children.split_whitespace().any(super::is_alive)
+    });
 }
 
 #[test]

@@ -96,6 +96,7 @@ fn each_user_reads_only_what_is_theirs_or_shared_with_them() {
     let home = Home::new();
     let up = json(&home, &format!("up --secure --nodes 1 {SMALL}"));
     let [ann, bob] = users(&home);
+    run(&home, "job sandbox public --remove");
     fails(&mut ann.command("run -- true"), "ann has no Unix user");
     fails(&mut ann.command("worker --cpus 1"), "42501");
     for user in [&ann, &bob] {
