@@ -174,9 +174,13 @@ pub fn prepare(
     text: &str,
     param_types: &[Option<DataType>],
 ) -> Result<Prepared> {
-    recorded(catalog, || {
+    let mut prepared = recorded(catalog, || {
         super::bind::prepare_text(catalog, text, param_types)
-    })
+    })?;
+    if prepared.dependencies.has(Flag::LARGE) {
+        prepared.mark_large();
+    }
+    Ok(prepared)
 }
 
 /// Prepares a parsed statement, other than DDL, whose parameters are `scope`'s slots.

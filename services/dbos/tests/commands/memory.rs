@@ -45,6 +45,20 @@ fn statements(scale: usize) -> [(String, bool); 6] {
     ]
 }
 
+/// Short statements must parse these too, whichever node leads their partition.
+async fn use_long_definitions(client: &tokio_postgres::Client, scale: usize) {
+    let keys = list(150_000 / scale, |k| (1_000_000_000_000 + k).to_string());
+    let table = format!("CREATE TABLE c (k int8 PRIMARY KEY CHECK (k NOT IN ({keys})))");
+    let body = format!("INSERT INTO c VALUES ($1) RETURNING k IN ({keys})");
+    let function = format!("CREATE FUNCTION f(int8) RETURNS bool LANGUAGE sql AS '{body}'");
+    for sql in [&table, &function, "ALTER TABLE c ADD z int"] {
+        query(client, sql).await;
+    }
+    for k in 0..8 {
+        assert_eq!(query(client, &format!("SELECT f({k})")).await, "f");
+    }
+}
+
 /// Runs each statement alone and twenty times at once, through the first node.
 async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
     let home = Home::new();
@@ -89,6 +103,7 @@ async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
             }
         }
     }
+    use_long_definitions(&clients[0], scale).await;
     assert_eq!(query(&clients[0], failovers).await, before);
     assert_eq!(
         query(&clients[0], "SELECT sum(refusals) > 20 FROM dbos.memory").await,

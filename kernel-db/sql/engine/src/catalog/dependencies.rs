@@ -48,6 +48,8 @@ impl Flag {
     pub const SESSION: Self = Self(2);
     /// It may wait for a change.
     pub const WAITS: Self = Self(4);
+    /// It calls a function that is too long to compile on an event loop.
+    pub const LARGE: Self = Self(8);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

@@ -209,6 +209,10 @@ impl FunctionDef {
     /// The compiled body, compiling it on first use. A call met while the same function is being compiled (recursion) must
     /// not ask for it: see [`FunctionDef::compiling`].
     pub fn compiled(&self, catalog: &Arc<Catalog>) -> Result<&Arc<dyn Procedure>> {
+        const SHORT_BODY_BYTES_MAX: usize = 128 << 10;
+        if self.body.len() > SHORT_BODY_BYTES_MAX {
+            super::Flag::LARGE.note();
+        }
         let (compiled, dependencies) = match self.compiled.get() {
             Some(compiled) => compiled,
             None => {
