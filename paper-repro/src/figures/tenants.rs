@@ -109,7 +109,8 @@ fn plan_fairness(scale: Scale) -> Plan {
     }
     let ours = "One client reads a row by its key over TCP, one call at a time, on one node. \
                 64 clients of another role each repeat a query that hashes 200,000 rows of all \
-                partitions, or 5,000 rows of the same partition.";
+                partitions, or 5,000 rows of the same partition. A rate can exceed the one alone, \
+                because busy processors need no wake-up.";
     Plan::new(ours, points, 10)
 }
 

@@ -16,11 +16,15 @@ pub async fn warn(spec: &ClusterSpec) {
         return;
     };
     let flag = spec.name_flag();
-    for mount in mounts {
+    // The mounts of sandboxes end with their workers.
+    for mount in mounts
+        .iter()
+        .filter(|own| !own.contains("/dbos-sandboxes-"))
+    {
         notify(format!(
             "warning: {}; programs that use it wait until `dbos up{flag}`, or fail after five \
              minutes; `dbos fs unmount DIR` removes a mount",
-            escape::line(&mount)
+            escape::line(mount)
         ));
     }
 }

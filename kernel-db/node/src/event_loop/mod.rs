@@ -111,6 +111,7 @@ pub struct EventLoop {
     inbox: RefCell<Vec<(u32, Input)>>,
     /// Requests that the last turn had no time for.
     late: RefCell<Vec<(u32, Input)>>,
+    paused: RefCell<turn::Paused>,
     buffers: Cell<turn::Buffers>,
     wake: Notify,
     waiting: RefCell<Waiters>,
@@ -156,6 +157,7 @@ impl EventLoop {
             opener,
             inbox: RefCell::default(),
             late: RefCell::default(),
+            paused: RefCell::default(),
             buffers: Cell::default(),
             wake: Notify::new(),
             waiting: RefCell::default(),
@@ -361,7 +363,7 @@ impl EventLoop {
                 }
             }
             let is_routine = self.is_routine(&batch);
-            if !is_routine && (self.waiting() > 1 || !self.late.borrow().is_empty()) {
+            if !is_routine && (self.waiting() > 1 || self.has_backlog()) {
                 // Whoever is ready goes first: what he asks for shares this turn's batches.
                 tokio::task::yield_now().await;
             }

@@ -1,7 +1,8 @@
 //! One turn of an event loop: it steps all inputs that wait, and then flushes each touched group.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
@@ -14,9 +15,11 @@ pub(super) struct Buffers {
     inputs: Vec<(u32, Input)>,
     outputs: Vec<Output>,
     touched: Vec<u32>,
-    /// The roles whose requests wait for the next turn.
-    paused: Vec<u32>,
 }
+
+/// The requests of each role that must pause. They stay here, so that they cost other roles' turns
+/// nothing.
+pub(super) type Paused = BTreeMap<u32, Vec<(u32, Input)>>;
 
 /// The role of a client's single-partition transaction. Other inputs keep their order.
 fn account_of(input: &Input) -> Option<u32> {
@@ -51,7 +54,11 @@ impl EventLoop {
         };
         self.inbox.borrow().iter().all(is_beat)
             && reports.iter().all(|r| matches!(r, Report::Applied { .. }))
-            && self.late.borrow().is_empty()
+            && !self.has_backlog()
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.late.borrow().is_empty() || !self.paused.borrow().is_empty()
     }
 
     /// A panic ends the process. A loop that stopped half-way would lead and never commit.
@@ -65,8 +72,13 @@ impl EventLoop {
     fn take_turn(&self) {
         let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
         let mut buffers = self.buffers.take();
+        self.paused.borrow_mut().retain(|role, requests| {
+            if !loop_share::is_paused(*role, Instant::now()) {
+                buffers.inputs.append(requests);
+            }
+            !requests.is_empty()
+        });
         buffers.inputs.append(&mut self.late.borrow_mut());
-        buffers.paused.clear();
         loop {
             let mut inbox = self.inbox.borrow_mut();
             if buffers.inputs.is_empty() {
@@ -91,7 +103,7 @@ impl EventLoop {
             }
         }
         self.buffers.set(buffers);
-        if !self.late.borrow().is_empty() {
+        if self.has_backlog() {
             self.wake.notify_one();
         }
         self.forget_left();
@@ -102,7 +114,6 @@ impl EventLoop {
             inputs,
             outputs,
             touched,
-            paused,
         } = buffers;
         for (number, input) in inputs.drain(..) {
             let now = self.now();
@@ -110,13 +121,18 @@ impl EventLoop {
                 account_of(&input),
                 self.started + Duration::from_micros(now.mono_us),
             );
-            paused.extend(
-                account
-                    .filter(|role| !paused.contains(role) && loop_share::is_paused(*role, since)),
-            );
-            let is_paused = account.is_some_and(|role| paused.contains(&role));
-            if is_paused || matches!(input, Input::Request(_)) && now.mono_us >= end_us {
+            if matches!(input, Input::Request(_)) && now.mono_us >= end_us {
                 self.late.borrow_mut().push((number, input));
+                continue;
+            }
+            if let Some(role) = account
+                && (self.paused.borrow().contains_key(&role) || loop_share::is_paused(role, since))
+            {
+                self.paused
+                    .borrow_mut()
+                    .entry(role)
+                    .or_default()
+                    .push((number, input));
                 continue;
             }
             let Some(group) = self.group(number) else {

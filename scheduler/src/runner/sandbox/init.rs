@@ -57,13 +57,16 @@ impl Init {
         if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
             namespaces |= libc::CLONE_NEWNET;
         }
+        // Each page that the copy of this process writes costs a fault.
+        let mut adapted = start.clone();
         let run = move || {
             let confined = confine(start, sandbox, &theirs, filter)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(start, stored, listeners)) {
+            match confined.and_then(|()| launch(&mut adapted, stored, listeners)) {
                 Ok((command, checks)) => reap(&command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }
+            std::mem::forget(adapted);
         };
         let pid = sys::fork_into(namespaces, &kept, run).map_err(context(NO_NAMESPACES))?;
         let handle = Pid::from_raw(pid).ok_or(Errno::SRCH)?;
@@ -191,19 +194,22 @@ fn confine(
 }
 
 fn launch(
-    start: &Start,
+    start: &mut Start,
     stored: Option<&Variables>,
     listeners: Listeners,
 ) -> io::Result<(Launched, Checks)> {
-    let mut start = start.clone();
-    start.cwd = start.cwd.filter(|cwd| cwd.is_dir()).or(Some("/tmp".into()));
-    keep_output(&mut start)?;
-    let checks = listeners.serve(&start, stored)?;
+    start.cwd = start
+        .cwd
+        .take()
+        .filter(|cwd| cwd.is_dir())
+        .or(Some("/tmp".into()));
+    keep_output(start)?;
+    let checks = listeners.serve(start, stored)?;
     let mut pause = |time| {
         std::thread::sleep(time);
         Ok(())
     };
-    match start_process(&start, stored, None, &mut pause) {
+    match start_process(start, stored, None, &mut pause) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let hint = "a sandbox needs --allow-read for your paths, or --sandbox for a script";
             Err(io::Error::new(error.kind(), format!("{error}; {hint}")))

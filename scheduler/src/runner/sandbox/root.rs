@@ -215,7 +215,7 @@ impl<'a> Root<'a> {
             .extend(LINKS.map(|(path, destination)| (path.into(), destination.into())));
         for (path, destination) in &self.links {
             // A mount at the same place wins.
-            let _ = create_parent(path).and_then(|()| symlink(destination, path));
+            let _ = create(path, || symlink(destination, path));
         }
         mount::mount_remount("/", PLAIN | MountFlags::BIND | MountFlags::RDONLY, "")?;
         umask(own_umask);
@@ -227,8 +227,15 @@ impl<'a> Root<'a> {
     }
 }
 
-fn create_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)
+/// Runs `make`, which creates `path`, and creates the directories above only if they are missing.
+fn create(path: &Path, make: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    match (make(), path.parent()) {
+        (Err(error), Some(parent)) if error.kind() == ErrorKind::NotFound => {
+            fs::create_dir_all(parent).and_then(|()| make())
+        }
+        (Err(error), _) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        (made, _) => made,
+    }
 }
 
 /// Moves to a root that has only `/proc` and `/tmp`.
@@ -268,9 +275,11 @@ impl Tree {
             || FileType::from_raw_mode(rustix::fs::fstat(&self.mount)?.st_mode).is_dir();
         if is_directory {
             fs::create_dir_all(&self.target)?;
-        } else if !self.target.exists() {
-            create_parent(&self.target)?;
-            File::create_new(&self.target)?;
+        } else {
+            let (kind, mode) = (FileType::RegularFile, Mode::empty());
+            create(&self.target, || {
+                Ok(rustix::fs::mknodat(CWD, &self.target, kind, mode, 0)?)
+            })?;
         }
         Ok(mount::move_mount(
             &self.mount,
