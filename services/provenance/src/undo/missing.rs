@@ -59,7 +59,14 @@ impl Undo {
         let ended = client
             .query(
                 ENDED_CAPTURES,
-                &[since, &until, user, job, &self.task_prefix],
+                &[
+                    since,
+                    &until,
+                    user,
+                    job,
+                    &self.task_prefix,
+                    &self.request.workflow,
+                ],
             )
             .await?;
         for row in ended {

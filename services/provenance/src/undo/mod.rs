@@ -1,4 +1,4 @@
-//! Reverts what a user or a job has written.
+//! Reverts what a user, a job or a workflow has written.
 //!
 //! [`Undo::load`] reads the actor's events and reduces them to one change per row. Those events
 //! cannot change any more. [`Undo::preview`] and [`Undo::revert`] each compare the changes with the
@@ -77,6 +77,7 @@ pub struct Request {
     pub user: Option<String>,
     /// As `POOL/ID`.
     pub job: Option<String>,
+    pub workflow: Option<String>,
     pub since: SystemTime,
     pub until: Option<SystemTime>,
     /// Empty for all tables.
@@ -146,7 +147,17 @@ impl Undo {
         }
         let mut total = 0;
         let summary = client
-            .query(SUMMARY, &[since, &until, user, job, &self.task_prefix])
+            .query(
+                SUMMARY,
+                &[
+                    since,
+                    &until,
+                    user,
+                    job,
+                    &self.task_prefix,
+                    &self.request.workflow,
+                ],
+            )
             .await?;
         for row in summary {
             if row.get(0) {
@@ -189,7 +200,15 @@ impl Undo {
         let events = client
             .query(
                 CHANGES,
-                &[since, &until, user, job, &self.task_prefix, &oids],
+                &[
+                    since,
+                    &until,
+                    user,
+                    job,
+                    &self.task_prefix,
+                    &self.request.workflow,
+                    &oids,
+                ],
             )
             .await?;
         for mut table in std::mem::take(&mut self.tables) {

@@ -38,6 +38,7 @@ fn changes_access(old: Option<&Object>, new: Option<&Object>) -> bool {
 fn ended_captures(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, String)> {
     let context = change.env.context.as_deref();
     let job = context.and_then(|own| own.job());
+    let workflow = context.and_then(|own| own.setting("dbos.workflow"));
     let ended = |id| {
         let old = before
             .table_by_oid(id)
@@ -52,6 +53,7 @@ fn ended_captures(change: &Change<'_>, before: &Catalog) -> Vec<(AuditEvent, Str
             "oid": oid::table(old),
             // The audit table cuts a long detail, which would then not be JSON.
             "job": job.filter(|job| (1..=100).contains(&job.len())),
+            "workflow": workflow.filter(|id| (1..=256).contains(&id.len())),
         });
         Some((event, detail.to_string()))
     };

@@ -41,11 +41,14 @@ const SECTIONS: [(&str, &str, &str); 4] = [
 #[derive(Args)]
 pub struct UndoArgs {
     /// Revert the writes of this user
-    #[arg(long, required_unless_present = "job", requires = "since")]
+    #[arg(long, required_unless_present_any = ["job", "workflow"], requires = "since")]
     user: Option<String>,
     /// Revert the writes of this job
     #[arg(long, value_name = "[POOL/]ID", value_parser = job)]
     job: Option<(i32, i64)>,
+    /// Revert the writes of this workflow
+    #[arg(long, value_name = "ID", requires = "since")]
+    workflow: Option<String>,
     /// From this time, such as '2026-01-31 14:00' (local unless it has an offset), or this long
     /// ago, such as 10m [default: the job's submission]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = times::past_local)]
@@ -134,6 +137,7 @@ async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
     let unknown = || Failure::not_found("no such job").hint("if it has expired, pass --since");
     Ok(Request {
         user: args.user,
+        workflow: args.workflow,
         job: args.job.map(|(pool, id)| format!("{pool}/{id}")),
         since: since.ok_or_else(unknown)?,
         until: args.until,

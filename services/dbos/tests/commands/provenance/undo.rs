@@ -203,3 +203,23 @@ fn an_aborted_undo_is_tried_again_a_few_times() {
     assert_eq!(db.undo("--user mallory --yes")["reverts"], 1);
     assert_eq!(db.sql("dbos", "SELECT count(*) FROM t"), "count\n0\n");
 }
+
+#[test]
+fn a_workflow_is_reverted_without_the_others_of_its_job() {
+    let db = Database::new(
+        "CREATE TABLE t (k int PRIMARY KEY); CREATE TABLE u (k int)",
+        "t u",
+    );
+    db.sql("app/1", "SET dbos.workflow = 'a'; INSERT INTO t VALUES (1)");
+    db.sql(
+        "app/1",
+        "SET dbos.workflow = 'b'; INSERT INTO t VALUES (2); DROP TABLE u",
+    );
+    assert_eq!(db.undo("--workflow a --yes")["reverts"], 1);
+    assert!(
+        db.run("--workflow b --yes")
+            .stderr
+            .contains("has been dropped")
+    );
+    assert_eq!(db.sql("dbos", "TABLE t"), "k\n2\n");
+}
