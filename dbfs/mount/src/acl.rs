@@ -110,7 +110,8 @@ impl State {
         let xattrs = &xattrs[..];
         let Some(entry) = name.map(|name| (directory, name)) else {
             return self
-                .volume
+                .callers
+                .volume()
                 .create_with_xattrs(None, new, xattrs)
                 .await
                 .map_err(errno);

@@ -14,6 +14,7 @@ const LONG_RUN_BYTES: usize = 512 << 10;
 pub(crate) struct Buffer {
     pub writes: Vec<Write>,
     pub bytes: usize,
+    pub writer: crate::callers::Caller,
     /// The time of the last write, in whole microseconds as it will be stored.
     pub modified: Option<SystemTime>,
     /// As in [`WriteEffects`].
@@ -22,6 +23,11 @@ pub(crate) struct Buffer {
 }
 
 impl Buffer {
+    /// True if it has the writes of another job than the current one.
+    pub fn is_foreign(&self) -> bool {
+        self.bytes > 0 && self.writer != crate::callers::current()
+    }
+
     /// `None` if the buffer is empty.
     pub fn effects(&self) -> Option<WriteEffects> {
         Some(WriteEffects {

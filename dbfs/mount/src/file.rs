@@ -12,6 +12,7 @@ use futures::future::join_all;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use crate::buffer::Buffer;
+use crate::callers::{self, Caller, acting};
 use crate::leased::{Outcome, Touched};
 use crate::lock;
 use crate::locks::HeldLocks;
@@ -51,6 +52,7 @@ pub(crate) struct Descriptor {
     pub is_direct: bool,
     /// True if it may back a writable shared mapping.
     may_dirty_pages: bool,
+    opener: Caller,
 }
 
 impl OpenFile {
@@ -120,6 +122,15 @@ impl State {
             .ok_or(Errno::EBADF)
     }
 
+    /// Linux names no thread when it writes back the pages of a mapping.
+    pub fn user_of(&self, descriptor: &Descriptor, thread: u32) -> Caller {
+        if thread == 0 {
+            descriptor.opener
+        } else {
+            self.callers.of(thread)
+        }
+    }
+
     /// Protects an inode from deletion. This must precede the check that it has a name.
     pub fn hold(&self, number: i64) -> Option<Handle> {
         self.session.as_ref().map(|session| session.hold(number))
@@ -170,6 +181,7 @@ impl State {
             failures_seen: AtomicU64::new(failures),
             read_ahead: Mutex::default(),
             is_direct,
+            opener: callers::current(),
             may_dirty_pages: flags & libc::O_ACCMODE == libc::O_RDWR,
         };
         let handle = self.next_handle();
@@ -229,13 +241,16 @@ impl State {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let push = |buffer: &mut Buffer, at, piece: &[u8]| {
             buffer.push(at, piece);
+            buffer.writer = callers::current();
             // With direct I/O, Linux leaves both to the file system.
             buffer.drops_capability |= !is_mapped;
             buffer.drops_set_id |= flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
         };
         let mut at = (!append).then_some(offset as i64);
         for piece in data.chunks(Write::bytes_max(file.block_size)) {
-            while lock(&file.buffer).is_full(piece.len(), file.block_size) {
+            let is_closed =
+                |own: &Buffer| own.is_foreign() || own.is_full(piece.len(), file.block_size);
+            while is_closed(&lock(&file.buffer)) {
                 self.start_storing(file, file.storing.clone().write_owned().await);
             }
             // No program waits for the write-back of a mapping, so an early error would be lost.
@@ -272,7 +287,7 @@ impl State {
         };
         let file = file.clone();
         tokio::spawn(async move {
-            if let Err(error) = file.store(&state, &buffer).await {
+            if let Err(error) = acting(buffer.writer, file.store(&state, &buffer)).await {
                 // Later writes would leave a hole where these were.
                 let later = std::mem::take(&mut *lock(&file.buffer));
                 state.dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);

@@ -14,6 +14,7 @@ mod acl;
 mod attributes;
 mod buffer;
 mod cache;
+mod callers;
 mod directory;
 mod errno;
 mod file;
@@ -198,6 +199,7 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
             tokio::time::sleep(FLUSH).await;
             flushed.start_flushing();
             flushed.promises.sweep();
+            flushed.callers.sweep();
             lock(&flushed.listings).sweep();
         }
     });

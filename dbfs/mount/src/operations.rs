@@ -3,6 +3,8 @@
 //! Linux checks permissions and most argument errors itself (`default_permissions`). A request that
 //! changes nothing is [`killable`]. A change is not, because it could take effect after later ones.
 
+mod steps;
+
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -10,22 +12,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume, fresh_number};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume};
 use fuser::asynchronous::{
     AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, ReadResponse,
     RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
-    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
-    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
+    Errno, FallocateFlags, FileHandle, FileType, INodeNo, InitFlags, KernelConfig, LockOwner,
+    LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
 };
 
 use crate::attributes::xattr_name;
+use crate::callers::acting;
 use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
-use crate::reply::{statfs, stored_name, type_bits};
+use crate::reply::{statfs, stored_name};
 use crate::state::State;
 use crate::{acl, lock};
+use steps::{new_inode, opened, range_lock};
 
 pub(crate) struct Operations(pub Arc<State>);
 
@@ -75,32 +79,36 @@ impl AsyncFilesystem for Operations {
 
     async fn setattr(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         set: SetAttr,
         _: Option<FileHandle>,
         _: bool,
     ) -> Result<AttrResponse> {
-        self.0.set_attributes(self.0.number(ino), set).await
+        self.serve(context, self.0.set_attributes(self.0.number(ino), set))
+            .await
     }
 
     async fn readlink(&self, context: &RequestContext, ino: INodeNo) -> Result<PathBuf> {
-        let link = killable(context, self.0.stored(self.0.number(ino))).await?;
-        let whole = (0, i64::from(libc::PATH_MAX) - 1);
-        let target = match self.0.read_locally(link.number, (0, whole.1 as u64)) {
-            Some(target) => target,
-            None => {
-                killable(context, self.0.contents.fetch(&link, whole))
-                    .await?
-                    .0
-            }
-        };
-        Ok(OsString::from_vec(target.to_vec()).into())
+        self.serve(context, async {
+            let link = killable(context, self.0.stored(self.0.number(ino))).await?;
+            let whole = (0, i64::from(libc::PATH_MAX) - 1);
+            let target = match self.0.read_locally(link.number, (0, whole.1 as u64)).await {
+                Some(target) => target,
+                None => {
+                    killable(context, self.0.contents.fetch(&link, whole))
+                        .await?
+                        .0
+                }
+            };
+            Ok(OsString::from_vec(target.to_vec()).into())
+        })
+        .await
     }
 
     async fn mknod(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
         kind: FileType,
@@ -109,51 +117,60 @@ impl AsyncFilesystem for Operations {
         device: u32,
         owner: Owner,
     ) -> Result<EntryResponse> {
-        let new = NewInode {
-            device,
-            ..new_inode(&self.0, kind, mode, owner)
-        };
-        Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
+        self.serve(context, async {
+            let new = NewInode {
+                device,
+                ..new_inode(&self.0, kind, mode, owner)
+            };
+            Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
+        })
+        .await
     }
 
     async fn mkdir(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
         mode: Mode,
         umask: Mode,
         owner: Owner,
     ) -> Result<EntryResponse> {
-        let new = new_inode(&self.0, FileType::Directory, mode, owner);
-        Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
+        self.serve(context, async {
+            let new = new_inode(&self.0, FileType::Directory, mode, owner);
+            Ok(self.0.entry(&self.make(parent, name, new, umask).await?))
+        })
+        .await
     }
 
     async fn symlink(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
         owner: Owner,
     ) -> Result<EntryResponse> {
-        let new = NewInode {
-            data: target.as_os_str().as_bytes(),
-            ..new_inode(
-                &self.0,
-                FileType::Symlink,
-                Mode::from_bits_truncate(0o777),
-                owner,
-            )
-        };
-        Ok(self
-            .0
-            .entry(&self.make(parent, name, new, Mode::empty()).await?))
+        self.serve(context, async {
+            let new = NewInode {
+                data: target.as_os_str().as_bytes(),
+                ..new_inode(
+                    &self.0,
+                    FileType::Symlink,
+                    Mode::from_bits_truncate(0o777),
+                    owner,
+                )
+            };
+            Ok(self
+                .0
+                .entry(&self.make(parent, name, new, Mode::empty()).await?))
+        })
+        .await
     }
 
     async fn create(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
         mode: Mode,
@@ -162,20 +179,23 @@ impl AsyncFilesystem for Operations {
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
-        let new = new_inode(&self.0, FileType::RegularFile, mode, owner);
-        let held = self.0.hold(new.number);
-        let inode = match self.make(parent, name, new, umask).await {
-            // Another mount was first. ESTALE makes Linux look the name up again and open that file.
-            Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
-            made => made?,
-        };
-        let entry = self.0.entry(&inode);
-        Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+        self.serve(context, async {
+            let new = new_inode(&self.0, FileType::RegularFile, mode, owner);
+            let held = self.0.hold(new.number);
+            let inode = match self.make(parent, name, new, umask).await {
+                // Another mount was first. ESTALE makes Linux look the name up again and open that file.
+                Err(Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
+                made => made?,
+            };
+            let entry = self.0.entry(&inode);
+            Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+        })
+        .await
     }
 
     async fn tmpfile(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         mode: Mode,
         umask: Mode,
@@ -183,33 +203,36 @@ impl AsyncFilesystem for Operations {
         _: bool,
         owner: Owner,
     ) -> Result<(EntryResponse, OpenResponse)> {
-        let mut new = new_inode(&self.0, FileType::RegularFile, mode, owner);
-        let directory = self.0.stored(self.0.number(parent)).await?;
-        if directory.mode & libc::S_ISGID != 0 {
-            new.gid = directory.gid;
-        }
-        let held = self.0.hold(new.number);
-        let inode = self
-            .0
-            .create_in((directory.number, None), new, umask.bits().into())
-            .await?;
-        // Linux takes one link off the new inode.
-        let inode = Inode { links: 1, ..inode };
-        let entry = self.0.entry(&inode);
-        Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+        self.serve(context, async {
+            let mut new = new_inode(&self.0, FileType::RegularFile, mode, owner);
+            let directory = self.0.stored(self.0.number(parent)).await?;
+            if directory.mode & libc::S_ISGID != 0 {
+                new.gid = directory.gid;
+            }
+            let held = self.0.hold(new.number);
+            let inode = self
+                .0
+                .create_in((directory.number, None), new, umask.bits().into())
+                .await?;
+            // Linux takes one link off the new inode.
+            let inode = Inode { links: 1, ..inode };
+            let entry = self.0.entry(&inode);
+            Ok((entry, opened(self.0.open(&inode, held, flags.0))))
+        })
+        .await
     }
 
-    async fn unlink(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.remove(parent, name, false).await
+    async fn unlink(&self, context: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
+        self.serve(context, self.remove(parent, name, false)).await
     }
 
-    async fn rmdir(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.remove(parent, name, true).await
+    async fn rmdir(&self, context: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
+        self.serve(context, self.remove(parent, name, true)).await
     }
 
     async fn rename(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -217,64 +240,70 @@ impl AsyncFilesystem for Operations {
         flags: RenameFlags,
         _: Option<Owner>,
     ) -> Result<()> {
-        let how = match flags.bits() {
-            0 => Rename::Replace,
-            libc::RENAME_NOREPLACE => Rename::Refuse,
-            libc::RENAME_EXCHANGE => Rename::Exchange,
-            _ => return Err(Errno::EINVAL),
-        };
-        let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
-        // A file that replaces another must not lack the bytes that were written before the rename.
-        if !lock(&self.0.files).is_empty() {
-            let source = self.0.child(self.0.number(parent), &name).await?;
-            self.0.settle_whole(source.number).await?;
-        }
-        let (from, to) = (
-            (self.0.number(parent), &*name),
-            (self.0.number(new_parent), &*new_name),
-        );
-        let exchanges = how == Rename::Exchange;
-        if !exchanges && self.0.rename_locally(from, to).await.is_some() {
-            return Ok(());
-        }
-        let touched = Touched {
-            inode: None,
-            entries: &[from, to],
-            exchanges,
-        };
-        let change = |volume: Volume| async move { volume.rename(from, to, how).await };
-        let outcome = |(): &()| {
-            if exchanges {
-                Outcome::Unknown
-            } else {
-                Outcome::Moved
+        self.serve(context, async {
+            let how = match flags.bits() {
+                0 => Rename::Replace,
+                libc::RENAME_NOREPLACE => Rename::Refuse,
+                libc::RENAME_EXCHANGE => Rename::Exchange,
+                _ => return Err(Errno::EINVAL),
+            };
+            let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
+            // A file that replaces another must not lack the bytes that were written before the rename.
+            if !lock(&self.0.files).is_empty() {
+                let source = self.0.child(self.0.number(parent), &name).await?;
+                self.0.settle_whole(source.number).await?;
             }
-        };
-        self.0.changing_entries(touched, change, outcome).await
+            let (from, to) = (
+                (self.0.number(parent), &*name),
+                (self.0.number(new_parent), &*new_name),
+            );
+            let exchanges = how == Rename::Exchange;
+            if !exchanges && self.0.rename_locally(from, to).await.is_some() {
+                return Ok(());
+            }
+            let touched = Touched {
+                inode: None,
+                entries: &[from, to],
+                exchanges,
+            };
+            let change = |volume: Volume| async move { volume.rename(from, to, how).await };
+            let outcome = |(): &()| {
+                if exchanges {
+                    Outcome::Unknown
+                } else {
+                    Outcome::Moved
+                }
+            };
+            self.0.changing_entries(touched, change, outcome).await
+        })
+        .await
     }
 
     async fn link(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         parent: INodeNo,
         name: &OsStr,
     ) -> Result<EntryResponse> {
-        self.0.settle_whole(self.0.number(ino)).await?;
-        let (inode, entry) = (
-            self.0.number(ino),
-            (self.0.number(parent), &*stored_name(name)?),
-        );
-        let touched = Touched {
-            entries: &[entry],
-            ..Touched::inode(inode)
-        };
-        let change =
-            |volume: Volume| async move { volume.link(inode, entry.0, entry.1, None).await };
-        self.0
-            .changing_entries(touched, change, |()| Outcome::Unknown)
-            .await?;
-        Ok(self.0.entry(&self.0.current(self.0.number(ino)).await?))
+        self.serve(context, async {
+            self.0.settle_whole(self.0.number(ino)).await?;
+            let (inode, entry) = (
+                self.0.number(ino),
+                (self.0.number(parent), &*stored_name(name)?),
+            );
+            let touched = Touched {
+                entries: &[entry],
+                ..Touched::inode(inode)
+            };
+            let change =
+                |volume: Volume| async move { volume.link(inode, entry.0, entry.1, None).await };
+            self.0
+                .changing_entries(touched, change, |()| Outcome::Unknown)
+                .await?;
+            Ok(self.0.entry(&self.0.current(self.0.number(ino)).await?))
+        })
+        .await
     }
 
     async fn open(
@@ -284,10 +313,14 @@ impl AsyncFilesystem for Operations {
         flags: OpenFlags,
         _: bool,
     ) -> Result<OpenResponse> {
-        let held = self.0.hold(self.0.number(ino));
-        let was_open = self.0.open_file(self.0.number(ino)).is_some();
-        let inode = killable(context, self.0.stored(self.0.number(ino))).await?;
-        (self.0.open_stored(&inode, held, was_open, flags.0)).map(opened)
+        self.serve(context, async {
+            let held = self.0.hold(self.0.number(ino));
+            let was_open = self.0.open_file(self.0.number(ino)).is_some();
+            let inode =
+                killable(context, self.0.stored_for_open(self.0.number(ino), flags.0)).await?;
+            (self.0.open_stored(&inode, held, was_open, flags.0)).map(opened)
+        })
+        .await
     }
 
     async fn release(
@@ -313,12 +346,14 @@ impl AsyncFilesystem for Operations {
     ) -> Result<ReadResponse> {
         let descriptor = self.0.descriptor(handle.0)?;
         let data = killable(context, self.0.read(&descriptor, offset, size));
-        data.await.map(ReadResponse::new)
+        acting(self.0.user_of(&descriptor, context.pid()), data)
+            .await
+            .map(ReadResponse::new)
     }
 
     async fn write(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         _: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -330,9 +365,10 @@ impl AsyncFilesystem for Operations {
         let descriptor = self.0.descriptor(handle.0)?;
         let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let append = flags.0 & libc::O_APPEND != 0 && !is_mapped;
-        self.0
-            .write(&descriptor, (offset, append), write_flags, &data)
-            .await?;
+        let write = self
+            .0
+            .write(&descriptor, (offset, append), write_flags, &data);
+        acting(self.0.user_of(&descriptor, context.pid()), write).await?;
         if flags.0 & libc::O_DSYNC != 0 {
             self.0.sync(&descriptor, true).await?;
         }
@@ -452,17 +488,20 @@ impl AsyncFilesystem for Operations {
         value: &[u8],
         flags: XattrFlags,
     ) -> Result<()> {
-        if name.as_bytes() == acl::ACCESS {
-            return self
-                .0
-                .set_access_list(context, self.0.number(ino), value)
-                .await;
-        }
-        let must_exist = flags.contains(XattrFlags::XATTR_REPLACE);
-        let exists = (!flags.is_empty()).then_some(must_exist);
-        self.0
-            .set_xattr(self.0.number(ino), name, Some(value), exists)
-            .await
+        self.serve(context, async {
+            if name.as_bytes() == acl::ACCESS {
+                return self
+                    .0
+                    .set_access_list(context, self.0.number(ino), value)
+                    .await;
+            }
+            let must_exist = flags.contains(XattrFlags::XATTR_REPLACE);
+            let exists = (!flags.is_empty()).then_some(must_exist);
+            self.0
+                .set_xattr(self.0.number(ino), name, Some(value), exists)
+                .await
+        })
+        .await
     }
 
     async fn getxattr(
@@ -482,98 +521,49 @@ impl AsyncFilesystem for Operations {
         Ok(all.map(|(name, _)| OsString::from_vec(name)).collect())
     }
 
-    async fn removexattr(&self, _: &RequestContext, ino: INodeNo, name: &OsStr) -> Result<()> {
-        // As on ext4, removing an access control list that is absent succeeds.
-        let exists = (!name.as_bytes().starts_with(b"system.")).then_some(true);
-        self.0
-            .set_xattr(self.0.number(ino), name, None, exists)
-            .await
+    async fn removexattr(
+        &self,
+        context: &RequestContext,
+        ino: INodeNo,
+        name: &OsStr,
+    ) -> Result<()> {
+        self.serve(context, async {
+            // As on ext4, removing an access control list that is absent succeeds.
+            let exists = (!name.as_bytes().starts_with(b"system.")).then_some(true);
+            self.0
+                .set_xattr(self.0.number(ino), name, None, exists)
+                .await
+        })
+        .await
     }
 
     async fn fallocate(
         &self,
-        _: &RequestContext,
+        context: &RequestContext,
         ino: INodeNo,
         _: FileHandle,
         offset: u64,
         length: u64,
         mode: FallocateFlags,
     ) -> Result<()> {
-        if offset.saturating_add(length) > FILE_SIZE_MAX as u64 {
-            return Err(Errno::EFBIG);
-        }
-        let (inode, stop) = (self.0.number(ino), (offset + length) as i64);
-        let fence = self.0.settle(inode).await;
-        let zeros = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
-        let change = |volume: Volume| async move {
-            if mode.intersects(zeros) {
-                volume.punch(inode, offset as i64, stop, fence).await?;
+        self.serve(context, async {
+            if offset.saturating_add(length) > FILE_SIZE_MAX as u64 {
+                return Err(Errno::EFBIG);
             }
-            if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
-                volume.extend(inode, stop).await?;
-            }
-            Ok(())
-        };
-        self.0.changing(inode, change).await
-    }
-}
-
-impl Operations {
-    /// Creates an inode and returns it as stored.
-    async fn make(
-        &self,
-        parent: INodeNo,
-        name: &OsStr,
-        new: NewInode<'_>,
-        umask: Mode,
-    ) -> Result<Inode> {
-        let entry = (self.0.number(parent), Some(&*stored_name(name)?));
-        self.0.create_in(entry, new, umask.bits().into()).await
-    }
-
-    async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
-        let entry = (self.0.number(parent), &*stored_name(name)?);
-        if !as_directory && self.0.remove_locally(entry).await.is_some() {
-            return Ok(());
-        }
-        let change =
-            |volume: Volume| async move { volume.unlink(entry.0, entry.1, as_directory).await };
-        let entries = [entry];
-        self.0
-            .changing_entries(Touched::entries(&entries), change, |()| Outcome::Removed)
-            .await
-    }
-}
-
-fn new_inode(state: &State, kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
-    NewInode {
-        number: fresh_number(),
-        mode: type_bits(kind) | u32::from(mode.bits()),
-        uid: state.owner.is_none().then_some(owner.uid),
-        gid: state.owner.is_none().then_some(owner.gid),
-        ..NewInode::default()
-    }
-}
-
-fn opened((handle, flags): (u64, FopenFlags)) -> OpenResponse {
-    OpenResponse::new(FileHandle(handle), flags)
-}
-
-fn range_lock(
-    inode: i64,
-    owner: LockOwner,
-    (start, end): (u64, u64),
-    kind: LockType,
-    pid: u32,
-) -> Lock {
-    Lock {
-        inode,
-        is_flock: false,
-        mount: 0,
-        owner: owner.0 as i64,
-        first: start.min(i64::MAX as u64) as i64,
-        last: end.min(i64::MAX as u64) as i64,
-        exclusive: (kind != LockType::Unlock).then_some(kind == LockType::Write),
-        pid,
+            let (inode, stop) = (self.0.number(ino), (offset + length) as i64);
+            let fence = self.0.settle(inode).await;
+            let zeros = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
+            let change = |volume: Volume| async move {
+                if mode.intersects(zeros) {
+                    volume.punch(inode, offset as i64, stop, fence).await?;
+                }
+                if !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
+                    volume.extend(inode, stop).await?;
+                }
+                Ok(())
+            };
+            self.0.changing(inode, change).await
+        })
+        .await
     }
 }

@@ -8,10 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use dbfs::posix::{Inode, Volume};
+use dbfs::posix::Inode;
 use fuser::asynchronous::Result;
 
 use crate::cache::Cache;
+use crate::callers::{self, Caller, Callers};
 use crate::errno::errno;
 use crate::file::Descriptor;
 use crate::leased::Known;
@@ -25,8 +26,9 @@ const CACHE_BYTES_MAX: usize = 64 << 20;
 const CACHE_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The inode, its version, its change time and the segment's index. A cluster rollback can make a
-/// version number recur, but not with the same time.
-type Key = (i64, i64, SystemTime, i64);
+/// version number recur, but not with the same time. Each job has its own entries, so that provenance
+/// sees its reads.
+type Key = (i64, i64, SystemTime, i64, Caller);
 
 #[derive(Clone)]
 struct Segment {
@@ -43,16 +45,16 @@ impl AsRef<[u8]> for Segment {
 /// Reads from the database through the cache. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Contents {
-    volume: Volume,
+    callers: Arc<Callers>,
     known: Arc<Mutex<Known>>,
     cache: Arc<Mutex<Cache<Key, Segment>>>,
 }
 
 impl Contents {
-    pub fn new(volume: Volume, known: Arc<Mutex<Known>>) -> Self {
+    pub fn new(callers: Arc<Callers>, known: Arc<Mutex<Known>>) -> Self {
         let cache = Arc::new(Mutex::new(Cache::new(CACHE_BYTES_MAX)));
         Self {
-            volume,
+            callers,
             known,
             cache,
         }
@@ -83,7 +85,8 @@ impl Contents {
         };
         let place = (first * SEGMENT, length);
         let content = self
-            .volume
+            .callers
+            .volume()
             .read_cached_version(file, place, is_current)
             .await;
         let content = content.map_err(errno)?;
@@ -104,7 +107,13 @@ impl Contents {
 }
 
 fn key(file: &Inode, index: i64) -> Key {
-    (file.number, file.version, file.changed, index)
+    (
+        file.number,
+        file.version,
+        file.changed,
+        index,
+        callers::current(),
+    )
 }
 
 /// The bytes from `start` up to `stop` of adjacent pieces, each given with its offset.
@@ -141,10 +150,28 @@ impl State {
         Ok(data)
     }
 
+    /// True if a job may read the file from Linux's page cache, without any request.
+    pub fn hides_reads(&self, file: &Inode, flags: i32) -> bool {
+        let reads = flags & libc::O_ACCMODE != libc::O_WRONLY && file.size > 0;
+        reads
+            && callers::current().is_some()
+            && !self.page_cache.is_bypassed(file, flags)
+            && self.contents.cached(file, (0, 1)).is_none()
+    }
+
+    /// The row for an open. If that [hides reads](Self::hides_reads), it counts as one itself.
+    pub async fn stored_for_open(&self, number: i64, flags: i32) -> Result<Inode> {
+        let file = self.stored(number).await?;
+        if self.hides_reads(&file, flags) && self.read_locally(number, (0, 1)).await.is_none() {
+            self.contents.fetch(&file, (0, 1)).await?;
+        }
+        Ok(file)
+    }
+
     async fn read_stored(&self, descriptor: &Descriptor, offset: u64, size: u32) -> Result<Bytes> {
         self.flush(&descriptor.file).await;
         let wanted = (offset, offset.saturating_add(size.into()));
-        if let Some(data) = self.read_locally(descriptor.file.number, wanted) {
+        if let Some(data) = self.read_locally(descriptor.file.number, wanted).await {
             return Ok(data);
         }
         let file = self.stored(descriptor.file.number).await?;

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::callers::{acting, current};
 use crate::read::{Contents, cut};
 
 /// Fetching starts when a reader has read more than this in sequence.
@@ -86,7 +87,9 @@ fn farthest(file: &Inode, stop: i64) -> i64 {
 fn fetch(contents: &Contents, file: &Inode, index: i64) -> Chunk {
     let (contents, file) = (contents.clone(), file.clone());
     let range = (index * CHUNK, (index + 1) * CHUNK);
-    let task = tokio::spawn(async move { contents.fetch(&file, range).await });
+    let task = tokio::spawn(acting(current(), async move {
+        contents.fetch(&file, range).await
+    }));
     let chunk = async {
         let (data, is_unchanged) = task.await.ok()?.ok()?;
         is_unchanged.then_some(data)

@@ -17,6 +17,7 @@ use fuser::*;
 use futures::FutureExt;
 
 use crate::attributes::xattr_name;
+use crate::callers::acting_now;
 use crate::file::Descriptor;
 use crate::killable::killable_for;
 use crate::lock;
@@ -109,13 +110,15 @@ impl Shortcut {
     }
 
     /// As `State::read`.
-    fn content(&self, handle: u64, offset: u64, size: u32) -> Option<Bytes> {
+    fn content(&self, thread: u32, handle: u64, offset: u64, size: u32) -> Option<Bytes> {
         let descriptor = self.state.descriptor(handle).ok()?;
         if !descriptor.is_direct || descriptor.file.is_dirty() {
             return None;
         }
         let file = self.stored(descriptor.file.number)?;
-        self.state.read_cached(&descriptor, &file, offset, size)
+        acting_now(self.state.user_of(&descriptor, thread), || {
+            self.state.read_cached(&descriptor, &file, offset, size)
+        })
     }
 
     /// True if an inode is known to have no file capability.
@@ -259,7 +262,7 @@ impl Filesystem for Shortcut {
         owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.content(handle.0, offset, size) {
+        match self.content(request.pid(), handle.0, offset, size) {
             Some(data) => reply.data(&data),
             None => self
                 .rest
@@ -278,11 +281,15 @@ impl Filesystem for Shortcut {
         let number = self.state.number(ino);
         let held = self.state.hold(number);
         let was_open = self.state.open_file(number).is_some();
-        let Some(inode) = self.stored(number) else {
+        let caller = self.state.callers.of(request.pid());
+        let is_plain = |own: &Inode| !acting_now(caller, || self.state.hides_reads(own, flags.0));
+        let Some(inode) = self.stored(number).filter(is_plain) else {
             return self.rest.open(request, ino, flags, kill, reply);
         };
         self.state.note(&inode);
-        match self.state.open_stored(&inode, held, was_open, flags.0) {
+        match acting_now(caller, || {
+            self.state.open_stored(&inode, held, was_open, flags.0)
+        }) {
             Ok((handle, flags)) => reply.opened(FileHandle(handle), flags),
             Err(error) => reply.error(error),
         }

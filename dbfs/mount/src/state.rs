@@ -12,6 +12,7 @@ use fuser::asynchronous::Result;
 use tokio::sync::Semaphore;
 
 use crate::cache::Cache;
+use crate::callers::Callers;
 use crate::directory::POSITION_BYTES_MAX;
 use crate::errno::errno;
 use crate::file::{Descriptor, OpenFile};
@@ -27,6 +28,7 @@ pub(crate) struct State {
     /// For the tasks that outlive a request.
     pub shared: Weak<State>,
     pub volume: Volume,
+    pub callers: Arc<Callers>,
     /// `None` where nothing can be leased.
     pub leases: Option<RangeLeases>,
     /// It is locked before `nodes` and the promises.
@@ -76,11 +78,14 @@ impl State {
         options: crate::Options,
     ) -> Arc<Self> {
         let known = Arc::<Mutex<Known>>::default();
+        // The mount of a sandbox has an owner, and its login names its only job.
+        let callers = Arc::new(Callers::new(volume.clone(), options.owner.is_none()));
         let state = Arc::new_cyclic(|shared| Self {
             shared: shared.clone(),
             top: top.number,
             promises: Arc::default(),
-            contents: Contents::new(volume.clone(), known.clone()),
+            contents: Contents::new(callers.clone(), known.clone()),
+            callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
             owner: options.owner,
             known,

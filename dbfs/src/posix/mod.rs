@@ -86,6 +86,13 @@ impl Volume {
         Ok(past)
     }
 
+    /// The same tree, over [connections that name `job`](dbos_client::Client::for_job).
+    #[must_use]
+    pub fn for_job(mut self, job: dbos_client::attribution::Job) -> Self {
+        self.tree.client = self.tree.client.for_job(job);
+        self
+    }
+
     /// The same tree for a role that may not write it.
     #[must_use]
     pub fn read_only(mut self) -> Self {

@@ -7,6 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use dbos_client::attribution;
 use rustix::process::{
     Pid, PidfdFlags, Signal, getpid, getsid, pidfd_open, set_child_subreaper, setsid,
 };
@@ -39,8 +40,7 @@ pub fn serve() -> io::Result<()> {
     set_child_subreaper(Some(getpid()))?;
     sys::close_descriptors_on_exec();
     sys::reset_signals();
-    // With another name than the worker's, a runner survives `pkill dbos` and can clean up.
-    rustix::thread::set_name(c"task-runner")?;
+    set_name(super::RUNNER_NAME)?;
     // Tasks inherit this, so Linux kills the largest of them before a node or a worker.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -49,7 +49,12 @@ pub fn serve() -> io::Result<()> {
     while let Some(request) = worker.receive() {
         // Any other request concerns a task that has ended meanwhile.
         if let Request::Start(start, lease) = request {
+            let options = start.variables.get(attribution::VARIABLE);
+            set_name(&attribution::runner_name(
+                options.map_or("", String::as_str),
+            ))?;
             let ended = run(&mut worker, &start, &mut environment, lease);
+            set_name(super::RUNNER_NAME)?;
             let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
             if worker.0.get_mut().write_all(&encode(&ended)?).is_err() {
                 break;
@@ -57,6 +62,11 @@ pub fn serve() -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// With another name than the worker's, a runner survives `pkill dbos` and can clean up.
+fn set_name(name: &str) -> io::Result<()> {
+    Ok(rustix::thread::set_name(&std::ffi::CString::new(name)?)?)
 }
 
 struct Worker(BufReader<UnixStream>);

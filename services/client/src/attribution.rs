@@ -11,6 +11,30 @@ pub const VARIABLE: &str = "PGOPTIONS";
 const JOB: &str = "dbos.job";
 const SETTINGS: [&str; 3] = [JOB, "dbos.workflow", "dbos.mount"];
 
+/// A job's pool and id.
+pub type Job = (i32, i64);
+
+/// A worker's runner takes the name `j:POOL/ID` while it runs a task. All processes of the task descend
+/// from it, so a mount can find the job of its caller.
+pub const RUNNER_PREFIX: &str = "j:";
+/// Linux cuts a longer name.
+const NAME_BYTES_MAX: usize = 15;
+
+/// The name of a runner whose task has these `options`. It is the bare prefix if they have no job, or if
+/// that does not fit.
+pub fn runner_name(options: &str) -> String {
+    let own = select(options, |name| name == JOB);
+    let job = own.rsplit_once('=').map(|(_, job)| job);
+    let job = job.filter(|job| RUNNER_PREFIX.len() + job.len() <= NAME_BYTES_MAX);
+    format!("{RUNNER_PREFIX}{}", job.unwrap_or_default())
+}
+
+/// Undoes [`runner_name`].
+pub fn job_of_runner(name: &str) -> Option<Job> {
+    let (pool, id) = name.strip_prefix(RUNNER_PREFIX)?.split_once('/')?;
+    pool.parse().ok().zip(id.parse().ok())
+}
+
 /// `options` with this job in place of any other.
 pub fn with_job(options: &str, pool: i32, job_id: i64) -> String {
     let others = without_job(options).map(|others| others + " ");
@@ -84,6 +108,14 @@ mod tests {
         ] {
             assert_eq!(with_job(options, 2, 7), format!("{others}-c dbos.job=2/7"));
         }
+    }
+
+    #[test]
+    fn a_runner_has_its_whole_job_in_its_name_or_none() {
+        let named = |id| job_of_runner(&runner_name(&with_job("-c a=1", 0, id)));
+        assert_eq!(named(99_999_999_999), Some((0, 99_999_999_999)));
+        assert_eq!(named(100_000_000_000), None);
+        assert_eq!(runner_name("-c a=0/1"), RUNNER_PREFIX);
     }
 
     #[test]

@@ -133,13 +133,38 @@ impl Client {
         let topology = cluster.topology();
         let is_kernel = cluster.kind() == ServerKind::KernelDb;
         let shared = Arc::new(Shared {
-            cluster,
+            cluster: Arc::new(cluster),
+            job: None,
             deadline: options.deadline,
             attempt_timeout: (topology.nodes.len() > 1).then_some(options.attempt_timeout),
             retries: AtomicU64::new(0),
             connects: AtomicU64::new(0),
         });
-        let partitions = topology.leaders.len();
+        let client = Self::over(shared, &options, cache_of(&options, is_kernel)?);
+        if is_kernel {
+            follow_leaders(&client.inner);
+        }
+        Ok(client)
+    }
+
+    /// A client whose provenance events name `job`. It opens its own connections when it needs them, and
+    /// has no cache.
+    #[must_use]
+    pub fn for_job(&self, job: crate::attribution::Job) -> Self {
+        let own = &*self.inner.shared;
+        let shared = Shared {
+            cluster: own.cluster.clone(),
+            job: Some(job),
+            retries: AtomicU64::new(0),
+            connects: AtomicU64::new(0),
+            ..*own
+        };
+        Self::over(Arc::new(shared), &Options::default(), None)
+    }
+
+    fn over(shared: Arc<Shared>, options: &Options, cache: Option<Arc<Cache>>) -> Self {
+        let is_kernel = shared.cluster.kind() == ServerKind::KernelDb;
+        let partitions = shared.cluster.topology().leaders.len();
         let calls = Lanes::new(partitions, options.connections, |place| {
             lane_of_calls(&shared, place)
         });
@@ -150,7 +175,6 @@ impl Client {
         );
         let anywhere = Lane::without_session(shared.clone(), Place::Anywhere, Repeatable::Yes);
         let in_flight = Semaphore::new(options.in_flight.max(1));
-        let cache = cache_of(&options, is_kernel)?;
         let inner = Arc::new(Inner {
             shared,
             calls,
@@ -161,10 +185,7 @@ impl Client {
             in_flight,
             cache,
         });
-        if is_kernel {
-            follow_leaders(&inner);
-        }
-        Ok(Self { inner })
+        Self { inner }
     }
 
     /// Runs one statement that may write, on the partition of `key`: one transaction.

@@ -30,7 +30,9 @@ const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(500);
 
 /// What all lanes of a client share.
 pub struct Shared {
-    pub cluster: Cluster,
+    pub cluster: Arc<Cluster>,
+    /// See [`Client::for_job`](crate::Client::for_job).
+    pub job: Option<crate::attribution::Job>,
     /// From the first attempt to the last.
     pub deadline: Duration,
     /// One attempt on a cluster; a paused node is left after it.
@@ -325,7 +327,10 @@ impl Lane {
         if let Some(connection) = self.current(id) {
             return Ok(connection);
         }
-        let endpoint = self.shared.cluster.endpoint(self.place, *attempt);
+        let mut endpoint = self.shared.cluster.endpoint(self.place, *attempt);
+        if let Some(job) = self.shared.job {
+            endpoint.login.act_for_job(job);
+        }
         *attempt += 1;
         let start = session.map(|s| SessionStart {
             id: s.id,

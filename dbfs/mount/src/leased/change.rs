@@ -113,7 +113,7 @@ impl<'a> Passing<'a> {
     }
 
     pub fn volume(&self) -> Volume {
-        let volume = self.state.volume.clone();
+        let volume = self.state.callers.volume();
         match &self.state.leases {
             Some(leases) => volume.keeping(leases, &self.leases),
             None => volume,

@@ -17,6 +17,8 @@ pub(crate) struct Batch {
     /// Each with its place in the order of creation.
     inodes: HashMap<i64, (usize, Unstored)>,
     added: usize,
+    /// One transaction has one job in provenance, so all changes are this caller's.
+    pub caller: Option<crate::callers::Caller>,
     /// An upper bound of the content.
     pub bytes: usize,
     /// The stored directories with new entries, each with the number of its new subdirectories.
@@ -28,6 +30,12 @@ pub(crate) struct Batch {
 impl Batch {
     pub fn is_empty(&self) -> bool {
         self.claims.is_empty()
+    }
+
+    /// True if the current caller may add to it.
+    pub fn admits(&mut self) -> bool {
+        let current = crate::callers::current();
+        *self.caller.get_or_insert(current) == current
     }
 
     pub fn is_full(&self) -> bool {

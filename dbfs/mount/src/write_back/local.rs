@@ -121,7 +121,11 @@ impl State {
     }
 
     /// The bytes from `start` up to `stop` of a file that is not stored yet.
-    pub fn read_locally(&self, number: i64, (start, stop): (u64, u64)) -> Option<Bytes> {
+    pub async fn read_locally(&self, number: i64, (start, stop): (u64, u64)) -> Option<Bytes> {
+        // Another job reads from the database, so that provenance sees it.
+        if lock(&self.known).batch.caller? != crate::callers::current() {
+            self.store_batch_with(number).await;
+        }
         let mut known = lock(&self.known);
         let data = &known.batch.get(number)?.data;
         let within = |at: u64| at.min(data.len() as u64) as usize;
@@ -137,7 +141,7 @@ impl State {
         let _gate = self.write_back.as_ref()?.gate.read().await;
         let mut known = lock(&self.known);
         let directory = known.batch.get(number)?.directory;
-        known.batch.is_claimed(directory).then_some(())?;
+        (known.batch.is_claimed(directory) && known.batch.admits()).then_some(())?;
         known.covered(number)?;
         let unstored = known.batch.get(number)?;
         let before = unstored.data.len();
@@ -198,12 +202,17 @@ impl State {
         if lock(&self.quota_left).is_some() {
             return None;
         }
+        // A caller that has entered without adding anything must not keep the batch.
+        if let Ok(_alone) = write_back.gate.try_write() {
+            let batch = &mut lock(&self.known).batch;
+            batch.caller = batch.caller.filter(|_| !batch.is_empty());
+        }
         loop {
             let gate = write_back.gate.read().await;
             if !lock(&self.known).batch.is_full() {
                 let is_paused =
                     lock(&write_back.paused_until).is_some_and(|end| Instant::now() < end);
-                return (!is_paused).then_some(gate);
+                return (!is_paused && lock(&self.known).batch.admits()).then_some(gate);
             }
             drop(gate);
             self.store_batch().await;

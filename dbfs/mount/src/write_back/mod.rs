@@ -119,7 +119,9 @@ impl State {
             )
         };
         passing.leases.extend(&claims);
-        passing.has_ended = touched.is_empty() || self.send(&passing, &new, &touched).await;
+        let caller = lock(&self.known).batch.caller.flatten();
+        passing.has_ended = touched.is_empty()
+            || crate::callers::acting(caller, self.send(&passing, &new, &touched)).await;
         if !passing.has_ended {
             *lock(&write_back.paused_until) = Some(Instant::now() + PAUSE);
         }

@@ -178,6 +178,10 @@ impl Login {
         }
     }
 
+    pub(crate) fn act_for_job(&mut self, (pool, id): crate::attribution::Job) {
+        self.attribution = crate::attribution::with_job(&self.attribution, pool, id);
+    }
+
     pub(crate) fn act_for_mount(&mut self, mount: i64) {
         self.attribution += &format!(" -c dbos.mount={mount}");
     }

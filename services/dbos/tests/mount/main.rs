@@ -12,6 +12,7 @@ mod failures;
 mod habits;
 mod harness;
 mod history;
+mod lineage;
 mod listings;
 mod locks;
 mod manual;
