@@ -57,16 +57,13 @@ impl Init {
         if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
             namespaces |= libc::CLONE_NEWNET;
         }
-        // Each page that the copy of this process writes costs a fault.
-        let mut adapted = start.clone();
         let run = move || {
             let confined = confine(start, sandbox, &theirs, filter)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(&mut adapted, stored, listeners)) {
+            match confined.and_then(|()| launch(&mut start.clone(), stored, listeners)) {
                 Ok((command, checks)) => reap(&command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }
-            std::mem::forget(adapted);
         };
         let pid = sys::fork_into(namespaces, &kept, run).map_err(context(NO_NAMESPACES))?;
         let handle = Pid::from_raw(pid).ok_or(Errno::SRCH)?;
