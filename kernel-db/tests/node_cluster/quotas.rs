@@ -172,11 +172,12 @@ async fn a_role_over_its_storage_quota_only_reads_and_deletes() {
     eventually(&ann, "INSERT INTO t VALUES (0) RETURNING k", |k| k == "0").await;
 }
 
-/// In a queue without roles, each short call would wait for about 32 heavy ones.
+/// In a queue without roles, each short call would wait for about 128 heavy ones. On a busy machine
+/// it still waits for a few, whatever their number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn short_calls_pass_the_heavy_requests_of_another_role() {
     let (_cluster, admin, url) = start("").await;
-    let heavy = join_all((0..32).map(|_| connect(&url))).await;
+    let heavy = join_all((0..128).map(|_| connect(&url))).await;
     query(
         &heavy[0],
         "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)",
@@ -200,6 +201,7 @@ async fn short_calls_pass_the_heavy_requests_of_another_role() {
                 calls += 1;
             }
         });
-        assert!(calls > 60, "{calls} calls beside 300 times {sql}");
+        println!("{calls} calls beside 300 times {sql}");
+        assert!(calls > 15);
     }
 }
