@@ -48,6 +48,9 @@ pub struct Context {
     /// The oid of the role whose quotas the login shares, or 0.
     #[prost(uint32, tag = "10")]
     pub quota_role_id: u32,
+    /// None on the trunk.
+    #[prost(message, optional, tag = "11")]
+    pub branch: Option<crate::branch::Branch>,
 }
 
 /// A change that a statement makes to its connection's settings.

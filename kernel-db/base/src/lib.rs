@@ -2,6 +2,7 @@
 //!
 //! * [`error`]: errors with a SQLSTATE and a class.
 //! * [`transaction`]: the store that a transaction sees, and its environment.
+//! * [`branch`]: private copies of all rows.
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
@@ -18,6 +19,7 @@
 //! * [`topology`]: the nodes of a cluster, and the replicas that each holds.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
+pub mod branch;
 pub mod clock;
 pub mod column_cache;
 pub mod context;

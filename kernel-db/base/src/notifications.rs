@@ -54,6 +54,16 @@ pub fn truncated_channel(channel: &str) -> &str {
     &channel[..channel.floor_char_boundary(CHANNEL_BYTES_MAX)]
 }
 
+impl Notification {
+    pub fn to_bytes(&self) -> Bytes {
+        self.encode_to_vec().into()
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
+        Self::decode(bytes).map_err(|_| damaged())
+    }
+}
+
 pub fn head_key() -> Bytes {
     Bytes::from_static(HEAD)
 }

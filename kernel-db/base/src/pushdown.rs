@@ -24,6 +24,8 @@ pub trait Pushdown {
     /// It waits no longer than their leaders would take to send their shares.
     fn await_replicas(&mut self, _rows: u64) {}
     fn quota(&mut self) -> Arc<Quota>;
+    /// From now on scans and replicas show the users' tables of this branch.
+    fn enter_branch(&mut self, branch: crate::branch::Branch);
 }
 
 /// The rows of one partition at the timestamp of a read.

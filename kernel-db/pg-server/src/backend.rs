@@ -155,6 +155,8 @@ pub struct ConnInfo {
     pub user: Arc<str>,
     /// See [`Context::account`].
     pub account: u32,
+    /// The id of its branch. None on the trunk.
+    pub branch: Option<u64>,
     pub database: String,
     /// The client's session (I11), if it named one in its startup options.
     pub session: Option<u128>,
@@ -190,6 +192,7 @@ impl ConnInfo {
         Self {
             pid: context.pid,
             account: context.account(),
+            branch: context.branch.map(|branch| branch.id),
             peer,
             user: context.user.as_str().into(),
             database: context.database.clone(),
@@ -252,6 +255,8 @@ pub struct Login {
     pub identity: BTreeMap<String, String>,
     /// The startup option `dbos.relay`: `task` or `mount`, if a worker connects for a sandbox.
     pub relay: Option<String>,
+    /// Every value of the startup option `dbos.branch`. A relay adds its own to its client's.
+    pub branches: Vec<String>,
 }
 
 /// What the backend knows about a new connection.

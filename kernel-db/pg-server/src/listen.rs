@@ -112,6 +112,9 @@ impl Reader {
             let message = format!("a connection may listen to {CHANNELS_MAX} channels");
             return Err(Error::limit_exceeded(message));
         }
+        if self.info.branch.is_some() {
+            return Err(kernel_base::branch::refused("listen for notifications"));
+        }
         let position = self.backend.listen().await?;
         let channels = &self.info.inbox.channels;
         channels

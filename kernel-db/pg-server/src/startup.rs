@@ -21,6 +21,7 @@ pub type Opened = wire::Opened<Hello>;
 #[derive(Default)]
 pub struct Hello {
     pub relay: Option<String>,
+    pub branches: Vec<String>,
     pub user: String,
     pub database: String,
     pub session: Option<u128>,
@@ -51,6 +52,7 @@ impl Hello {
             client: client.to_owned(),
             method: self.method,
             relay: self.relay.clone(),
+            branches: self.branches.clone(),
             identity: identity
                 .map(|(name, value)| (name.clone(), value.clone()))
                 .collect(),
@@ -88,6 +90,9 @@ fn option(hello: &mut Hello, name: &str, value: &str) -> Result<()> {
         SESSION => hello.session = Some(parse_session(value)?),
         PARTITION => hello.partition = Some(value.parse().map_err(|_| invalid_partition(value))?),
         REQUEST => hello.next_request = parse_request(value)?,
+        name if name.eq_ignore_ascii_case(kernel_base::branch::BRANCH) => {
+            hello.branches.push(value.into())
+        }
         // The first value stays, so a relay can put its own before those of its client.
         "dbos.relay" => drop(hello.relay.get_or_insert_with(|| value.into())),
         kernel_base::context::LOGIN_JOB => hello.settings.inherit(name.into(), value.into()),

@@ -212,6 +212,8 @@ pub const SCHEMA_CHANGED: &str = "DB001";
 pub const NOT_LEADER: &str = "DB002";
 /// The sender of a checkpoint no longer has it, or its transfer was cancelled.
 pub const CHECKPOINT_GONE: &str = "DB004";
+/// The trunk has changed what a branch has changed or read. The detail lists the conflicts as JSON.
+pub const MERGE_CONFLICT: &str = "DB013";
 
 // File system errors, by their Linux errno
 pub const FILE_TOO_LARGE: &str = "FS027";

@@ -69,13 +69,15 @@ impl Pins {
 }
 
 /// False for the keys whose old versions no pin retains: provenance events, notifications,
-/// sequences and the change log. They are the kernel's own, and may hold copies of erased values.
+/// sequences, branches and the change log. They are the kernel's own, and may hold copies of erased
+/// values.
 pub fn is_pinnable(key: &[u8]) -> bool {
     let table = key.first_chunk().map(|id| u32::from_be_bytes(*id));
     !matches!(
         table,
         Some(SEQUENCES_ID | UNVERSIONED_TABLE_ID | CHANGE_LOG_ID)
     ) && !is_journal_key(key)
+        && !kernel_base::branch::is_branch_key(key)
 }
 
 /// From now on the pin `ts` sees `value` under `key`, or no row.

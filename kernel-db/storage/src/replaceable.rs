@@ -415,6 +415,10 @@ impl StateSnapshot for ReplaceableState {
         self.held().state.column_cache(table, ts)
     }
 
+    fn is_unchanged_since(&self, table: u32, ts: u64) -> bool {
+        self.held().state.is_unchanged_since(table, ts)
+    }
+
     fn cached_rows(&self, table: u32) -> u64 {
         self.held().state.cached_rows(table)
     }

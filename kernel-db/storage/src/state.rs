@@ -224,16 +224,29 @@ pub struct Reading {
     pub ts: Option<u64>,
     /// A large value may come as its [head](kernel_base::head).
     pub heads: bool,
+    /// A scan of the past fails with `TOO_LONG` rather than pass many later versions.
+    pub is_brief: bool,
 }
 
 impl Reading {
     pub fn current(heads: bool) -> Self {
-        Self { ts: None, heads }
+        Self {
+            heads,
+            ..Self::default()
+        }
     }
 
     pub fn at(ts: u64, heads: bool) -> Self {
         let ts = Some(ts);
-        Self { ts, heads }
+        Self {
+            ts,
+            ..Self::current(heads)
+        }
+    }
+
+    /// For an event loop.
+    pub fn brief(self, is_brief: bool) -> Self {
+        Self { is_brief, ..self }
     }
 }
 
@@ -343,6 +356,10 @@ pub trait StateSnapshot: Send + Sync {
     /// The rows of the table that are in the column cache.
     fn cached_rows(&self, _table: u32) -> u64 {
         0
+    }
+    /// True if no entry that apply has begun changes the table after `ts`. False if that is unknown.
+    fn is_unchanged_since(&self, _table: u32, _ts: u64) -> bool {
+        false
     }
     /// An estimate of the bytes of the table and its indexes. It may block.
     fn stored_bytes(&self, _table: u32) -> u64 {

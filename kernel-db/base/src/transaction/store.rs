@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use super::Slot;
+use crate::branch::{Branch, Writer};
 use crate::error::{Error, Result};
 use crate::journal::{self, Entry, PageBuilder};
 use crate::locks::{LockMode, WaitPolicy};
@@ -105,6 +106,20 @@ pub trait RowStore {
     }
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>>;
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()>;
+    /// As `get`, in the base of a branch. It takes no lock, and sees none of the transaction's writes.
+    fn get_base(&mut self, _: Branch, _key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
+        Err(no_branches())
+    }
+    /// As `get_base`, for a range.
+    fn scan_base(&mut self, _: Branch, _: Scan<'_>, _: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
+        Err(no_branches())
+    }
+    /// In a branch: names the rights with which the next rows are written.
+    fn write_as(&mut self, _writer: Writer) {}
+    /// In a branch: keeps a notification for the merge, which sends them in the order of `order`.
+    fn defer_notification(&mut self, _order: &[u8], _encoded: Bytes) -> Result<()> {
+        Err(no_branches())
+    }
     /// While this is on, a read may return the [head](crate::head) of a large row in its place.
     fn accept_heads(&mut self, _accepts: bool) {}
     /// True if a statement may replace a row by `put_row` without any read of its key.
@@ -252,6 +267,8 @@ pub trait LockStore: RowStore {
     fn will_lock(&mut self, _lock: Option<RowLock>) -> Option<RowLock> {
         None
     }
+    /// While this is on, every read locks and returns the newest rows, at any isolation level.
+    fn read_newest(&mut self, _is_on: bool) {}
     /// True if an entry of an index may be older than the row that it leads to: that is read under a lock, the entry is not.
     fn reads_apart(&self) -> bool {
         false
@@ -329,6 +346,10 @@ pub trait JournalStore: RowStore {
     fn journal_reads(&mut self, _entry: Entry<'_>) -> bool {
         false
     }
+}
+
+fn no_branches() -> Error {
+    Error::internal("this store cannot serve a branch")
 }
 
 fn read_only() -> Error {

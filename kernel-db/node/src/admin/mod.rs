@@ -4,6 +4,7 @@
 //! uses. The jobs that run SQL reach the gateway through `InternalSql`.
 
 mod backup;
+mod branches;
 mod check;
 pub(crate) mod journals;
 pub(crate) mod membership;
@@ -27,6 +28,7 @@ use crate::gateway::InternalSql;
 use crate::protocol::admin::Work;
 use crate::system_tables::ClusterStatus;
 use backup::Backups;
+use branches::BranchJobs;
 use check::Checks;
 use journals::Journals;
 pub use kernel_api::admin::*;
@@ -44,6 +46,7 @@ pub(crate) struct Jobs {
     cluster: Rc<Cluster>,
     schema: Rc<Schema>,
     pub backups: Rc<Backups>,
+    pub branches: Rc<BranchJobs>,
     checks: Rc<Checks>,
     pub journals: Rc<Journals>,
     pub membership: Rc<Membership>,
@@ -68,6 +71,8 @@ impl Jobs {
         let repartitioning = Repartitioning::new(cluster, txns, schema);
         let journals = Journals::new(cluster);
         let named = NamedSnapshots::new(cluster, schema, snapshots, status);
+        let branches = BranchJobs::new(cluster, schema, snapshots, status, &named);
+        spawn_local(Rc::clone(&branches).run());
         spawn_local(Rc::clone(&named).run());
         spawn_local(Rc::clone(&membership).run());
         spawn_local(Rc::clone(&repartitioning).run());
@@ -82,9 +87,10 @@ impl Jobs {
             schema: Rc::clone(schema),
             backups: Backups::new(cluster, schema, snapshots, sql, audit),
             checks: Checks::new(cluster, schema, snapshots),
-            purges: Purges::new(cluster, schema, snapshots, &membership, &named),
+            purges: Purges::new(cluster, schema, snapshots, &membership, &named, &branches),
             rollbacks: Rollbacks::new(cluster, txns, schema, snapshots, &named),
             named,
+            branches,
             journals,
             membership,
             repartitioning,

@@ -157,8 +157,11 @@ impl Jobs {
             }
             (Step::ReleaseMoment, [Int8(id)]) => named.release(id.cast_unsigned()).await?,
             (Step::EraseInSnapshot, [Text(erasures), Int8(after @ 0..)]) => {
-                let erased = named
-                    .erase(erasures, after.unsigned_abs(), deadline)
+                let erasures: Vec<_> =
+                    serde_json::from_str(erasures).map_err(|_| invalid("list of erasures"))?;
+                let erased = self
+                    .branches
+                    .erase_next(&erasures, after.unsigned_abs(), deadline)
                     .await?;
                 return Ok(vec![erased.map_or(Null, int8)]);
             }

@@ -9,7 +9,9 @@ use tokio::time::Instant;
 use super::audit::{self, AuditLog};
 use crate::clock::wall_us;
 use crate::cluster::{Cluster, Schema};
+use crate::gateway::BranchGateways;
 use crate::resources::accounts::ConnectionPermit;
+use kernel_base::branch::{BRANCH, BRANCH_STAMP};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
@@ -29,14 +31,21 @@ pub struct Logins {
     cluster: Rc<Cluster>,
     schema: Rc<Schema>,
     audit: Rc<AuditLog>,
+    branches: Rc<BranchGateways>,
 }
 
 impl Logins {
-    pub fn new(cluster: &Rc<Cluster>, schema: &Rc<Schema>, audit: &Rc<AuditLog>) -> Rc<Self> {
+    pub fn new(
+        cluster: &Rc<Cluster>,
+        schema: &Rc<Schema>,
+        audit: &Rc<AuditLog>,
+        branches: &Rc<BranchGateways>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
             schema: Rc::clone(schema),
             audit: Rc::clone(audit),
+            branches: Rc::clone(branches),
         })
     }
 
@@ -67,7 +76,7 @@ impl Logins {
             .hint("a majority of the nodes must be alive; try again, or connect to \"dbos\""))
     }
 
-    pub async fn admit_to(self: Rc<Self>, login: Login) -> Result<Admission> {
+    pub async fn admit_to(self: Rc<Self>, mut login: Login) -> Result<Admission> {
         let is_secure = self.cluster.config.is_secure();
         if is_secure && login.method.is_none() {
             return Err(Error::internal(
@@ -75,7 +84,22 @@ impl Logins {
             ));
         }
         self.refresh_for(&login).await?;
-        let catalog = self.schema.catalog();
+        let branch = take_branch(&mut login, &self.schema.catalog())?;
+        let mut admission = self.admit(&login)?;
+        if let Some(name) = branch {
+            let context = &mut admission.context;
+            let role = self.schema.catalog().session_role(&Actor::of(context))?;
+            let open = self.branches.enter(&name, role).await?;
+            context.branch = Some(open.record.branch);
+            context.put(BRANCH, Some(name));
+            context.put(BRANCH_STAMP, Some(open.record.branch.stamp.to_string()));
+            admission.permit = Some(Rc::new((admission.permit, open)));
+        }
+        Ok(admission)
+    }
+
+    fn admit(&self, login: &Login) -> Result<Admission> {
+        let (catalog, is_secure) = (self.schema.catalog(), self.cluster.config.is_secure());
         let fallback = self.cluster.config.database_fallback && !is_secure;
         let (database, warning) = find(&catalog, &login.database, fallback)?;
         let role = catalog.admit(&login.user, database, is_secure)?;
@@ -113,7 +137,7 @@ impl Logins {
         // The owner of this database is a member of `pg_database_owner`.
         let catalog = catalog.scoped(&Arc::new(name_scope(&context)));
         let mut warnings = Vec::from_iter(warning);
-        warnings.extend(apply_identity(&catalog, &login, &mut context)?);
+        warnings.extend(apply_identity(&catalog, login, &mut context)?);
         if !catalog.is_superuser_role(catalog.role_of(&Actor::of(&context))) {
             context.put(IS_SUPERUSER, Some("off".into()));
         }
@@ -165,6 +189,25 @@ impl Logins {
             ..audit::record(event)
         });
     }
+}
+
+/// The branch of the option `dbos.branch`, or of a database name such as `dbos@NAME`.
+fn take_branch(login: &mut Login, catalog: &Catalog) -> Result<Option<String>> {
+    let mut names = std::mem::take(&mut login.branches);
+    // A client that names no database sends its user's name, which may be a mail address.
+    if catalog.database_entry(&login.database).is_none()
+        && login.database != login.user
+        && let Some((database, name)) = login.database.rsplit_once('@')
+    {
+        names.push(name.to_owned());
+        login.database = database.to_owned();
+    }
+    names.dedup();
+    if let [first, second, ..] = &names[..] {
+        let message = format!("the connection selects two branches, \"{first}\" and \"{second}\"");
+        return Err(Error::invalid_parameter(message));
+    }
+    Ok(names.pop())
 }
 
 fn cannot_check_logins() -> Error {

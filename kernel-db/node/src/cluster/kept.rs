@@ -5,8 +5,8 @@
 //! name means. The version of the pins therefore tells a partition whether a cached name is current.
 //!
 //! A **whole** moment also keeps its catalogue and the storage of the tables that were dropped or
-//! replaced since. Every named snapshot is whole. A **hold** has no name, and ends unless its owner
-//! renews it.
+//! replaced since. Every named snapshot is whole, and so is the base of a branch. A **hold** has no
+//! name, and ends unless its owner renews it.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
@@ -53,13 +53,16 @@ pub struct KeptList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Kept {
     pub id: u64,
-    /// None for a hold.
+    /// None for a hold, and for the base of a branch.
     pub name: Option<String>,
     /// None while the stamp is being chosen.
     pub stamp: Option<u64>,
     pub expires_us: Option<u64>,
     pub is_whole: bool,
     pub is_scheduled: bool,
+    /// It is the base of the branch with this id.
+    #[serde(default)]
+    pub is_branch: bool,
     /// How many erasures have changed it.
     pub erasures: u64,
 }
@@ -73,6 +76,12 @@ pub struct Schedule {
     pub disk_percent: u64,
     /// When the last one was taken.
     pub last_us: u64,
+}
+
+impl Kept {
+    pub fn is_hold(&self) -> bool {
+        self.name.is_none() && !self.is_branch
+    }
 }
 
 impl KeptList {
@@ -96,15 +105,16 @@ impl KeptList {
             stamp: Some(ts),
             expires_us: Some(until_us),
             is_scheduled: false,
+            is_branch: false,
             ..self.at(ts).cloned().unwrap_or_default()
         };
-        let holds = || self.moments.iter().filter(|kept| kept.name.is_none());
+        let holds = || self.moments.iter().filter(|kept| kept.is_hold());
         if holds().all(|kept| kept.id != id) && holds().count() >= holds_max {
             let message = format!("{holds_max} earlier moments are in use already");
             return Err(Error::limit_exceeded(message));
         }
         let is_whole = hold.is_whole;
-        (self.moments).retain(|kept| kept.name.is_some() || kept.id != id);
+        (self.moments).retain(|kept| !kept.is_hold() || kept.id != id);
         self.moments.push(hold);
         Ok(is_whole)
     }
@@ -168,7 +178,7 @@ impl Default for Caches {
     }
 }
 
-fn bounds(deadline: Instant) -> Bounds {
+pub(super) fn bounds(deadline: Instant) -> Bounds {
     Bounds {
         cancel: Arc::default(),
         overtime: Default::default(),

@@ -6,8 +6,10 @@
 //! * `txn_env` is the transaction manager's way to the partitions.
 //! * [`Snapshots`] chooses a timestamp to read at, and [`ClusterStore`] reads all partitions at it.
 //! * `kept` is the list of named snapshots. A [`SnapshotHold`] adds the snapshot of a long dump.
+//! * [`Branches`] reads and writes the registry of branches.
 //! * [`Schema`] is this loop's copy of the catalogue.
 
+mod branches;
 mod hold;
 mod kept;
 mod replicas;
@@ -36,6 +38,7 @@ use crate::monitor::{Event, EventKind};
 use crate::peers::placement::{Placement, SYSTEM};
 use crate::peers::{OnLoss, Peers};
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
+pub use branches::{Branches, Reach};
 pub use hold::SnapshotHold;
 pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, PINS_SINCE, Schedule};
 use kernel_base::context::Context;

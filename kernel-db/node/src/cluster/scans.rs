@@ -57,6 +57,10 @@ impl Pushdown for Scans {
         self.store.await_replicas(rows);
     }
 
+    fn enter_branch(&mut self, branch: kernel_base::branch::Branch) {
+        self.store.enter_branch(branch);
+    }
+
     fn quota(&mut self) -> Arc<Quota> {
         self.store.quota()
     }

@@ -129,6 +129,24 @@ impl Snapshots {
         self.txns.promised(groups, ts, deadline.into_std()).await
     }
 
+    /// Waits until this node's replicas of `groups` have applied all that was committed before.
+    pub async fn await_replicas(&self, groups: &[u32], deadline: Instant) -> Result<()> {
+        use kernel_storage::StateStore;
+        let ts = self.newest_of(groups, deadline).await?;
+        for (group, source) in self.promised(groups, ts, deadline).await? {
+            while let (Source::Node(far), Some(own)) =
+                (&source, self.cluster.event_loop.store(group))
+                && own.meta().applied_index < far.applied
+            {
+                if Instant::now() >= deadline {
+                    return Err(Error::busy("a replica of this node lags"));
+                }
+                tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+            }
+        }
+        Ok(())
+    }
+
     /// The rows of `groups` at `ts`, without a row limit. For the node's own reads.
     pub async fn open(
         &self,

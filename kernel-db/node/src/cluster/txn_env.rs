@@ -151,6 +151,10 @@ impl Env for NodeEnv {
         async move { cluster.read_page(far, request).await }.boxed_local()
     }
 
+    fn local_replica(&self, group: u32) -> Option<Arc<dyn kernel_storage::StateSnapshot>> {
+        Some(self.cluster.event_loop.store(group)?)
+    }
+
     fn snapshot_scans(
         &self,
         snapshot: Fresh,

@@ -42,6 +42,7 @@ impl Gateway {
         txn.plans.iter().try_for_each(|plan| check_plan(plan))?;
         let system = self.status.view_with(&system_tables(&txn.plans)).await;
         let mut env = self.cluster.txn_env(Some(txn.context()));
+        kernel_sql::exec::branch::require_trunk(&env, "read an earlier time")?;
         let groups = self.groups_as_of(txn, &env)?;
         let mut read = self.open_as_of(ts, groups.to_vec(), &mut env, txn).await?;
         self.check_before_stream(txn).await?;

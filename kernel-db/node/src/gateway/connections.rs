@@ -176,6 +176,14 @@ impl Connections {
         }
     }
 
+    pub(super) fn terminate_in_branch(&self, id: u64) {
+        let connections = self.connections.borrow();
+        let own = connections
+            .values()
+            .filter(|connection| connection.info.branch == Some(id));
+        own.for_each(|connection| connection.terminate());
+    }
+
     /// Signals the connection with this pid on any node. Returns false if there is none.
     pub async fn signal(&self, pid: i32, signal: Signal) -> Result<bool> {
         let request = SignalBackend {

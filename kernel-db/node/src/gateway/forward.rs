@@ -208,6 +208,7 @@ fn execute(group: u32, txn: &Txn, place: Option<Place>) -> Execute {
         waited_us: txn.waited_us(),
         context: txn.context().to_bytes(),
         standing: None,
+        in_branch: txn.info.branch.is_some(),
         place: place.map(|place| peer::Place {
             pipeline: place.pipeline,
             number: place.number,

@@ -6,6 +6,7 @@
 
 mod as_of;
 mod backfill;
+mod branches;
 mod connections;
 mod contexts;
 mod counting;
@@ -43,6 +44,7 @@ use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::resources::statement as metering;
 use crate::system_tables::ClusterStatus;
+pub use branches::BranchGateways;
 use connections::Connection;
 pub use connections::{Connections, pids_of};
 pub use counting::StatementCounter;
@@ -61,6 +63,7 @@ pub use standing::stand;
 pub use txn::encoded::row_encoder;
 
 /// See the module's documentation.
+#[derive(Clone)]
 pub struct Gateway {
     cluster: Rc<Cluster>,
     // These four are the cluster's. Every call uses them, and saves an indirection here.
@@ -74,8 +77,8 @@ pub struct Gateway {
     status: Rc<ClusterStatus>,
     connections: Rc<Connections>,
     counter: Rc<StatementCounter>,
-    plans: RefCell<PlanCache>,
-    contexts: RefCell<contexts::Contexts>,
+    plans: Rc<RefCell<PlanCache>>,
+    contexts: Rc<RefCell<contexts::Contexts>>,
     this: Weak<Self>,
 }
 
@@ -101,9 +104,19 @@ impl Gateway {
             status: Rc::clone(status),
             connections: Rc::clone(connections),
             counter: Rc::clone(counter),
-            plans: RefCell::new(PlanCache::new(cluster.config.plan_cache_max)),
-            contexts: RefCell::default(),
+            plans: Rc::new(RefCell::new(PlanCache::new(cluster.config.plan_cache_max))),
+            contexts: Rc::default(),
             this: Weak::clone(this),
+        })
+    }
+
+    /// The gateway of a branch.
+    fn with_schema(&self, schema: Rc<Schema>, plans: &Rc<RefCell<PlanCache>>) -> Rc<Self> {
+        Rc::new_cyclic(|this| Self {
+            schema,
+            plans: Rc::clone(plans),
+            this: Weak::clone(this),
+            ..self.clone()
         })
     }
 

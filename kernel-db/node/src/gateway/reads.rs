@@ -26,6 +26,7 @@ use super::past::OpenMoment;
 use super::past_row::Ran;
 use super::plans::{CachedPlan, system_tables};
 use super::submit::{Txn, in_order};
+use super::target::partition_in;
 use crate::clock::wall_us;
 use crate::resources::statement::on_thread;
 use kernel_base::error::{Error, Result};
@@ -36,6 +37,7 @@ use kernel_replication::partition::{Budget, Scan, Slot, TOO_LONG};
 use kernel_replication::txn::busy::{LargeCommits, TABLE_BUSY};
 use kernel_sql::Value;
 use kernel_sql::exec::ExecCtx;
+use kernel_sql::exec::branch::within;
 use kernel_sql::prepare::Prepared;
 use kernel_sql::settings::Moment;
 use kernel_sql::transaction::schema_changed;
@@ -137,8 +139,10 @@ impl Gateway {
                     return prepared.stream_past(ctx, params, stream);
                 }
                 let before = env.budget.used();
-                let outcome =
-                    prepared.execute_at(&mut store, &mut env, &catalog, params, Some(&*system));
+                let own = (&mut store as _, partition_in(&groups));
+                let outcome = within(own, &mut env, &catalog, |store, env| {
+                    prepared.execute_at(store, env, &catalog, params, Some(&*system))
+                });
                 let is_long = env.budget.used() - before > run_limit;
                 prepared.is_long.store(is_long, Ordering::Relaxed);
                 outcome
@@ -149,10 +153,7 @@ impl Gateway {
             Ok((check_retained(until_us).and(outcomes), version))
         };
         let done = self.finish_read(here, run, txn).await;
-        done.map_err(|error| match past {
-            None => self.fresh_again(error),
-            Some(_) => error,
-        })
+        done.map_err(|error| self.fresh_again(error, past.is_none()))
     }
 
     /// Calls `run` on a thread unless the statements have run `here`, and then checks their plans.
@@ -225,8 +226,9 @@ impl Gateway {
     }
 
     /// Another leader than the one that was asked for its timestamp has kept nothing for this read.
-    fn fresh_again(&self, error: Error) -> Error {
-        match error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD && self.config.history_window_s == 0 {
+    fn fresh_again(&self, error: Error, is_present: bool) -> Error {
+        let keeps_nothing = is_present && self.config.history_window_s == 0;
+        match error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD && keeps_nothing {
             true => Error::retry(
                 sqlstate::NOT_LEADER,
                 "not leader: the leader changed at the start of a read",

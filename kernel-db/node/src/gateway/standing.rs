@@ -370,6 +370,7 @@ impl Call {
             session: Bytes::copy_from_slice(&self.session.to_be_bytes()),
             number: self.next.get(),
             context: self.context.to_bytes(),
+            in_branch: self.context.branch.is_some(),
             standing: Some(peer::Standing {
                 last: self.last.get(),
                 finishes: self.finishes,

@@ -147,3 +147,8 @@ pub(super) fn runs_at_gateway(plans: &[Arc<CachedPlan>], lock_wait: Option<Durat
         .iter()
         .any(|plan| plan.prepared.is_large || lock_wait.is_some() && plan.prepared.writes())
 }
+
+/// The number of one partition among `groups`.
+pub(super) fn partition_in(groups: &[u32]) -> u32 {
+    groups.first().map_or(0, |group| group - 1)
+}

@@ -24,6 +24,15 @@ const ID_EPOCH_US: i64 = 1_577_836_800_000_000;
 /// The low bits of a transaction id are those of the node's id.
 const ID_NODE_BITS: u32 = 12;
 
+impl Parts {
+    /// A connection keeps its branch open. The trunk's gateway would refuse its statements.
+    #[inline]
+    fn gateway_of(&self, conn: &ConnInfo) -> Rc<gateway::Gateway> {
+        let own = conn.branch.and_then(|id| self.branches.get(id));
+        own.unwrap_or_else(|| Rc::clone(&self.gateway))
+    }
+}
+
 impl Backend for Parts {
     fn pids(&self) -> std::ops::RangeInclusive<i32> {
         gateway::pids_of(self.cluster.config.node_id)
@@ -57,7 +66,7 @@ impl Backend for Parts {
         conn: &Rc<ConnInfo>,
         old: &pg::Statement,
     ) -> Option<LocalBoxFuture<'static, Result<pg::Statement>>> {
-        self.gateway.replan(conn, old)
+        self.gateway_of(conn).replan(conn, old)
     }
 
     fn transaction_id(&self) -> i64 {
@@ -71,7 +80,7 @@ impl Backend for Parts {
         sql: &Arc<str>,
         param_oids: &[u32],
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
-        self.gateway.prepare(conn, sql, param_oids)
+        self.gateway_of(conn).prepare(conn, sql, param_oids)
     }
 
     fn prepare_shared(
@@ -79,7 +88,7 @@ impl Backend for Parts {
         conn: &Rc<ConnInfo>,
         sql: &std::sync::Arc<str>,
     ) -> Option<(pg::Statement, Vec<kernel_sql::Value>)> {
-        self.gateway.prepare_shared(conn, sql)
+        self.gateway_of(conn).prepare_shared(conn, sql)
     }
 
     fn prepare_admin(&self, admin: Admin) -> Result<pg::Statement> {
@@ -106,7 +115,7 @@ impl Backend for Parts {
         conn: &Rc<ConnInfo>,
         actor: Actor,
     ) -> LocalBoxFuture<'static, Result<bool>> {
-        self.gateway.verify_actor(conn, actor)
+        self.gateway_of(conn).verify_actor(conn, actor)
     }
 
     fn listen(&self) -> LocalBoxFuture<'static, Result<u64>> {
@@ -114,7 +123,7 @@ impl Backend for Parts {
     }
 
     fn meter(&self, conn: &Rc<ConnInfo>) -> Option<Arc<dyn Meter>> {
-        Some(self.gateway.meter_for(conn))
+        Some(self.gateway_of(conn).meter_for(conn))
     }
 
     fn served(&self, conn: &ConnInfo, since: std::time::Instant) {
@@ -150,7 +159,7 @@ impl Backend for Parts {
     }
 
     fn lane(&self, conn: &Rc<ConnInfo>, txn: &[Bound]) -> Lane {
-        self.gateway.lane_of(conn, txn)
+        self.gateway_of(conn).lane_of(conn, txn)
     }
 
     fn submit(
@@ -159,15 +168,20 @@ impl Backend for Parts {
         txn: Vec<Bound>,
         number: Option<(u128, u64)>,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>, Failed>> {
+        let is_admin = |bound| steps::step_of(bound).is_some() || repartition::is_statement(bound);
+        if conn.branch.is_some() && txn.iter().any(is_admin) {
+            let refusal = kernel_base::branch::refused("administer the cluster");
+            return std::future::ready(Err(refusal.into())).boxed_local();
+        }
         let step = self.admin.submit_step(conn, &txn);
         match step.or_else(|| self.admin.repartitioning.submit(conn, &txn)) {
             Some(step) => step,
-            None => self.gateway.submit(conn, txn, number),
+            None => self.gateway_of(conn).submit(conn, txn, number),
         }
     }
 
     fn direct_calls(&self, conn: &Rc<ConnInfo>) -> Option<Rc<dyn pg::DirectCalls>> {
-        Some(self.gateway.direct_calls(conn))
+        Some(self.gateway_of(conn).direct_calls(conn))
     }
 
     fn stand(
@@ -177,11 +191,11 @@ impl Backend for Parts {
         start: pg::StandingStart,
         results: Weak<pg::StandingCall>,
     ) -> Result<Box<dyn pg::Registration>> {
-        gateway::stand(&self.gateway, conn, statement, start, results)
+        gateway::stand(&self.gateway_of(conn), conn, statement, start, results)
     }
 
     fn begin(&self, conn: &Rc<ConnInfo>, mode: TxnMode) -> Result<Rc<dyn ExplicitTxn>> {
-        Ok(self.gateway.begin_explicit(conn, mode))
+        Ok(self.gateway_of(conn).begin_explicit(conn, mode))
     }
 
     fn seen(&self) -> u64 {
@@ -197,7 +211,7 @@ impl Backend for Parts {
     }
 
     fn connected(&self, conn: &Rc<ConnInfo>) {
-        self.gateway.connect(conn);
+        self.gateway_of(conn).connect(conn);
     }
 
     fn disconnected(&self, conn: &Rc<ConnInfo>) {

@@ -15,7 +15,7 @@ use crate::admin::Jobs;
 use crate::clients::{AuditLog, Listeners, Logins, TempSchemas, watch_storage};
 use crate::clock::NodeClock;
 use crate::cluster::{Cluster, Schema, Snapshots};
-use crate::gateway::{Connections, Gateway, InternalSql, StatementCounter};
+use crate::gateway::{BranchGateways, Connections, Gateway, InternalSql, StatementCounter};
 use crate::system_tables::ClusterStatus;
 use crate::system_tables::cluster_view::{self, ClusterView};
 use kernel_replication::txn_manager::TxnManager;
@@ -29,6 +29,7 @@ pub struct Parts {
     pub connections: Rc<Connections>,
     pub status: Rc<ClusterStatus>,
     gateway: Rc<Gateway>,
+    branches: Rc<BranchGateways>,
     audit: Rc<AuditLog>,
     logins: Rc<Logins>,
     listeners: Rc<Listeners>,
@@ -62,6 +63,7 @@ impl Parts {
             &connections,
             &counter,
         );
+        let branches = BranchGateways::new(&gateway);
         let sql = InternalSql::new(&gateway);
         let audit = Rc::<AuditLog>::default();
         let temp_schemas = TempSchemas::new(&cluster, &schema, &connections, &sql);
@@ -80,7 +82,7 @@ impl Parts {
         ));
         let parts = Rc::new(Self {
             admin: Jobs::start(&cluster, txns, &schema, &snapshots, &status, &sql, &audit),
-            logins: Logins::new(&cluster, &schema, &audit),
+            logins: Logins::new(&cluster, &schema, &audit, &branches),
             listeners: Listeners::new(&gateway, &connections),
             clock: cluster.event_loop.clock(),
             cluster,
@@ -89,6 +91,7 @@ impl Parts {
             connections,
             status,
             gateway,
+            branches,
             audit,
             temp_schemas,
         });

@@ -31,14 +31,19 @@ impl Calls for Parts {
         let (event_loop, replicas) = (&self.cluster.event_loop, &self.cluster.replicas);
         let loops = event_loop.loops();
         match body {
+            Body::Execute(execute) if execute.in_branch => self
+                .branches
+                .run_forwarded(execute, cancel)
+                .unwrap_or_else(failed),
             Body::Execute(execute) => self.gateway.run_forwarded(execute, cancel),
             Body::Transact(Transact { group, work }) => match Work::from_bytes(work) {
                 Ok(work) => reply(event_loop.submit_work(group, work, None)),
                 Err(error) => failed(error),
             },
-            Body::Statement(Transact { group, work }) => {
-                respond(self.gateway.run_forwarded_statement(group, work))
-            }
+            Body::Statement(Transact { group, work }) => respond(
+                self.gateway
+                    .run_forwarded_statement(group, work, &self.branches),
+            ),
             Body::Maintain(Maintain { group, work }) => match work {
                 Some(work) => self.maintain(group, work),
                 None => failed(Error::unsupported("this maintenance")),
@@ -66,13 +71,7 @@ impl Calls for Parts {
                     Ok(Bytes::new())
                 })
             }
-            Body::Topology(bytes) => match Topology::from_bytes(&bytes) {
-                Ok(topology) => {
-                    self.admin.membership.adopt_topology(topology);
-                    empty_reply()
-                }
-                Err(error) => failed(error),
-            },
+            Body::Topology(bytes) => self.adopt(&bytes).map_or_else(failed, |()| empty_reply()),
             Body::Admin(request) => {
                 let jobs = Rc::clone(&self.admin);
                 respond(async move { jobs.serve(request.work).await })
@@ -100,6 +99,13 @@ impl Calls for Parts {
 }
 
 impl Parts {
+    fn adopt(&self, topology: &[u8]) -> Result<()> {
+        self.admin
+            .membership
+            .adopt_topology(Topology::from_bytes(topology)?);
+        Ok(())
+    }
+
     fn maintain(&self, group: u32, work: maintain::Work) -> Response {
         let txn: Result<Arc<dyn Transaction>> = match work {
             maintain::Work::Backfill(step) => {

@@ -18,15 +18,19 @@ use tokio::time::Instant;
 
 use super::ClusterStatus;
 use crate::admin::journals::ReadQueue;
-use crate::cluster::ClusterStore;
+use crate::cluster::{ClusterStore, MAINTENANCE_TIMEOUT};
 use crate::monitor::History;
 use crate::parts::Parts;
+use kernel_base::branch::Branch;
+use kernel_base::branch::reads::Unstored;
+use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::{Store, TOO_LONG};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
-use kernel_sql::cluster::{BLOCKERS, LOCKS, Signal, SystemTables};
+use kernel_sql::cluster::{BLOCKERS, LOCKS, NewBranch, Signal, SystemTables};
+use kernel_sql::exec::branch::Base;
 
 pub type Job = Box<dyn FnOnce(Rc<Parts>) -> LocalBoxFuture<'static, ()> + Send>;
 
@@ -93,6 +97,7 @@ impl SystemTables for ClusterView {
                 LOCKS => parts.status.lock_rows().await,
                 BLOCKERS => parts.status.blocker_rows().await,
                 "snapshots" => parts.status.snapshot_rows().await?,
+                "branches" => parts.status.branch_rows().await?,
                 table => parts.status.gathered_rows(table).await,
             })
         })
@@ -114,6 +119,23 @@ impl SystemTables for ClusterView {
     fn snapshot_at(&self, ts: u64) -> Result<Box<dyn Store + Send>> {
         let store = self.ask(async move |parts| parts.status.unbounded_snapshot(Some(ts)).await)?;
         Ok(Box::new(store))
+    }
+
+    fn create_branch(&self, new: NewBranch) -> Result<u64> {
+        self.ask(async move |parts| parts.admin.branches.create(new).await)
+    }
+
+    fn branch_base(&self, record: &Record) -> Result<Arc<Base>> {
+        let record = record.clone();
+        self.ask(async move |parts| {
+            let (today, deadline) = (parts.schema.catalog(), Instant::now() + MAINTENANCE_TIMEOUT);
+            let shared = parts.schema.branches.base(&record, today, deadline).await?;
+            Ok(Arc::clone(&shared.base))
+        })
+    }
+
+    fn unstored_reads(&self, branch: Branch) -> Result<Unstored> {
+        self.ask(async move |parts| parts.status.unstored_reads(branch).await)
     }
 
     fn journal_reads(&self, entry: Entry<'_>) {
@@ -169,8 +191,11 @@ impl ClusterStatus {
             .snapshots
             .read_ts(past, &groups, crate::clock::wall_us(), deadline)
             .await?;
-        self.snapshots
+        let mut store = self
+            .snapshots
             .open(&groups, ts, Arc::default(), deadline)
-            .await
+            .await?;
+        self.cluster.add_followers(&mut store);
+        Ok(store)
     }
 }

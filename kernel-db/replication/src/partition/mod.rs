@@ -45,6 +45,7 @@ pub use kernel_base::transaction::{
 };
 pub use kernel_base::unsent::{Taken, Unsent};
 pub use locks::too_many_locks;
+pub(crate) use overlay::base::count_search;
 pub use overlay::view::TxnView;
 pub use overlay::{Overlay, OverlayLimits, OverlayStats};
 pub use pipelines::{OUT_OF_TURN, Place};

@@ -6,8 +6,11 @@
 
 use std::fmt::Debug;
 
+use bytes::Bytes;
+
 use super::messages::{Answer, Span, TxnId, Work};
 use kernel_base::error::Result;
+use kernel_base::transaction::Scan;
 
 /// A leader while it runs a shipped statement.
 pub trait Leader {
@@ -15,6 +18,8 @@ pub trait Leader {
     fn serve(&mut self, work: &Work) -> Result<Option<Answer>>;
     /// True if the newest rows of `span` are known to be those of a snapshot at `ts`.
     fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool;
+    /// Reads the base of a branch, which has the stamp `ts`. An empty `scan.to` means one key.
+    fn read_base(&mut self, scan: Scan<'_>, ts: u64, heads: bool) -> Result<Vec<(Bytes, Bytes)>>;
 }
 
 /// How a run at the leader has ended.

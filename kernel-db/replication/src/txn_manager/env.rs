@@ -64,6 +64,10 @@ pub trait Env {
     ) -> Task<Result<(Source, BusyTables)>>;
     /// Reads rows of a snapshot from the replica that promised it.
     fn read_page(&self, far: Far, request: PageRequest) -> Task<Result<Page>>;
+    /// This node's replica of `group`, which may lag.
+    fn local_replica(&self, _group: u32) -> Option<Arc<dyn kernel_storage::StateSnapshot>> {
+        None
+    }
     /// Pushdown for a thread that reads this snapshot. None: the thread fetches all rows.
     fn snapshot_scans(
         &self,

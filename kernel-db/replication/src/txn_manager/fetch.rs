@@ -145,33 +145,17 @@ impl TxnManager {
             }
             Need::Range { range, limit } => Got::Rows(match range.how {
                 How::Snapshot => {
-                    self.snapshot_range(view, range, *limit, accepts_heads)
+                    self.snapshot_range(view.far(range.group)?, range, *limit, accepts_heads)
                         .await?
                 }
                 How::Newest(lock) => {
                     (self.newest_range(holds, range, (*limit, accepts_heads), lock, bounds)).await?
                 }
             }),
-            Need::Point { group, key } if matches!(view, View::Latest) => {
-                let read = Read {
-                    from: key.clone(),
-                    limit: 1,
-                    accepts_heads,
-                    ..Read::default()
-                };
-                let page = self.read(holds, *group, read, bounds).await?;
-                Got::Point(page.values.into_iter().next())
-            }
-            Need::Point { group, key } => {
-                let request = PageRequest {
-                    group: *group,
-                    from: key.clone(),
-                    accepts_heads,
-                    ..PageRequest::default()
-                };
-                let page = self.snapshot_page(view, request).await?;
-                Got::Point(page.rows.into_iter().next().map(|(_, value)| value))
-            }
+            Need::Point { group, key } => Got::Point(
+                self.point(holds, view, (*group, key), accepts_heads, bounds)
+                    .await?,
+            ),
             Need::Table { table, mode } => {
                 (self.lock_whole_table(holds, (*table, *mode), view, bounds)).await?
             }
@@ -182,8 +166,51 @@ impl TxnManager {
                         .await?,
                 )
             }
+            Need::BaseSources { branch, group } => {
+                Got::Sources(self.base_sources(*branch, *group, bounds.end()).await?)
+            }
+            Need::BaseRange {
+                far,
+                ts,
+                range,
+                limit,
+            } => Got::Rows(
+                self.snapshot_range((*far, *ts), range, *limit, false)
+                    .await?,
+            ),
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
+    }
+
+    async fn point(
+        self: &Rc<Self>,
+        holds: &Holds,
+        view: &View,
+        (group, key): (u32, &Bytes),
+        accepts_heads: bool,
+        bounds: &Bounds,
+    ) -> Result<Option<Bytes>> {
+        let from = key.clone();
+        if matches!(view, View::Latest) {
+            let read = Read {
+                from,
+                limit: 1,
+                accepts_heads,
+                ..Read::default()
+            };
+            let page = self.read(holds, group, read, bounds).await?;
+            return Ok(page.values.into_iter().next());
+        }
+        let (far, ts) = view.far(group)?;
+        let request = PageRequest {
+            group,
+            ts,
+            from,
+            accepts_heads,
+            ..PageRequest::default()
+        };
+        let page = self.env.read_page(far, request).await?;
+        Ok(page.rows.into_iter().next().map(|(_, value)| value))
     }
 
     /// A leader grants a lock as soon as the last holder's commit is proposed. A snapshot that is

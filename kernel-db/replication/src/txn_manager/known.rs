@@ -7,6 +7,7 @@
 //! read under a lock stays true until the transaction ends, and is kept.
 
 mod at_leader;
+mod base;
 mod escalation;
 mod excerpt;
 mod locked;
@@ -162,6 +163,7 @@ pub(super) struct Known {
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
     escalation: Escalation,
+    bases: base::Bases,
     cancel: Arc<AtomicBool>,
     quota: Quota,
     limits: Limits,
@@ -191,6 +193,7 @@ impl Known {
             spans: BTreeMap::new(),
             kept: 0,
             escalation: Escalation::default(),
+            bases: base::Bases::default(),
             cancel: Arc::default(),
             quota: Quota::new(limits, false),
             limits,
@@ -232,6 +235,7 @@ impl Known {
     pub fn begin_run(&mut self) {
         (self.calls, self.accepts_heads) = (0, false);
         self.quota.begin_run();
+        self.bases.searches = 0;
         self.drawn.values_mut().for_each(Drawn::begin_run);
         self.sequences.begin_run();
     }
@@ -301,6 +305,8 @@ impl Known {
 
     /// What was read without a lock is good for one statement.
     fn forget_unlocked(&mut self) {
+        self.bases.sources.clear();
+        self.bases.pages.clear();
         self.points.clear();
         self.ranges
             .retain(|range, _| matches!(range.how, How::Newest(Some(_))));
@@ -344,26 +350,18 @@ impl Known {
                 (Need::Table { table, mode }, Got::Owned { changed }) => {
                     self.learn_owned(table, mode, changed);
                 }
+                (_, Got::Sources(sources)) => self.bases.sources.extend(sources),
+                (
+                    Need::BaseRange {
+                        ts, range, limit, ..
+                    },
+                    Got::Rows(rows),
+                ) => {
+                    self.bases.pages.insert((ts, range, limit), rows);
+                }
                 (need, Got::Refused(error)) => self.refused.push((self.calls, need, error)),
                 (Need::Range { range, limit }, Got::Rows(rows)) => {
-                    self.quota.read(rows.len())?;
-                    let how = range.how;
-                    let bytes = rows_bytes(&rows);
-                    if how == How::Newest(None) {
-                        self.quota.retain(bytes)?;
-                    }
-                    self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
-                    if let How::Newest(Some((mode, _))) = how {
-                        self.escalation.count(&range.from, mode, RANGE_WEIGHT);
-                    }
-                    let before = self.ranges.insert(range, (rows, limit));
-                    if matches!(how, How::Newest(Some(_))) {
-                        self.kept += bytes;
-                        self.kept -= before.as_ref().map_or(0, |(rows, _)| rows_bytes(rows));
-                    }
-                    if before.is_none() {
-                        self.unlocked += usize::from(how == How::Newest(None));
-                    }
+                    self.learn_range(range, limit, rows)?;
                 }
                 (Need::Point { group, key }, Got::Point(value)) => {
                     self.quota.read(1)?;
@@ -373,6 +371,28 @@ impl Known {
                 }
                 _ => return Err(Error::internal("an answer to another question")),
             }
+        }
+        Ok(())
+    }
+
+    fn learn_range(&mut self, range: Range, limit: usize, rows: Vec<Row>) -> Result<()> {
+        self.quota.read(rows.len())?;
+        let how = range.how;
+        let bytes = rows_bytes(&rows);
+        if how == How::Newest(None) {
+            self.quota.retain(bytes)?;
+        }
+        self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
+        if let How::Newest(Some((mode, _))) = how {
+            self.escalation.count(&range.from, mode, RANGE_WEIGHT);
+        }
+        let before = self.ranges.insert(range, (rows, limit));
+        if matches!(how, How::Newest(Some(_))) {
+            self.kept += bytes;
+            self.kept -= before.as_ref().map_or(0, |(rows, _)| rows_bytes(rows));
+        }
+        if before.is_none() {
+            self.unlocked += usize::from(how == How::Newest(None));
         }
         Ok(())
     }

@@ -57,7 +57,7 @@ pub use recovery::RecoveryTask;
 pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use shipping::{Received, declined};
 pub use slot_copy::{Copied, SlotCopy};
-pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, rest};
+pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, has_base, rest};
 pub use sorted_load::SortedLoad;
 
 use crate::txn::messages::{Answer, TxnId, Work};

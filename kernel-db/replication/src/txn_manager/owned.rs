@@ -10,6 +10,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::store::{Intent, Row, Rows};
+use crate::txn::messages::Span;
+use kernel_base::branch::Branch;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::sequence::{Position, Series};
@@ -101,6 +103,10 @@ impl Rows for OwnedRows<'_> {
         }
     }
 
+    fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>> {
+        self.rows.base(branch, group, scan)
+    }
+
     fn accept_heads(&mut self, accepts: bool) {
         self.rows.accept_heads(accepts);
     }
@@ -128,8 +134,13 @@ impl Rows for OwnedRows<'_> {
         self.rows.scans()
     }
 
-    fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {
-        self.rows.push_down(groups, request)
+    fn push_down(
+        &mut self,
+        groups: &[u32],
+        request: Request,
+        read: Span,
+    ) -> Result<Vec<Box<dyn Slices>>> {
+        self.rows.push_down(groups, request, read)
     }
 
     fn are_of_one_moment(&self) -> bool {

@@ -11,6 +11,7 @@ use super::known::{Range, Snapshot, View};
 use super::store::Row;
 use super::{TxnManager, unexpected};
 use crate::txn::busy::{BusyTables, LargeCommits};
+use kernel_base::branch::Branch;
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::pushdown::Pushdown;
@@ -24,7 +25,7 @@ pub enum Source {
 }
 
 /// A replica of another node, or a local one that is not read on the event loop.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Far {
     pub node: u64,
     /// The last entry that it had applied when it promised the snapshot.
@@ -165,7 +166,7 @@ impl TxnManager {
 
     pub(super) async fn snapshot_range(
         &self,
-        view: &View,
+        (far, ts): (Far, u64),
         range: &Range,
         limit: usize,
         accepts_heads: bool,
@@ -176,14 +177,14 @@ impl TxnManager {
             let left = limit - rows.len();
             let request = PageRequest {
                 group: range.group,
-                ts: 0,
+                ts,
                 from: from.clone(),
                 to: Some(to.clone()),
                 reverse: range.reverse,
                 limit: u32::try_from(left).unwrap_or(u32::MAX),
                 accepts_heads,
             };
-            let page = self.snapshot_page(view, request).await?;
+            let page = self.env.read_page(far, request).await?;
             if page.rows.len() > left {
                 return Err(unexpected(range.group));
             }
@@ -195,18 +196,47 @@ impl TxnManager {
         }
     }
 
-    /// Reads at the timestamp of `view`.
-    pub(super) async fn snapshot_page(&self, view: &View, request: PageRequest) -> Result<Page> {
-        let View::Snapshot(at) = view else {
-            return Err(unexpected(request.group));
-        };
-        let Some(Source::Node(far)) = at.sources.get(&request.group) else {
-            return Err(unexpected(request.group));
-        };
-        let ts = at.ts;
-        self.env
-            .read_page(*far, PageRequest { ts, ..request })
-            .await
+    /// The replicas on this node that have the base, and else the leader of `wanted`.
+    pub(super) async fn base_sources(
+        &self,
+        branch: Branch,
+        wanted: u32,
+        deadline: Instant,
+    ) -> Result<Vec<((u64, u32), Source)>> {
+        let mut sources = Vec::new();
+        for group in 1..=branch.partitions {
+            let local = self.env.local_replica(group);
+            if let Some(state) = local.filter(|state| has_base(&**state, branch, group)) {
+                sources.push(((branch.stamp, group), Source::Here(state)));
+            } else if group == wanted {
+                let promised = self
+                    .env
+                    .promise(group, branch.stamp, LargeCommits::Await, deadline);
+                sources.push(((branch.stamp, group), promised.await?.0));
+            }
+        }
+        Ok(sources)
+    }
+}
+
+/// True if a replica of `group` has the branch's marker, which was written after the whole base.
+pub fn has_base(state: &dyn StateSnapshot, branch: Branch, group: u32) -> bool {
+    let marker = state
+        .get(&branch.marker((group - 1) as u16).0)
+        .ok()
+        .flatten();
+    marker.is_some_and(|marker| branch.check_marker(Some(&marker.value)).is_ok())
+}
+
+impl View {
+    /// The other node that serves `group`, and the timestamp.
+    pub(super) fn far(&self, group: u32) -> Result<(Far, u64)> {
+        if let Self::Snapshot(at) = self
+            && let Some(Source::Node(far)) = at.sources.get(&group)
+        {
+            return Ok((*far, at.ts));
+        }
+        Err(unexpected(group))
     }
 }
 

@@ -4,20 +4,22 @@
 //! Writes stay in a buffer until commit; every read merges them, so a transaction reads its own writes, through indexes
 //! too. Savepoints are marks in the buffer.
 
+mod locks;
+
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::buffer::{Buffer, Written};
-use crate::txn::messages::{KeptLeases, LockMode, WaitPolicy};
+use crate::txn::messages::{KeptLeases, Span, WaitPolicy};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{
-    JournalStore, LockStore, NewKey, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
-    TOO_LONG,
+    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind, TOO_LONG,
 };
 
 pub type Row = (Bytes, Bytes);
@@ -43,6 +45,8 @@ pub(super) trait Rows {
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>>;
     /// Of each group up to `scan.limit` rows of the range in its order; fewer only where the range ends.
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>>;
+    /// Reads the base of a branch. An empty `scan.to` means one key, which the row need not repeat.
+    fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>>;
     /// As `RowStore::accept_heads`.
     fn accept_heads(&mut self, _accepts: bool) {}
     /// These are going to be read with `Intent::Write`.
@@ -74,8 +78,13 @@ pub(super) trait Rows {
     fn scans(&mut self) -> Option<&mut dyn Pushdown> {
         None
     }
-    /// Starts a scan of the snapshot inside `groups`.
-    fn push_down(&mut self, _groups: &[u32], _request: Request) -> Result<Vec<Box<dyn Slices>>> {
+    /// Starts a scan of the snapshot inside `groups`. A change in `read` changes its result.
+    fn push_down(
+        &mut self,
+        _groups: &[u32],
+        _request: Request,
+        _read: Span,
+    ) -> Result<Vec<Box<dyn Slices>>> {
         Err(Error::internal("these rows have no pushdown"))
     }
     /// One answer for each key: false, leave the row out.
@@ -105,6 +114,10 @@ pub(super) struct TxnStore<'a> {
     /// Set by `LockStore::keep_leases`.
     pub kept_leases: Option<Box<KeptLeases>>,
     intent: Intent,
+    /// As `LockStore::read_newest`.
+    reads_newest: bool,
+    /// As `Pushdown::enter_branch`.
+    branch: Option<Branch>,
 }
 
 impl<'a> TxnStore<'a> {
@@ -123,6 +136,8 @@ impl<'a> TxnStore<'a> {
             read_only,
             kept_leases: None,
             intent: Intent::Look,
+            reads_newest: false,
+            branch: None,
         }
     }
 
@@ -266,7 +281,18 @@ fn after(key: &[u8]) -> Vec<u8> {
 impl Pushdown for TxnStore<'_> {
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
         let groups = self.groups(request.slot);
-        self.rows.push_down(&groups, request)
+        let (mut from, mut to) = (request.from.to_vec(), request.to.to_vec());
+        if let Some(branch) = self.branch {
+            (from, to) = branch.users_lane().range(&from, &to);
+        }
+        (self.rows).push_down(&groups, request, Span::range(from.into(), to.into()))
+    }
+
+    fn enter_branch(&mut self, branch: Branch) {
+        self.branch = Some(branch);
+        if let Some(scans) = self.rows.scans() {
+            scans.enter_branch(branch);
+        }
     }
 
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
@@ -305,6 +331,27 @@ impl RowStore for TxnStore<'_> {
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
         self.scan_as(scan, self.intent, out)
+    }
+
+    fn get_base(
+        &mut self,
+        branch: Branch,
+        key: &[u8],
+        slot: Option<Slot>,
+    ) -> Result<Option<Bytes>> {
+        let mut found = Vec::new();
+        self.scan_base(branch, Scan::forward(key, &[], 1, slot), &mut found)?;
+        Ok(found.pop().map(|(_, row)| row))
+    }
+
+    fn scan_base(&mut self, branch: Branch, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        let start = out.len();
+        for group in self.groups(scan.slot) {
+            out.extend(self.rows.base(branch, group, scan)?);
+        }
+        out[start..].sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
+        out.truncate(start.saturating_add(scan.limit));
+        Ok(())
     }
 
     fn accept_heads(&mut self, accepts: bool) {
@@ -358,7 +405,8 @@ impl RowStore for TxnStore<'_> {
 
     fn prefetches(&self) -> bool {
         // SKIP LOCKED and NOWAIT lock each row when they come to it.
-        !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
+        !self.reads_newest
+            && !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
     }
 
     fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
@@ -401,138 +449,6 @@ impl RowStore for TxnStore<'_> {
 
     fn rollback_to(&mut self, savepoint: usize) {
         self.buffer.rollback_to(savepoint);
-    }
-}
-
-impl LockStore for TxnStore<'_> {
-    fn keep_leases(&mut self, holder: i64, numbers: Vec<i64>) {
-        self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
-    }
-
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
-        let fetched = self.prefetch(rows, &[]);
-        self.intent = outer;
-        fetched?;
-        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
-        rows.iter().map(get).collect()
-    }
-
-    fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
-        let is_written = match &new.end {
-            Some(end) => self.buffer.range(&new.key, end, false).next().is_some(),
-            None => self.buffer.get(&new.key)?.is_some(),
-        };
-        Ok(new.slot.is_some() && !is_written)
-    }
-
-    fn first_taken(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
-        let group_of = |new: &NewKey| self.group_of(new.slot.unwrap_or_default());
-        let groups: Vec<u32> = new_keys.iter().map(group_of).collect();
-        let (mut keys, mut ranges) = (Vec::new(), Vec::new());
-        for (new, group) in new_keys.iter().zip(&groups) {
-            match new.range() {
-                Some(range) => ranges.push((*group, range)),
-                None => keys.push((*group, new.key.clone())),
-            }
-        }
-        self.rows.expect(&keys)?;
-        for some in ranges.chunks(RANGES_AT_ONCE) {
-            self.rows.expect_ranges(some)?;
-        }
-        for (position, (new, group)) in new_keys.iter().zip(groups).enumerate() {
-            let is_taken = match new.range() {
-                Some(range) => !self
-                    .rows
-                    .scan(&[group], range, Intent::Write)?
-                    .concat()
-                    .is_empty(),
-                None => self.rows.get(group, &new.key, Intent::Write)?.is_some(),
-            };
-            if is_taken {
-                return Ok(Some(position));
-            }
-        }
-        Ok(None)
-    }
-
-    fn sees_one_moment(&self) -> bool {
-        self.rows.are_of_one_moment()
-    }
-
-    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
-        let mut groups = self.groups(slot).into_iter();
-        groups.any(|group| self.rows.has_read(group, key))
-    }
-
-    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
-        // FOR UPDATE and the like are writes as far as READ ONLY is concerned.
-        if self.read_only && !rows.is_empty() {
-            return Err(Error::new(
-                sqlstate::READ_ONLY_SQL_TRANSACTION,
-                "cannot lock rows in a read-only transaction",
-            ));
-        }
-        let mut taken = vec![true; rows.len()];
-        for written in [false, true] {
-            // A row that this transaction has written is locked, but perhaps not against FOR KEY SHARE.
-            if written && lock.mode != LockMode::Update {
-                break;
-            }
-            let (mut asked, mut places) = (Vec::new(), Vec::new());
-            for (place, (key, slot)) in rows.iter().enumerate() {
-                if self.buffer.get(key)?.is_some() == written {
-                    let slot =
-                        slot.ok_or_else(|| Error::internal("a row was locked without its slot"))?;
-                    asked.push((self.group_of(slot), key.clone()));
-                    places.push(place);
-                }
-            }
-            if asked.is_empty() {
-                continue;
-            }
-            // The statement has read what it needs of these rows.
-            self.rows.accept_heads(true);
-            let answers = if written {
-                self.rows.strengthen(&asked, lock)
-            } else {
-                self.rows.lock(&asked, lock)
-            };
-            self.rows.accept_heads(false);
-            for (place, answer) in places.into_iter().zip(answers?) {
-                taken[place] = answer;
-            }
-        }
-        Ok(taken)
-    }
-
-    fn lock(
-        &mut self,
-        key: &[u8],
-        slot: Option<Slot>,
-        mode: LockMode,
-        wait: WaitPolicy,
-    ) -> Result<bool> {
-        let row = (Bytes::copy_from_slice(key), slot);
-        let taken = self.lock_rows(&[row], RowLock { mode, wait })?;
-        Ok(taken.first() == Some(&true))
-    }
-
-    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
-        let asked = (self.group_of(slot), Bytes::copy_from_slice(key));
-        Ok(self.rows.lock(&[asked], lock)?.first() == Some(&true))
-    }
-
-    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
-        let intent = lock.map_or(Intent::Look, Intent::Lock);
-        match std::mem::replace(&mut self.intent, intent) {
-            Intent::Lock(before) => Some(before),
-            _ => None,
-        }
-    }
-
-    fn reads_apart(&self) -> bool {
-        matches!(self.intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
     }
 }
 

@@ -37,6 +37,15 @@ fn buffer(memory_bytes: usize) -> Buffer {
 }
 
 impl Rows for Base {
+    fn base(
+        &mut self,
+        _: kernel_base::branch::Branch,
+        group: u32,
+        scan: Scan<'_>,
+    ) -> Result<Vec<Row>> {
+        Ok(self.scan(&[group], scan, Intent::Look)?.concat())
+    }
+
     fn get(&mut self, group: u32, key: &[u8], _: Intent) -> Result<Option<Bytes>> {
         let here = group_of(slot(key)) == group;
         Ok(self.0.get(key).filter(|_| here).cloned())

@@ -346,9 +346,12 @@ impl Change<'_> {
             self.access.want(Lock::Catalog(Key::object(oid)), Mode::Use);
         }
         for &oid in &changed {
+            if let Some(rules) = &before.branch {
+                crate::branch::check_change(rules, before.object(oid), self.catalog.object(oid))?;
+            }
             self.lock_changed(before.object(oid), oid)?;
         }
-        let is_online = self.is_alone() && tag == "CREATE INDEX";
+        let is_online = self.is_alone() && tag == "CREATE INDEX" && before.branch.is_none();
         for &oid in changed.iter().filter(|_| !is_online) {
             self.fill_indexes(before, oid)?;
         }

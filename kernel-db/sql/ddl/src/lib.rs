@@ -7,6 +7,7 @@
 mod access;
 mod backfill_end;
 pub mod backup;
+mod branch;
 mod change;
 mod dependents;
 mod enums;

@@ -6,6 +6,10 @@ use crate::Value;
 use crate::catalog::oid::oid_of;
 use crate::catalog::{BOOTSTRAP_ROLE, denied};
 use crate::exec::ExecCtx;
+use crate::exec::branch::Base;
+use kernel_base::branch::Branch;
+use kernel_base::branch::reads::Unstored;
+use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::{Store, TOO_LONG};
@@ -33,6 +37,19 @@ pub enum Signal {
     Terminate,
 }
 
+/// The arguments of `dbos_create_branch`.
+pub struct NewBranch {
+    /// Has the name, the id, the owner and the times.
+    pub record: Record,
+    pub snapshot: Option<String>,
+    /// The history window covers the base at first, and the base is pinned only if the branch lasts.
+    pub is_brief: bool,
+}
+
+fn no_branches() -> Error {
+    Error::unsupported("a branch without a node")
+}
+
 /// The executor's view of the nodes. A call may block. On the event loop it fails with `TOO_LONG`
 /// instead, and the gateway runs the statement again on another thread.
 pub trait SystemTables: Send + Sync {
@@ -52,6 +69,20 @@ pub trait SystemTables: Send + Sync {
     /// As `snapshot`, at a commit stamp. 72000 if that is outside of the history window.
     fn snapshot_at(&self, _ts: u64) -> Result<Box<dyn Store + Send>> {
         Err(Error::unsupported("reading the past without a node"))
+    }
+
+    /// Creates a branch outside of the transaction, and returns the stamp of its base.
+    fn create_branch(&self, _new: NewBranch) -> Result<u64> {
+        Err(no_branches())
+    }
+
+    fn branch_base(&self, _record: &Record) -> Result<Arc<Base>> {
+        Err(no_branches())
+    }
+
+    /// Asks all nodes what they have read in the branch.
+    fn unstored_reads(&self, _branch: Branch) -> Result<Unstored> {
+        Err(no_branches())
     }
 
     /// Queues the provenance events of reads. It never blocks.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
-use super::exec::{ExecCtx, StatementResult, before_commit};
+use super::exec::{ExecCtx, StatementResult, before_commit, branch};
 use super::fingerprint::RequestHash;
 use super::prepare::Prepared;
 use crate::scan_size::LARGE_STEPS_MIN;
@@ -182,12 +182,19 @@ impl SqlTransaction {
         let Some((first, _)) = self.statements.first() else {
             return Ok(Outcomes::encode(&[]));
         };
-        let mut ctx = ExecCtx::new(
-            store,
-            env,
-            self.catalog.as_ref().unwrap_or(&first.catalog),
-            None,
-        );
+        let catalog = self.catalog.as_ref().unwrap_or(&first.catalog);
+        branch::within((store, env.partition), env, catalog, |store, env| {
+            self.run_statements(store, env, catalog)
+        })
+    }
+
+    fn run_statements(
+        &self,
+        store: &mut dyn Store,
+        env: &mut TxnEnv,
+        catalog: &Arc<Catalog>,
+    ) -> Result<Bytes> {
+        let mut ctx = ExecCtx::new(store, env, catalog, None);
         // One alone needs no list.
         if let [(only, params)] = &self.statements[..] {
             return only.run_to_reply(&mut ctx, params);

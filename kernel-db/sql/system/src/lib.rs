@@ -3,6 +3,7 @@
 //!
 //! The engine knows the columns of these relations. It gets their rows through [`SystemCatalog`].
 
+mod branches;
 mod introspect;
 pub mod provenance;
 mod replay;
@@ -29,7 +30,12 @@ impl SystemExtension for SystemCatalog {
     }
 
     fn set_functions(&self) -> &'static [&'static [(&'static str, Resolver)]] {
-        &[introspect::sets::SETS, provenance::SETS, replay::SETS]
+        &[
+            branches::SETS,
+            introspect::sets::SETS,
+            provenance::SETS,
+            replay::SETS,
+        ]
     }
 
     fn rows(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Rows> {
@@ -40,7 +46,8 @@ impl SystemExtension for SystemCatalog {
     }
 
     fn call(&self, lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
-        introspect::lookups::call(lookup, args, ctx)
+        branches::call(lookup, args, ctx)?
+            .map_or_else(|| introspect::lookups::call(lookup, args, ctx), Ok)
     }
 
     fn cast_to_reg(&self, catalog: &Catalog, value: &Value, to: DataType) -> Result<Value> {

@@ -9,6 +9,7 @@
 //! reader asks for.
 
 mod groups;
+mod last_changes;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -17,6 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use groups::RowGroups;
+use last_changes::LastChanges;
 use watch::{Reader, Watch};
 
 use crate::pins::Amendment;
@@ -32,6 +34,7 @@ pub(crate) struct Watches {
 struct State {
     /// No entry that apply has begun has a later timestamp.
     noted_ts: u64,
+    last_changes: LastChanges,
     tables: BTreeMap<u32, Arc<Watch>>,
 }
 
@@ -51,6 +54,7 @@ impl Watches {
     pub fn new(groups: Arc<RowGroups>, last_ts: u64) -> Self {
         let state = Mutex::new(State {
             noted_ts: last_ts,
+            last_changes: LastChanges::new(last_ts),
             tables: BTreeMap::new(),
         });
         Self { groups, state }
@@ -59,7 +63,7 @@ impl Watches {
     /// The table's cache for a reader at `ts`. This begins to watch the table.
     pub fn open(&self, table: u32, ts: u64) -> Box<dyn TableCache> {
         let mut state = lock(&self.state);
-        let since = state.noted_ts;
+        let since = state.last_changes.of(table).min(state.noted_ts);
         let begin = || Arc::new(Watch::new(Arc::clone(&self.groups), since));
         let watch = Arc::clone(state.tables.entry(table).or_insert_with(begin));
         Box::new(Reader { watch, ts })
@@ -70,13 +74,20 @@ impl Watches {
         watch.map_or(0, |watch| watch.cached_rows())
     }
 
+    /// See `StateSnapshot::is_unchanged_since`.
+    pub fn is_unchanged_since(&self, table: u32, ts: u64) -> bool {
+        lock(&self.state).last_changes.of(table) <= ts
+    }
+
     /// Call it before the entries are applied.
     pub fn note(&self, entries: &[&AppliedEntry]) {
         let mut state = lock(&self.state);
         for entry in entries {
             let sections = entry.sections.iter().map(|section| section.ts);
             let ts = (sections.chain(entry.runs.iter().map(|run| run.ts))).fold(entry.ts, u64::max);
-            state.noted_ts = state.noted_ts.max(ts);
+            let latest = state.noted_ts.max(ts);
+            state.noted_ts = latest;
+            state.last_changes.note(entry, latest);
             if !state.tables.is_empty() {
                 entry.changes().for_each(|(_, op)| state.note(op, ts));
                 let rows = entry.runs.iter().flat_map(|run| run.rows());

@@ -274,7 +274,7 @@ impl StateSnapshot for RocksState {
             out.truncate(start);
             if let Some(ts) = reading.ts {
                 // Rows of entries that are half applied are above `ts`, what they replace is in the history.
-                out.append(&mut self.read_past(keys, reverse, limit, ts)?);
+                out.append(&mut self.read_past(keys, reverse, limit, (ts, reading.is_brief))?);
             } else {
                 self.shared.count_lookups(1);
                 // The lock comes first: what a spill takes out of the recent changes is then in what the iterator sees.
@@ -367,6 +367,10 @@ impl StateSnapshot for RocksState {
     fn column_cache(&self, table: u32, ts: u64) -> Result<Option<Box<dyn TableCache>>> {
         self.check_history(ts)?;
         Ok(Some(self.watches.open(table, ts)))
+    }
+
+    fn is_unchanged_since(&self, table: u32, ts: u64) -> bool {
+        self.watches.is_unchanged_since(table, ts)
     }
 
     fn cached_rows(&self, table: u32) -> u64 {

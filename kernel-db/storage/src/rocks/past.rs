@@ -19,12 +19,16 @@ use super::runs;
 use crate::gaps::successor;
 use crate::recent::Past;
 use crate::state::{Ended, KEYS_END, Order, Versioned};
-use kernel_base::error::Result;
+use kernel_base::branch::table_of;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::TOO_LONG;
 
 /// Rows too new that are looked at under one lock of the recent changes.
 const LOCK_ROWS: usize = 256;
 /// The pieces of the recent history that a bounded search visits. It may have to sort each.
 const NEAR_PIECES: usize = 2;
+/// The versions and later rows that a brief scan may pass.
+const BRIEF_VERSIONS: usize = 8192;
 
 type Rows = Vec<(Bytes, Versioned)>;
 
@@ -45,6 +49,8 @@ pub(crate) struct AsOf<'r> {
     edge: Option<Bytes>,
     /// When past versions of this size were added, `limit` shrinks to their number.
     bytes_left: usize,
+    /// The read gives up when this is 0.
+    versions_left: usize,
 }
 
 impl<'r> AsOf<'r> {
@@ -61,6 +67,7 @@ impl<'r> AsOf<'r> {
             past: BTreeMap::new(),
             edge: None,
             bytes_left: usize::MAX,
+            versions_left: usize::MAX,
         }
     }
 
@@ -92,6 +99,13 @@ impl<'r> AsOf<'r> {
         !self.reverse && !self.takes(self.from)
     }
 
+    /// Counts a version that the read has visited.
+    fn pass(&mut self) -> Result<()> {
+        let too_long = || Error::retry(TOO_LONG, "the read passes many later versions");
+        self.versions_left = self.versions_left.checked_sub(1).ok_or_else(too_long)?;
+        Ok(())
+    }
+
     fn wants(&self, key: &[u8], start: u64, end: u64) -> bool {
         end > self.ts && (start <= self.ts || self.takes_later) && self.takes(key)
     }
@@ -100,7 +114,7 @@ impl<'r> AsOf<'r> {
         if self.wants(version.key, be_u64(version.row, 0)?, version.end) {
             self.insert(version.decode()?);
         }
-        Ok(())
+        self.pass()
     }
 
     fn offer(&mut self, past: &Past) {
@@ -157,13 +171,16 @@ impl RocksState {
         (from, to): (&[u8], &[u8]),
         reverse: bool,
         limit: usize,
-        ts: u64,
+        (ts, is_brief): (u64, bool),
     ) -> Result<Rows> {
         self.check_history(ts)?;
         let (mut from, mut to, mut found) = (from.to_vec(), to.to_vec(), Rows::new());
         while from < to && found.len() < limit {
             let wanted = limit - found.len();
             let mut as_of = AsOf::new(&from, &to, ts, reverse, wanted);
+            if is_brief {
+                as_of.versions_left = BRIEF_VERSIONS;
+            }
             self.add_current(&mut as_of)?;
             self.add_history(&mut as_of)?;
             let mut rows = as_of.finish();
@@ -202,7 +219,7 @@ impl RocksState {
         let recent = self.read_recent().get(key);
         let current = recent.map_or_else(|| read_row(&self.db, key), Ok)?;
         let row = match current.filter(|row| row.ts <= ts) {
-            None => self.near_version(key, ts)?,
+            None if !self.has_no_history(key, ts) => self.near_version(key, ts)?,
             unchanged => unchanged,
         };
         self.check_history(ts)?;
@@ -225,8 +242,10 @@ impl RocksState {
     pub(super) fn stored_row_at(&self, key: &[u8], ts: u64) -> Result<Option<Versioned>> {
         if let Some(row) = self.near_row(key, ts)? {
             return Ok(Some(row));
+        } else if !self.may_be_amended(ts) && self.has_no_history(key, ts) {
+            return Ok(None);
         }
-        let mut rows = self.read_past((key, &successor(key)), false, 1, ts)?;
+        let mut rows = self.read_past((key, &successor(key)), false, 1, (ts, false))?;
         Ok(rows.pop().map(|(_, row)| row))
     }
 
@@ -289,8 +308,17 @@ impl RocksState {
         Ok((found.into_values().take(limit).collect(), Order::ByKey))
     }
 
+    /// True if the current rows of the key's table, as far as they were read, are those of `ts`.
+    fn has_no_history(&self, key: &[u8], ts: u64) -> bool {
+        key.len() >= 4 && self.watches.is_unchanged_since(table_of(key), ts)
+    }
+
     fn add_history(&self, as_of: &mut AsOf<'_>) -> Result<()> {
+        if as_of.from.get(..4) == as_of.to.get(..4) && self.has_no_history(as_of.from, as_of.ts) {
+            return self.check_history(as_of.ts);
+        }
         self.add_recent(as_of, usize::MAX);
+        as_of.pass()?;
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
         if self.may_have_stored_after(as_of.ts) && !as_of.is_complete() {
             if self.has_time_ordered.load(Ordering::SeqCst) {
@@ -325,6 +353,7 @@ impl RocksState {
                     }
                     Some((key, _)) => {
                         newer += 1;
+                        as_of.pass()?;
                         if newer == LOCK_ROWS {
                             break key;
                         }
@@ -349,7 +378,7 @@ impl RocksState {
             let (range, reverse) = ((as_of.from, as_of.to), as_of.reverse);
             since = self.read_recent().visit_ended(ts, range, reverse, |past| {
                 as_of.offer(past);
-                as_of.takes(&past.key)
+                as_of.pass().is_ok() && as_of.takes(&past.key)
             });
         }
     }

@@ -45,7 +45,7 @@ impl Backups {
             Some(restore) if !restore.finished => return Err(restore.unfinished_error()),
             Some(_) => return Err(not_empty("another backup was restored into it")),
             None if self.snapshots.kept(deadline).await?.has_whole() => {
-                return Err(not_empty("it has snapshots"));
+                return Err(not_empty("it has snapshots or branches"));
             }
             None => self.drop_join_objects(&catalog, deadline).await?,
         }

@@ -43,6 +43,10 @@ struct Driver {
 pub(super) async fn run(purges: Rc<Purges>, report: Rc<RefCell<Report>>) {
     let driver = Driver { purges, report };
     driver.delete_notifications().await;
+    let branches = || driver.purges.branches.prepare_purge(deadline());
+    driver
+        .repeat("ended branches to be deleted", branches)
+        .await;
     // The garbage is listed before the stamp is chosen, so no read from the stamp on needs it.
     let garbage = driver.list_garbage().await;
     let stamp = driver
@@ -50,6 +54,7 @@ pub(super) async fn run(purges: Rc<Purges>, report: Rc<RefCell<Report>>) {
         .await;
     driver.report.borrow_mut().stamp = stamp;
     driver.await_readers(stamp).await;
+    driver.repeat("new branches to be pinned", branches).await;
     (driver.repeat("the history to expire", || driver.raise_watermarks(stamp))).await;
     // A hold that begins after this finds its history gone.
     let is_hold = |kept: &Kept| !kept.is_whole && kept.stamp < Some(stamp);

@@ -21,6 +21,7 @@ use std::rc::Rc;
 use serde::Serialize;
 use tokio::task::JoinHandle;
 
+use super::branches::BranchJobs;
 use super::membership::Membership;
 use crate::admin::snapshots::NamedSnapshots;
 use crate::cluster::{Cluster, Schema, Snapshots};
@@ -61,6 +62,7 @@ pub struct Purges {
     snapshots: Rc<Snapshots>,
     membership: Rc<Membership>,
     named: Rc<NamedSnapshots>,
+    branches: Rc<BranchJobs>,
     /// The oldest comes first.
     driven: RefCell<VecDeque<Purge>>,
     /// On the first loop: what the node's log was last rewritten for. The lock also lets only one
@@ -75,6 +77,7 @@ impl Purges {
         snapshots: &Rc<Snapshots>,
         membership: &Rc<Membership>,
         named: &Rc<NamedSnapshots>,
+        branches: &Rc<BranchJobs>,
     ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
@@ -82,6 +85,7 @@ impl Purges {
             snapshots: Rc::clone(snapshots),
             membership: Rc::clone(membership),
             named: Rc::clone(named),
+            branches: Rc::clone(branches),
             driven: RefCell::default(),
             log_goal: tokio::sync::Mutex::default(),
         })

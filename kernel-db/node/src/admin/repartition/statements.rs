@@ -13,6 +13,7 @@ use super::record::Record;
 use super::{bounds, lock_layout, slot_copy};
 use crate::admin::statement::{description, one_row};
 use crate::gateway::statement_timeout;
+use kernel_base::branch::registry::Kind;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::SLOTS;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
@@ -125,6 +126,23 @@ impl Repartitioning {
         }
     }
 
+    /// The base and the delta of a branch cannot move to other partitions.
+    async fn require_no_branch(&self, txn: &Explicit, bounds: &Bounds) -> Result<()> {
+        txn.confirm_locks(bounds).await?;
+        let open = self
+            .schema
+            .branches
+            .list(Kind::Open, bounds.end().into())
+            .await?;
+        open.first().map_or(Ok(()), |record| {
+            let message = format!("cannot repartition while branch \"{}\" exists", record.name);
+            Err(
+                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .hint("merge or drop all branches, and let the atomic jobs end"),
+            )
+        })
+    }
+
     async fn begin_growth(
         &self,
         partitions: u32,
@@ -142,6 +160,7 @@ impl Repartitioning {
         let mut growth = match layout.growth {
             Some(growth) => growth,
             None => {
+                self.require_no_branch(&txn, bounds).await?;
                 let growth = Growth {
                     partitions,
                     first_id: self

@@ -14,23 +14,22 @@ use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Budget;
 use kernel_replication::txn_manager::Explicit;
+use kernel_sql::admin::Erasure;
 use kernel_sql::schema::erase_in_snapshot;
 use kernel_storage::Amendment;
 
 impl NamedSnapshots {
-    /// Changes the first whole moment after the stamp `after`. Returns its stamp, if there is one.
-    pub async fn erase(
-        &self,
-        erasures: &str,
-        after: u64,
-        deadline: Instant,
-    ) -> Result<Option<u64>> {
+    /// The first whole moment after the stamp `after`.
+    pub async fn next_whole(&self, after: u64, deadline: Instant) -> Result<Option<Kept>> {
         let list = self.snapshots.kept(deadline).await?;
         list.require_stamps()?;
         let later = |kept: &&Kept| kept.is_whole && kept.stamp > Some(after);
-        let Some(kept) = (list.moments.iter().filter(later)).min_by_key(|kept| kept.stamp) else {
-            return Ok(None);
-        };
+        Ok((list.moments.iter().filter(later))
+            .min_by_key(|kept| kept.stamp)
+            .cloned())
+    }
+
+    pub async fn erase(&self, kept: &Kept, erasures: &[Erasure], deadline: Instant) -> Result<()> {
         let ts = kept.stamp.unwrap_or(0);
         let amendments = self.amendments(kept, erasures, deadline).await;
         let change = |list: &mut KeptList, txn: &mut Explicit| {
@@ -52,19 +51,17 @@ impl NamedSnapshots {
             same.for_each(|own| own.erasures = count);
             Ok(())
         };
-        self.snapshots.change_kept(deadline, change).await?;
-        Ok(Some(ts))
+        self.snapshots.change_kept(deadline, change).await
     }
 
     /// Each with its group.
     async fn amendments(
         &self,
         kept: &Kept,
-        erasures: &str,
+        erasures: &[Erasure],
         deadline: Instant,
     ) -> Result<Vec<(u32, Amendment)>> {
-        let erasures: Vec<_> = serde_json::from_str(erasures)
-            .map_err(|_| crate::admin::steps::invalid("list of erasures"))?;
+        let erasures = erasures.to_vec();
         let (ts, snapshots) = (kept.stamp.unwrap_or(0), &self.snapshots);
         let then = snapshots.catalog_of(kept, deadline).await?;
         let partitions = snapshots.partitions_in(&then);

@@ -24,7 +24,7 @@ use kernel_sql::settings::{Moment, SNAPSHOT_NAME_HINT, is_snapshot_name};
 
 const SNAPSHOTS_MAX: usize = 256;
 /// A snapshot that has no stamp after this time is removed. No history expires meanwhile.
-const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates and removes the kept moments.
 pub struct NamedSnapshots {
@@ -59,11 +59,13 @@ impl NamedSnapshots {
         })
     }
 
-    fn require_available(&self) -> Result<()> {
+    pub(super) fn require_available(&self) -> Result<()> {
         let refusal = |message| Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         if self.cluster.event_loop.loops().versions.get().active < PINS_SINCE {
-            return Err(refusal("snapshots need all nodes to run this release")
-                .hint("finish the upgrade first"));
+            return Err(
+                refusal("snapshots and branches need all nodes to run this release")
+                    .hint("finish the upgrade first"),
+            );
         }
         if self.cluster.config.history_window_s == 0 {
             return Err(refusal("the cluster keeps no history")
@@ -168,7 +170,7 @@ impl NamedSnapshots {
     }
 
     pub async fn release(&self, id: u64) -> Result<()> {
-        let is_own = |kept: &Kept| kept.name.is_none() && kept.id == id;
+        let is_own = |kept: &Kept| kept.is_hold() && kept.id == id;
         self.drop_where(is_own).await.map(drop)
     }
 
@@ -221,7 +223,7 @@ fn announce(list: &mut KeptList, id: u64, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn no_snapshot(name: &str) -> Error {
+pub(super) fn no_snapshot(name: &str) -> Error {
     let message = format!("snapshot \"{name}\" does not exist");
     Error::new(sqlstate::UNDEFINED_OBJECT, message).hint("`dbos snapshot list` shows the names")
 }

@@ -7,12 +7,13 @@
 //! Correctness does not depend on the notification. Every statement that touches a partition meets
 //! that partition's version row, and is planned again if something that it depends on has changed.
 
+mod branch;
 mod ids;
 mod keeper;
 
 use std::cell::{Cell, Ref, RefCell};
 use std::ops::Range;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::{Cluster, MaintenanceWork, Snapshots};
+use super::{Branches, Cluster, MaintenanceWork, Snapshots};
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
 use crate::peers::placement::SYSTEM;
@@ -48,7 +49,12 @@ pub struct Schema {
     /// When this loop got that catalogue.
     since: Cell<Instant>,
     /// Ids that this loop has reserved and no transaction is using.
-    spare_ids: RefCell<Vec<Range<u32>>>,
+    spare_ids: Rc<RefCell<Vec<Range<u32>>>>,
+    pub branches: Rc<Branches>,
+    /// None for the trunk's.
+    pub of_branch: Option<branch::OfBranch>,
+    /// Those of the branches that this loop serves.
+    followers: RefCell<Vec<Weak<Self>>>,
 }
 
 impl Schema {
@@ -63,7 +69,10 @@ impl Schema {
             snapshots: Rc::clone(snapshots),
             catalog: RefCell::new(Arc::new(Catalog::new())),
             since: Cell::new(Instant::now()),
-            spare_ids: RefCell::default(),
+            spare_ids: Rc::default(),
+            branches: Branches::new(snapshots),
+            of_branch: None,
+            followers: RefCell::default(),
         })
     }
 
@@ -92,6 +101,10 @@ impl Schema {
 
     /// Fetches all changes that were committed before this call.
     pub async fn refresh(&self, deadline: Instant) -> Result<()> {
+        if let Some(own) = &self.of_branch {
+            Box::pin(own.trunk.refresh(deadline)).await?;
+            return Box::pin(self.follow_trunk(deadline)).await;
+        }
         let mut refresh = Refresh::of(&self.catalog());
         let catalog = loop {
             let response = self.work(SYSTEM, refresh.request(), deadline).await?;
@@ -123,9 +136,9 @@ impl Schema {
     pub async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
         let others = self.cluster.event_loop.ask_others(move |other| {
             let schema = Rc::clone(&other.parts.schema);
-            async move { schema.catch_up(version, deadline).await }
+            async move { schema.catch_up_loop(version, deadline).await }
         });
-        let (own, others) = tokio::join!(self.catch_up(version, deadline), others);
+        let (own, others) = tokio::join!(self.catch_up_loop(version, deadline), others);
         others.into_iter().fold(own, Result::and)
     }
 

@@ -6,6 +6,7 @@
 //! ahead in bytes too, and a cancel is seen at every read. It cannot write. Scans by primary key
 //! usually bypass all this, and run inside the partitions (`pushdown.rs`).
 
+mod branch;
 mod fetch;
 mod partition;
 mod present;
@@ -26,6 +27,7 @@ use super::Cluster;
 use crate::State;
 use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, call};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
@@ -102,6 +104,10 @@ pub struct ClusterStore {
     refused: refused::Refused,
     /// Only for a statement that has chosen an earlier time.
     present: Option<present::Present>,
+    /// As `Pushdown::enter_branch`.
+    branch: Option<Branch>,
+    /// The sources and the read-ahead of the base that was read last.
+    base: Option<(Branch, BTreeMap<u32, Source>, VecDeque<Merge>)>,
     accepts_heads: bool,
 }
 
@@ -149,6 +155,8 @@ impl ClusterStore {
             prefetched: BTreeMap::new(),
             refused: refused::Refused::default(),
             present: None,
+            branch: None,
+            base: None,
             accepts_heads: false,
         }
     }
@@ -461,6 +469,14 @@ impl RowStore for ClusterStore {
         self.accepts_heads = accepts;
     }
 
+    fn get_base(&mut self, own: Branch, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.in_base(own, |base| base.get(key, slot))
+    }
+
+    fn scan_base(&mut self, own: Branch, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        self.in_base(own, |base| base.scan(scan, out))
+    }
+
     fn is_past(&self) -> bool {
         (self.present.as_ref()).is_some_and(|present| !present.is_active)
     }
@@ -565,12 +581,17 @@ impl Cluster {
         let (placement, fetches) = (self.placement.clone(), self.fetches.clone());
         let rows_max = self.config.read_rows_max;
         let mut store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
+        self.add_followers(&mut store);
+        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
+    }
+
+    /// Lets `store` turn to this node's replicas of the groups that other nodes serve.
+    pub fn add_followers(&self, store: &mut ClusterStore) {
         for (group, source) in &store.sources {
             if matches!(source, Source::Node(_)) {
                 let follower = self.event_loop.store(*group);
                 store.followers.extend(follower.map(|own| (*group, own)));
             }
         }
-        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
     }
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use prost::Message as _;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
@@ -17,8 +18,9 @@ use super::refused::Refused;
 use super::{ClusterStore, Fetch, scan_pool};
 use crate::protocol::{Page, RunSlice, SnapshotScan, call};
 use crate::resources::statement::slice_meter;
+use kernel_base::branch::Branch;
 use kernel_base::column_cache::TableCache;
-use kernel_base::error::{Result, caught};
+use kernel_base::error::{Error, Result, caught};
 use kernel_base::meter;
 use kernel_base::pushdown::{Pace, Pushdown, Quota, Replica, Request, RowBatch, Slice, Slices};
 use kernel_base::transaction::Slot;
@@ -72,10 +74,15 @@ fn run(state: Arc<dyn StateSnapshot>, slice: RunSlice, cancel: Arc<AtomicBool>) 
         ts: scan.ts,
         refused: Refused::default(),
     };
+    let branch = (!slice.branch.is_empty()).then(|| Branch::decode(slice.branch));
+    let branch = branch
+        .transpose()
+        .map_err(|_| Error::internal("a slice names no branch"))?;
+    let replica = replica.showing(branch);
     // Counted from the first rows on, so that a slow start does not use up the slice.
     let due = OnceCell::new();
     let input = Input {
-        replica: &replica,
+        replica: &*replica,
         range: (&scan.from, &scan.to),
         is_due: &|| Instant::now() >= *due.get_or_init(|| Instant::now() + SLICE_TIME),
     };
@@ -88,10 +95,11 @@ fn run(state: Arc<dyn StateSnapshot>, slice: RunSlice, cancel: Arc<AtomicBool>) 
     })
 }
 
-struct AtSnapshot {
-    state: Arc<dyn StateSnapshot>,
-    ts: u64,
-    refused: Refused,
+#[derive(Clone)]
+pub(super) struct AtSnapshot {
+    pub state: Arc<dyn StateSnapshot>,
+    pub ts: u64,
+    pub refused: Refused,
 }
 
 impl Replica for AtSnapshot {
@@ -210,6 +218,10 @@ impl Slices for Partition {
 impl Pushdown for ClusterStore {
     fn start(&mut self, request: Request) -> Result<Vec<Box<dyn Slices>>> {
         self.refused.check(&request.from)?;
+        if let Some(branch) = self.branch {
+            self.refused
+                .check(&branch.users_lane().key(&request.from))?;
+        }
         self.check_cancel()?;
         let mut groups = self.groups_of(request.slot);
         groups.retain(|group| !request.except.contains(group));
@@ -220,6 +232,7 @@ impl Pushdown for ClusterStore {
                 source: self.source(group)?,
                 slice: RunSlice {
                     scan: None,
+                    branch: (self.branch).map_or_else(Bytes::new, |own| own.encode_to_vec().into()),
                     account: meter::current().map_or(0, |meter| meter.account()),
                     fragment: request.fragment.clone(),
                     output_bytes: output_bytes as u32,
@@ -252,11 +265,8 @@ impl Pushdown for ClusterStore {
     fn replicas(&mut self, slot: Option<Slot>) -> Vec<(u32, Option<Arc<dyn Replica>>)> {
         let replica = |group: u32| -> Option<Arc<dyn Replica>> {
             let (state, ts) = (self.state_here(group)?, self.ts);
-            Some(Arc::new(AtSnapshot {
-                state,
-                ts,
-                refused: self.refused.clone(),
-            }))
+            let refused = self.refused.clone();
+            Some(AtSnapshot { state, ts, refused }.showing(self.branch))
         };
         let groups = self.groups_of(slot).into_iter();
         groups.map(|group| (group, replica(group))).collect()
@@ -272,6 +282,10 @@ impl Pushdown for ClusterStore {
         let share = rows / self.sources.len().max(1) as u64;
         let waited = wait_for_followers(share, self.follower_wait_left, &lagging);
         self.follower_wait_left = self.follower_wait_left.saturating_sub(waited);
+    }
+
+    fn enter_branch(&mut self, branch: Branch) {
+        self.branch = Some(branch);
     }
 
     fn quota(&mut self) -> Arc<Quota> {

@@ -27,6 +27,8 @@ pub(super) enum Program {
 pub(super) struct SqlBody {
     pub program: Program,
     pub env: TxnEnv,
+    /// One that the job may read.
+    pub partition: u32,
     pub system: Arc<ClusterView>,
     pub unsent: Arc<Unsent>,
 }
@@ -92,13 +94,15 @@ impl SqlBody {
         };
         let system: Option<&dyn SystemTables> = Some(&*self.system);
         let catalog = work.catalog.as_ref().unwrap_or(first.catalog());
-        let mut ctx = ExecCtx::new(store, env, catalog, system);
-        for (statement, params) in statements {
-            let outcome = statement.run_alone(&mut ctx, params);
-            outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
-        }
-        Outcomes::before_commit(&outcomes, &mut ctx)?;
-        Ok(outcomes)
+        exec::branch::within((store, self.partition), env, catalog, |store, env| {
+            let mut ctx = ExecCtx::new(store, env, catalog, system);
+            for (statement, params) in statements {
+                let outcome = statement.run_alone(&mut ctx, params);
+                outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
+            }
+            Outcomes::before_commit(&outcomes, &mut ctx)?;
+            Ok(outcomes)
+        })
     }
 }
 

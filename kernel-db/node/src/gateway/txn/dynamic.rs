@@ -150,7 +150,9 @@ impl Gateway {
                 .unwrap_or_default(),
         });
         let indexes = match &done[..] {
-            [one] if one.tag == "CREATE INDEX" => self.unfinished_indexes(&mut open),
+            [one] if one.tag == "CREATE INDEX" && self.schema.of_branch.is_none() => {
+                self.unfinished_indexes(&mut open)
+            }
             _ => Vec::new(),
         };
         let mut done: Vec<Outcome> = done.into_iter().map(Outcome::from).collect();

@@ -16,6 +16,7 @@ use crate::gateway::Gateway;
 use crate::gateway::order::Ticket;
 use crate::gateway::plans::{CachedPlan, system_tables};
 use crate::gateway::submit::Txn;
+use crate::gateway::target::partition_in;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Transaction, WAITS, Wait};
 use kernel_pg_server::Outcome;
@@ -55,6 +56,7 @@ impl Gateway {
                 body: SqlBody {
                     program: Program::Statements(Arc::clone(&txn.work)),
                     env,
+                    partition: partition_in(&scope),
                     system,
                     unsent: Arc::clone(&gateway.peers.unsent),
                 },
@@ -135,6 +137,7 @@ impl Gateway {
             body: SqlBody {
                 program: Program::Backfill(step),
                 env: self.cluster.txn_env(None),
+                partition: group - 1,
                 system: Arc::clone(&self.status.view),
                 unsent: Arc::clone(&self.peers.unsent),
             },

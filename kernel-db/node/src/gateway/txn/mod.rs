@@ -4,6 +4,7 @@
 //! `statement`, `open`, `explicit`, `dynamic`, `implicit`).
 
 mod body;
+mod branch_ddl;
 mod dynamic;
 pub(super) mod encoded;
 mod explicit;

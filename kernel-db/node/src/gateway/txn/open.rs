@@ -13,6 +13,8 @@ use bytes::Bytes;
 
 use super::super::Gateway;
 use super::super::plans::CachedPlan;
+use super::super::target::partition_in;
+use super::branch_ddl;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement, only_group};
 use crate::cluster::SnapshotHold;
@@ -26,11 +28,12 @@ use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::advisory::SessionCall;
+use kernel_sql::exec::branch::branch_of;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{StatementResult, TxnState};
 use kernel_sql::schema::{
-    Lock, Mode, RESTART, SchemaAccess, Uncommitted, catalog_lock_key, commit_rows,
+    Lock, Mode, RESTART, SchemaAccess, Uncommitted, catalog_lock_key, commit_in_branch, commit_rows,
 };
 use kernel_sql::stream::RowStream;
 
@@ -186,7 +189,7 @@ impl OpenTxn {
     }
 
     /// Takes the locks that the last run wanted. Returns the tables that are locked exclusively.
-    async fn take_wanted(&mut self, bounds: &Bounds) -> Result<Vec<u32>> {
+    async fn take_wanted(&mut self, catalog: &Catalog, bounds: &Bounds) -> Result<Vec<u32>> {
         let wait = match std::mem::take(&mut self.access.no_wait) {
             true => WaitPolicy::NoWait,
             false => WaitPolicy::Wait,
@@ -201,7 +204,10 @@ impl OpenTxn {
                 Mode::Share => LockMode::Share,
                 Mode::Exclusive => LockMode::Update,
             };
-            match *lock {
+            let Some(lock) = branch_ddl::own_lock(*lock, branch_of(&self.env), catalog)? else {
+                continue;
+            };
+            match lock {
                 Lock::Catalog(key) => names.entry(mode).or_default().push(catalog_lock_key(key)),
                 Lock::Table(id) => tables.entry(mode).or_default().push(id),
                 Lock::Sequence(id) => sequences.push(sequence_key(id)),
@@ -312,6 +318,7 @@ impl Gateway {
                 encoded: request.encoded.clone(),
                 system: request.system.clone(),
                 env: open.env.clone(),
+                partition: partition_in(&scope),
                 state: open.state.clone(),
                 answers: request.calls.borrow().answers(),
                 committed: Arc::clone(&committed),
@@ -403,7 +410,9 @@ impl Gateway {
         let locks = (restarts || error.is_none()) && !open.access.wanted.is_empty();
         let mut exclusive = Vec::new();
         if locks {
-            exclusive = open.take_wanted(&request.bounds).await?;
+            exclusive = open
+                .take_wanted(&self.schema.catalog(), &request.bounds)
+                .await?;
         }
         self.schema.refresh(request.bounds.end().into()).await?;
         let catalog = self.schema.catalog();
@@ -471,18 +480,25 @@ impl Gateway {
             lock_wait: None,
             ..bounds.clone()
         };
+        if let Some(own) = &self.schema.of_branch {
+            branch_ddl::hold(own.branch, &open.txn, &patient).await?;
+        }
         let version_row = open.txn.lock_version(&patient).await?;
         // A repartitioning may have committed since the last statement, unknown to this gateway.
         let version = version_of(version_row.as_deref());
         self.schema.catch_up(version, bounds.end().into()).await?;
         open.follow_layout(self.placement.partitions())?;
         let due_us = self.schema.garbage_due_us();
-        let mut rows = commit_rows(
-            &schema,
-            &self.schema.catalog(),
-            version_row.as_deref(),
-            due_us,
-        )?;
+        let (committed, version_row) = (self.schema.catalog(), version_row.as_deref());
+        let mut rows = match &self.schema.of_branch {
+            None => commit_rows(&schema, &committed, version_row, due_us)?,
+            Some(own) => {
+                let base = (own.branch, &*own.shared.base.then);
+                let mut rows = commit_in_branch(base, &schema, &committed, version_row)?;
+                branch_ddl::write_objects(&mut open.txn, std::mem::take(&mut rows.writes));
+                rows
+            }
+        };
         let writes = std::mem::take(&mut rows.writes);
         open.txn.write_schema(&rows.version_row, writes);
         let ended = open.txn.commit_locked(record).await?;

@@ -4,6 +4,7 @@
 //! That is possible while the transaction's executor state is only counters: no schema change,
 //! deferred check, notification or advisory lock.
 
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -11,21 +12,23 @@ use std::time::Instant;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::super::Gateway;
 use super::super::plans::CachedPlan;
+use super::super::{BranchGateways, Gateway};
 use crate::cluster::SnapshotHold;
 use crate::protocol::{self as peer, decode_values, encode_values};
 use crate::resources::statement::charged;
 use crate::system_tables::cluster_view::ClusterView;
+use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Store, TxnEnv};
 use kernel_replication::partition::Task;
 use kernel_replication::txn::busy::BusyTables;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
 use kernel_sql::Value;
-use kernel_sql::catalog::{Catalog, Dependencies, Key};
+use kernel_sql::catalog::{Catalog, Dependencies, Key, NameScope};
 use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
+use kernel_sql::exec::branch::within;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::{ExecCtx, StatementResult, Stream, TxnCounters, TxnState};
 use kernel_sql::schema::SchemaAccess;
@@ -41,6 +44,8 @@ pub(super) struct Statement {
     pub encoded: Option<Arc<EncodedRows>>,
     pub system: Arc<ClusterView>,
     pub env: TxnEnv,
+    /// One that the job may read.
+    pub partition: u32,
     pub state: TxnState,
     pub answers: Answers,
     /// The committed catalogue.
@@ -70,9 +75,20 @@ impl Statement {
             budget,
             ..self.env.clone()
         };
+        let own = (store, self.partition);
+        within(own, &mut env, &self.plan.catalog, |store, env| {
+            self.execute_over(store, env)
+        })
+    }
+
+    fn execute_over(
+        &self,
+        store: &mut dyn Store,
+        env: &mut TxnEnv,
+    ) -> Result<<Self as Body>::Output> {
         let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
         let system: Option<&dyn SystemTables> = Some(&*self.system);
-        let mut ctx = ExecCtx::new(store, &mut env, &self.plan.catalog, system);
+        let mut ctx = ExecCtx::new(store, env, &self.plan.catalog, system);
         (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
         if let Some(schema) = &mut ctx.state.schema {
             schema.use_handle(&self.plan.catalog);
@@ -208,9 +224,16 @@ impl Gateway {
         &self,
         group: u32,
         request: Bytes,
+        branches: &Rc<BranchGateways>,
     ) -> impl Future<Output = Result<Bytes>> + use<> {
         let (config, now) = (self.txns.config(), Instant::now());
-        let received = Received::decode(config, (group, request), now, |body| self.rebuild(body));
+        let mut serving = None;
+        let received = Received::decode(config, (group, request), now, |body| {
+            let encoded = Encoded::decode(body).ok()?;
+            let (context, scope) = self.contexts.borrow_mut().decode(&encoded.context).ok()?;
+            let gateway = serving.insert(branches.for_statement(&context)?);
+            gateway.rebuild(group, encoded, (context, &scope))
+        });
         // Submitted before this returns, so that a later withdrawal cannot overtake it.
         let submitted = received.map(|received| {
             let received = received?;
@@ -222,27 +245,33 @@ impl Gateway {
                 return Ok(declined());
             };
             reply.await.unwrap_or_else(|_| Err(gone()))?;
+            drop(serving);
             received.into_response()
         }
     }
 
     /// None unless this node has the sender's catalogue, and so makes the sender's plan.
-    fn rebuild(&self, body: Bytes) -> Option<Statement> {
-        let (encoded, committed) = (Encoded::decode(body).ok()?, self.schema.catalog());
+    fn rebuild(
+        &self,
+        group: u32,
+        encoded: Encoded,
+        (context, scope): (Arc<Context>, &Arc<NameScope>),
+    ) -> Option<Statement> {
+        let committed = self.schema.catalog();
         if encoded.schema_version != committed.version {
             return None;
         }
-        let (context, scope) = self.contexts.borrow_mut().decode(&encoded.context).ok()?;
         let sent = encoded.statement;
         let mut env = self.cluster.txn_env(Some(context));
         (env.wall_us, env.seed) = (encoded.wall_us, encoded.seed);
         (env.partition, env.clock.statement_us) = (encoded.partition, encoded.statement_us);
         Some(Statement {
-            plan: self.plan(&scope, &sent.text, &sent.param_oids).ok()?,
+            plan: self.plan(scope, &sent.text, &sent.param_oids).ok()?,
             params: decode_values(sent.params).ok()?.into(),
             encoded: None,
             system: Arc::clone(&self.status.view),
             env,
+            partition: group - 1,
             state: encoded.counters.into(),
             answers: Answers::default(),
             committed,

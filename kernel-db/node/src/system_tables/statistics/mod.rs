@@ -3,6 +3,7 @@
 //! The parts travel as rows in the response to the peer call `Status`, under the names below. A
 //! node that does not know a name sends no rows for it.
 
+mod branches;
 mod health;
 mod hot_keys;
 mod procedures;
@@ -24,6 +25,9 @@ const TABLE_SIZE_PARTS: &str = "table size parts";
 const PARTITION_SIZE_PARTS: &str = "partition size parts";
 const SNAPSHOT_PARTS: &str = "snapshot parts";
 const ACCOUNT_PARTS: &str = "account parts";
+const BRANCH_SIZE_PARTS: &str = "branch size parts";
+/// The id of a branch follows.
+const BRANCH_READS: &str = "reads of branch ";
 const HEALTH_PARTS: &str = "health parts";
 
 impl ClusterStatus {
@@ -54,12 +58,15 @@ impl ClusterStatus {
             .gather(&[TABLE_SIZE_PARTS])
             .await
             .remove(TABLE_SIZE_PARTS);
-        let (stored, partitions) =
-            sizes::of_roles(&parts.unwrap_or_default(), &self.schema.catalog());
-        (
-            stored,
-            partitions >= self.cluster.placement.partitions() as usize,
-        )
+        let (catalog, branches) = (self.schema.catalog(), self.measured_branches().await);
+        let (mut stored, partitions) = sizes::of_roles(&parts.unwrap_or_default(), &catalog);
+        for (bytes, record) in branches.iter().flatten() {
+            if let Some(payer) = catalog.quota_holder(record.owner) {
+                *stored.entry(payer.meta.oid).or_default() += bytes;
+            }
+        }
+        let has_all = partitions >= self.cluster.placement.partitions() as usize;
+        (stored, has_all && branches.is_ok())
     }
 
     /// This node's row of `dbos.versions`.
@@ -77,7 +84,10 @@ impl ClusterStatus {
         let part = |name: &String| match name.as_str() {
             PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
-            _ => None,
+            other => Some(encoded(
+                name,
+                &self.branch_read_parts(other.strip_prefix(BRANCH_READS)?),
+            )),
         };
         names.iter().filter_map(part).collect()
     }
@@ -88,6 +98,7 @@ impl ClusterStatus {
         for name in names {
             let rows = match name.as_str() {
                 TABLE_SIZE_PARTS => self.table_size_parts().await,
+                BRANCH_SIZE_PARTS => self.size_parts(branches::used_lanes).await,
                 PARTITION_SIZE_PARTS => self.partition_size_parts().await,
                 SNAPSHOT_PARTS => self.snapshot_parts().await,
                 VERSIONS => vec![self.version_row()],

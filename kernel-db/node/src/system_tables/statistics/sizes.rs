@@ -13,8 +13,17 @@ impl ClusterStatus {
     /// the bytes of each table that is not empty.
     pub(super) async fn table_size_parts(&self) -> Rows {
         let catalog = self.schema.catalog();
+        self.size_parts(move |_| catalog.all_tables().map(|table| table.id).collect())
+            .await
+    }
+
+    /// As `table_size_parts`, for the storage ids that `list` finds.
+    pub(super) async fn size_parts(
+        &self,
+        list: impl Fn(&State) -> Vec<u32> + Send + 'static,
+    ) -> Rows {
         self.measure_replicas(move |store, is_leader| {
-            let ids: Vec<u32> = catalog.all_tables().map(|table| table.id).collect();
+            let ids = list(store);
             let sizes = ids.iter().zip(store.table_bytes(&ids));
             let used = sizes.filter(|(_, bytes)| *bytes > 0);
             let pairs = used.flat_map(|(id, bytes)| [u64::from(*id), bytes].map(int8));
@@ -63,7 +72,7 @@ impl ClusterStatus {
 }
 
 /// Takes each partition's sizes from its leader, or else from another replica.
-fn by_partition(parts: &Rows) -> BTreeMap<i32, HashMap<u64, u64>> {
+pub(super) fn by_partition(parts: &Rows) -> BTreeMap<i32, HashMap<u64, u64>> {
     let mut partitions: BTreeMap<i32, HashMap<u64, u64>> = BTreeMap::new();
     for part in parts {
         if let [Value::Int4(partition), Value::Bool(is_leader), pairs @ ..] = &part[..]

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::Executor;
 use super::work::Step;
 use crate::partition::queues::Wait;
@@ -13,6 +15,7 @@ use crate::partition::replica::{Now, ReplicaConfig, Request};
 use crate::txn::messages::{Answer, Nothing, Span, Work};
 use crate::txn::shipping::{Leader, Progress, ShippedStatement};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Scan;
 use kernel_storage::StateStore;
 
 struct Serving<'a, S: StateStore> {
@@ -23,6 +26,7 @@ struct Serving<'a, S: StateStore> {
     /// What the last request would wait for.
     wait: Option<Wait>,
     saw_uncommitted: bool,
+    searches: u32,
 }
 
 /// Returns true, as `execute_now` does for all work of a gateway's transactions.
@@ -52,6 +56,7 @@ fn run<S: StateStore>(
         request,
         wait: None,
         saw_uncommitted: false,
+        searches: 0,
     };
     let done = Answer::Done(Nothing {});
     match (statement.run(&mut serving)?, serving.wait) {
@@ -84,6 +89,15 @@ impl<S: StateStore> Leader for Serving<'_, S> {
             }
             _ => None,
         })
+    }
+
+    fn read_base(&mut self, scan: Scan<'_>, ts: u64, heads: bool) -> Result<Vec<(Bytes, Bytes)>> {
+        let (overlay, searches) = (&mut self.executor.overlay, &mut self.searches);
+        if !scan.to.is_empty() {
+            return overlay.base_rows(scan, (ts, heads), searches);
+        }
+        let row = overlay.base_row(scan.from, (ts, heads), searches)?;
+        Ok(Vec::from_iter(row.map(|row| (Bytes::new(), row))))
     }
 
     fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool {

@@ -10,6 +10,7 @@
 //!
 //! Left out on purpose: ranges over several tables, which no access path needs.
 
+pub(crate) mod base;
 mod close;
 mod complete;
 mod evict;
@@ -141,6 +142,8 @@ pub struct Overlay<S> {
     pub(crate) removed: bool,
     /// Ranges dropped by the open batch.
     pub(crate) ranges: Vec<(Bytes, Bytes)>,
+    /// The last batch that has dropped a range.
+    dropped_batch: u64,
     pub(crate) undo: Vec<Undo>,
     /// Grows with every transaction, savepoint and rollback: a slot stamped at or above it needs no further undo record.
     pub(crate) mark: u64,
@@ -184,6 +187,7 @@ impl<S: StateStore> Overlay<S> {
             records: Vec::new(),
             removed: false,
             ranges: Vec::new(),
+            dropped_batch: 0,
             undo: Vec::new(),
             mark: 1,
             txn_bytes: 0,
@@ -249,6 +253,7 @@ impl<S: StateStore> Overlay<S> {
     /// The state store has applied every entry up to `index`: their rows are clean, their tombstones go, and so do tables that they
     /// dropped.
     pub fn applied(&mut self, index: u64) {
+        let has_dropped_ranges = self.dropped_batch > self.batch_applied;
         while self
             .inflight
             .front()
@@ -264,6 +269,9 @@ impl<S: StateStore> Overlay<S> {
                     table.bury(key, batch.batch);
                 }
             }
+        }
+        if !has_dropped_ranges {
+            return;
         }
         let (applied, inflight, records) = (self.batch_applied, &self.inflight, &self.records);
         let deletes_from = |id: u32| {
@@ -502,6 +510,7 @@ impl<S: StateStore> Overlay<S> {
         let batch = self.batch;
         let table = self.table(id)?;
         let cut = table.cut(from, to);
+        table.written_batch = batch;
         let (from, to) = (Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
         table.dropped.push(Dropped {
             from: from.clone(),
@@ -509,6 +518,7 @@ impl<S: StateStore> Overlay<S> {
             batch,
         });
         self.ranges.push((from, to));
+        self.dropped_batch = batch;
         for record in &mut self.records {
             // Its rows are gone; the range's effect says so for those of the state store.
             if slot_in(&cut, &record.key).is_some() {

@@ -183,6 +183,8 @@ pub(crate) struct Table {
     pub(crate) store_reads: usize,
     /// The last lookup of a key in the state store found a row.
     pub(crate) has_found_row: bool,
+    /// The last batch that has written to it.
+    pub(crate) written_batch: u64,
 }
 
 impl Table {
@@ -196,6 +198,7 @@ impl Table {
             evicted_upto: STORED,
             store_reads: 0,
             has_found_row: false,
+            written_batch: STORED,
         }
     }
 
@@ -261,6 +264,7 @@ impl Table {
         writer: Writer,
         presence: Presence,
     ) -> Written {
+        self.written_batch = writer.batch;
         let whole = self.residency == Residency::Whole;
         let mut new = Slot {
             value,

@@ -10,6 +10,7 @@ use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Writt
 use super::{Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::head::is_head;
 use kernel_base::journal::{self, Entry};
@@ -41,6 +42,8 @@ pub struct TxnView<'a, S: StateStore> {
     /// The row of the last scan that found one, until something is written. Its update needs no lookup.
     recent: Option<(Bytes, Bytes)>,
     accepts_heads: bool,
+    /// Its searches of the history, for the base of a branch.
+    searches: u32,
 }
 
 /// Why a run must be undone and repeated later. Whatever the transaction made of the error it got: it saw nothing of
@@ -74,6 +77,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             can_move: false,
             recent: None,
             accepts_heads: false,
+            searches: 0,
         }
     }
 
@@ -279,37 +283,35 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         if let Some((_, row)) = self.recent.as_ref().filter(|(own, _)| own == key) {
             return Ok(Some(row.clone()));
         }
-        let id = table_of(key)?;
-        let table = self.overlay.table(id)?;
-        if let Some(slot) = table.slot(key) {
-            return Ok(slot.value.clone());
-        }
-        if table.is_absent(key) {
-            return Ok(None);
-        }
-        self.overlay.read_stored(id, key, self.accepts_heads)
+        self.overlay.row(key, self.accepts_heads)
+    }
+
+    fn get_base(
+        &mut self,
+        branch: Branch,
+        key: &[u8],
+        _: Option<PartitionSlot>,
+    ) -> Result<Option<Bytes>> {
+        (self.overlay).base_row(key, (branch.stamp, self.accepts_heads), &mut self.searches)
+    }
+
+    fn scan_base(
+        &mut self,
+        branch: Branch,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        let reading = (branch.stamp, self.accepts_heads);
+        out.extend(self.overlay.base_rows(scan, reading, &mut self.searches)?);
+        Ok(())
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
         if scan.from >= scan.to || scan.limit == 0 {
             return Ok(());
         }
-        let id = one_table(scan.from, scan.to)?;
         let before = out.len();
-        let overlay = &mut *self.overlay;
-        match overlay.tables.get(&id) {
-            Some(table) if table.residency == Residency::Whole => {
-                let rows = table.range(scan.from, scan.to);
-                match scan.reverse {
-                    true => copy_rows(rows.rev(), scan.limit, &mut overlay.keys, out),
-                    false => copy_rows(rows, scan.limit, &mut overlay.keys, out),
-                }
-            }
-            Some(table) if table.residency == Residency::Partial => {
-                overlay.scan_partial(id, scan, self.accepts_heads, out)?;
-            }
-            _ => return overlay.load(id).and_then(|()| self.scan(scan, out)),
-        }
+        self.overlay.rows(scan, self.accepts_heads, out)?;
         if let [row] = &out[before..]
             && !is_head(&row.1)
         {
@@ -469,6 +471,48 @@ impl<S: StateStore> JournalStore for TxnView<'_, S> {
             self.overlay.journal_reads(entry);
         }
         true
+    }
+}
+
+impl<S: StateStore> Overlay<S> {
+    /// The newest row of a key, whatever locks it has.
+    #[inline]
+    pub(super) fn row(&mut self, key: &[u8], heads: bool) -> Result<Option<Bytes>> {
+        let id = table_of(key)?;
+        let table = self.table(id)?;
+        if let Some(slot) = table.slot(key) {
+            return Ok(slot.value.clone());
+        }
+        if table.is_absent(key) {
+            return Ok(None);
+        }
+        self.read_stored(id, key, heads)
+    }
+
+    /// As `row`, for a range that is not empty.
+    #[inline]
+    pub(super) fn rows(
+        &mut self,
+        scan: Scan<'_>,
+        heads: bool,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        let id = one_table(scan.from, scan.to)?;
+        match self.tables.get(&id) {
+            Some(table) if table.residency == Residency::Whole => {
+                let rows = table.range(scan.from, scan.to);
+                if scan.reverse {
+                    copy_rows(rows.rev(), scan.limit, &mut self.keys, out);
+                } else {
+                    copy_rows(rows, scan.limit, &mut self.keys, out);
+                }
+                Ok(())
+            }
+            Some(table) if table.residency == Residency::Partial => {
+                self.scan_partial(id, scan, heads, out)
+            }
+            _ => self.load(id).and_then(|()| self.rows(scan, heads, out)),
+        }
     }
 }
 

@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 
+use super::base::is_of_branch;
 use super::escalation::RANGE_WEIGHT;
 use super::read_set::covered;
 use super::rows::WRITE;
@@ -22,6 +23,7 @@ use crate::txn::messages::{
 use crate::txn::shipping::Leader;
 use crate::txn_manager::buffer::Buffer;
 use crate::txn_manager::store::{Intent, Row, Rows};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::head::is_head;
 use kernel_base::sequence::{Position, Series};
@@ -360,6 +362,14 @@ impl<'a> LeaderRows<'a> {
 }
 
 impl Rows for LeaderRows<'_> {
+    fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>> {
+        self.admit(group, 0)?;
+        let read = self
+            .leader
+            .read_base(scan, branch.stamp, self.known.accepts_heads);
+        read.or_else(|_| self.end(Stop::Declined))
+    }
+
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
         self.admit(group, 0)?;
         let key = Bytes::copy_from_slice(key);
@@ -425,7 +435,8 @@ impl Rows for LeaderRows<'_> {
 
     fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
         // No other transaction can have locked a row that this one has inserted.
-        let weak = |held: HeldKey| held.mode() < lock.mode && held.value.is_some();
+        let has_base = is_of_branch(keys);
+        let weak = |held: HeldKey| held.mode() < lock.mode && (has_base || held.value.is_some());
         self.lock_missing(keys, lock, None, |held| held.is_some_and(weak))
     }
 

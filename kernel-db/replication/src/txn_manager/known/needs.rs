@@ -6,6 +6,8 @@ use super::Snapshot;
 use crate::txn::messages::{Counted, LockMode, WaitPolicy};
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::Row;
+use crate::txn_manager::{Far, Source};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::RowLock;
 
@@ -37,6 +39,18 @@ pub(in crate::txn_manager) enum Need {
     /// A snapshot to replace `View::Latest`.
     Snapshot,
     Counter(CounterRequest),
+    /// Where the base of a branch is read, at least in `group`.
+    BaseSources {
+        branch: Branch,
+        group: u32,
+    },
+    /// Whole rows of a base on another node.
+    BaseRange {
+        far: Far,
+        ts: u64,
+        range: Range,
+        limit: usize,
+    },
     /// The same, but a large row may come as its head.
     Heads(Box<Self>),
 }
@@ -53,6 +67,8 @@ pub(in crate::txn_manager) enum Got {
     Point(Option<Bytes>),
     Snapshot(Snapshot),
     Counted(Counted),
+    /// By stamp and group.
+    Sources(Vec<((u64, u32), Source)>),
     /// A lock that somebody else has, and that is not waited for any longer: the body may catch the error.
     Refused(Error),
 }

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::base::is_of_branch;
 use super::sequences::{Replayed, Sequences};
 use super::{Held, How, Known, Need, Snapshot, View, range};
 use crate::txn::messages::{COUNT_PREFIX, CounterOp, LockMode, Span, WaitPolicy};
 use crate::txn_manager::Source;
 use crate::txn_manager::counters::CounterRequest;
 use crate::txn_manager::store::{Intent, Row, Rows};
+use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Request, Slices};
 use kernel_base::sequence::{Position, Series};
@@ -227,6 +229,11 @@ impl Rows for Known {
         self.ranges(asked, limit).map(drop)
     }
 
+    fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>> {
+        self.check()?;
+        self.base_rows(branch, group, scan)
+    }
+
     fn accept_heads(&mut self, accepts: bool) {
         self.accepts_heads = accepts;
     }
@@ -243,13 +250,17 @@ impl Rows for Known {
         Some(self.scans.as_deref_mut()?)
     }
 
-    fn push_down(&mut self, groups: &[u32], request: Request) -> Result<Vec<Box<dyn Slices>>> {
+    fn push_down(
+        &mut self,
+        groups: &[u32],
+        request: Request,
+        read: Span,
+    ) -> Result<Vec<Box<dyn Slices>>> {
         self.check()?;
         if matches!(&self.view, View::Snapshot(at) if at.validated) {
             // The partitions do not report how far they have read, so the whole range counts.
-            let span = Span::range(request.from.clone(), request.to.clone());
             for group in groups {
-                self.look_at(*group, span.clone());
+                self.look_at(*group, read.clone());
             }
         }
         let missing = || Error::internal("a scan was pushed down without a snapshot");
@@ -283,7 +294,8 @@ impl Rows for Known {
     fn strengthen(&mut self, keys: &[(u32, Bytes)], lock: RowLock) -> Result<Vec<bool>> {
         self.check()?;
         // Nobody else can have locked a row that this transaction has inserted.
-        let weak = |held: &Held| held.mode < lock.mode && held.value.is_some();
+        let has_base = is_of_branch(keys);
+        let weak = |held: &Held| held.mode < lock.mode && (has_base || held.value.is_some());
         self.lock_missing(keys, lock, false, |held| held.is_some_and(weak))?;
         Ok(keys.iter().map(|key| !self.skips(key, lock)).collect())
     }

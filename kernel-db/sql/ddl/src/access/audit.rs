@@ -68,8 +68,8 @@ pub(crate) fn audit_access(change: &mut Change<'_>, before: &Catalog, text: &str
         let statement = audit::without_password(text).into_owned();
         events.push((AuditEvent::AccessChanged, statement));
     }
-    // A read-only transaction refuses the change itself.
-    if change.is_read_only() || events.is_empty() {
+    // A read-only transaction refuses the change itself. One in a branch never reaches the trunk.
+    if change.is_read_only() || before.branch.is_some() || events.is_empty() {
         return Ok(());
     }
     let (id, role) = change.with_executor(|ctx| {

@@ -9,13 +9,14 @@ mod summary;
 mod work;
 
 pub use crate::backfill_end::end_backfill;
+pub use crate::branch::commit_in_branch;
 pub use crate::erase_snapshot::{Erased, erase_in_snapshot};
 pub use fetch::Refresh;
 pub use kernel_sql_engine::exec::keys::counter_key;
 pub use kernel_sql_engine::schema::{Lock, Mode, RESTART, SchemaAccess, Uncommitted};
 pub use repartition::{Copies, copy_of, discard_copies, switch_to_copies};
 pub use rollback::{Neighbours, RollbackRows, WayBack, stored_catalog};
-pub(crate) use rows::object_key;
 pub use rows::{CommitRows, Garbage, catalog_lock_key, catalog_lock_range, commit_rows};
+pub(crate) use rows::{object_key, stamped};
 pub(crate) use work::restored_key;
 pub use work::{GARBAGE_MAX, SchemaWork, decode, encode, stored_version};

@@ -198,7 +198,7 @@ fn unused_counter(old: &Object, new: Option<&Object>) -> Option<Garbage> {
 }
 
 /// The object with `version` in the place of [`PENDING`]. Adds what it has truncated to `garbage`.
-fn stamped(mut object: Object, version: u64, garbage: &mut Vec<Garbage>) -> Object {
+pub(crate) fn stamped(mut object: Object, version: u64, garbage: &mut Vec<Garbage>) -> Object {
     object.meta_mut().version = version;
     if let Object::Table(table) = &mut object {
         let table: &mut Table = Arc::make_mut(table);

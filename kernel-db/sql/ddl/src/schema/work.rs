@@ -57,6 +57,9 @@ pub enum SchemaWork {
         from: Vec<u8>,
         version: u64,
     },
+    /// Partition: deletes the delta of the ended branch with this number. Only with `may_drop` does it
+    /// delete a large one, which leaves no history. The response is true if nothing is left.
+    DeleteBranch { number: u32, may_drop: bool },
     /// System group: gives this garbage a new due time, unless a rollback has taken it back.
     Postpone(Vec<Garbage>, u64),
     /// System group: every partition has purged this. Also forgets old removals.
@@ -104,6 +107,11 @@ impl Transaction for SchemaWork {
                     ));
                 }
                 return work.run(store, env);
+            }
+            Self::DeleteBranch { number, may_drop } => {
+                return encode(&crate::branch::delete_delta(
+                    *number, *may_drop, store, env,
+                )?);
             }
             Self::Migrate => migrate(store)?,
             Self::Retire(all) => {

@@ -9,6 +9,7 @@ use super::{check_no_pending, permitted_table};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Emptied, Privileges, Sequence, Table};
+use kernel_sql_engine::exec::{branch, capture};
 use kernel_sql_syntax::ddl::tables::Truncate;
 
 /// Earlier contents of one table that stay readable. The bound keeps the definition small when a
@@ -40,10 +41,15 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
     }
     for table in &tables {
         check_no_pending(change, table, "TRUNCATE")?;
-        if table.capture.is_some() {
-            change.with_executor(|ctx| kernel_sql_engine::exec::capture::truncate(table, ctx))?;
+        if change.catalog.branch.is_some() {
+            change.lock_table(table)?;
+            change.with_executor(|ctx| branch::delete_all(table, ctx))?;
+        } else {
+            if table.capture.is_some() {
+                change.with_executor(|ctx| capture::truncate(table, ctx))?;
+            }
+            empty_table(change, table);
         }
-        empty_table(change, table);
         if truncate.restart_identity {
             for sequence in owned_sequences(&change.catalog, table.meta.oid) {
                 change.catalog.require_owner(sequence.secured())?;

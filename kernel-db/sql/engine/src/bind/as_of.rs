@@ -17,6 +17,9 @@ use kernel_sql_types::settings::{AS_OF_HINT, Moment};
 impl Binder<'_> {
     /// The time's expression: it reads no row and changes nothing.
     pub(super) fn as_of(&mut self, e: &ast::Expr) -> Result<Expr> {
+        if self.catalog.branch.is_some() {
+            return Err(kernel_base::branch::refused("read an earlier time"));
+        }
         let bound = self.expr(e)?;
         let bound = self.settle(bound)?;
         let known = matches!(

@@ -14,6 +14,7 @@ use crate::catalog::{Policy, PolicyCommand, Privileges, Table, denied};
 use crate::plan::{
     Conflict, ConflictAction, Expr, PolicyCheck, RowPolicies, RowRules, Source, Step,
 };
+use kernel_base::branch::Writer;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_query;
 use kernel_sql_syntax::{ident, object_name};
@@ -109,7 +110,7 @@ impl Binder<'_> {
         Ok(all.map(Arc::new))
     }
 
-    fn existing_row_checks(
+    pub(super) fn existing_row_checks(
         &mut self,
         role: u32,
         table: &Table,
@@ -123,7 +124,7 @@ impl Binder<'_> {
     }
 
     /// A statement that `reads` its table must be able to see the rows that it writes.
-    fn new_row_checks(
+    pub(super) fn new_row_checks(
         &mut self,
         role: u32,
         table: &Table,
@@ -191,6 +192,16 @@ impl Binder<'_> {
         )
     }
 
+    fn signature(&self, role: u32) -> Writer {
+        let is_lent =
+            role != self.catalog.current_role() || self.catalog.scope().actor.definer.is_some();
+        Writer {
+            role,
+            is_lent,
+            ..Writer::default()
+        }
+    }
+
     /// Checks an INSERT's privileges, and adds the policies on its rows to `rules`.
     pub(super) fn authorize_insert(
         &mut self,
@@ -209,6 +220,7 @@ impl Binder<'_> {
             needed = needed | Privileges::UPDATE;
         }
         self.require_write(writer, &table, needed)?;
+        rules.writer = self.signature(writer);
         if let Some(ConflictAction::Update {
             assignments,
             filter,
@@ -261,6 +273,7 @@ impl Binder<'_> {
             return Err(Error::internal("a write without its table"));
         };
         self.require_write(*reader, table, with_select(own, reads))?;
+        rules.writer = self.signature(*reader);
         if reads {
             *guard = self.guard(*reader, table, &[command, PolicyCommand::Select])?;
         }

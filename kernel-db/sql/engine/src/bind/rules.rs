@@ -195,7 +195,10 @@ impl Binder<'_> {
     }
 }
 
-fn alone<T>(catalog: &Arc<Catalog>, bind: impl FnOnce(&mut Binder<'_>) -> Result<T>) -> Result<T> {
+pub(super) fn alone<T>(
+    catalog: &Arc<Catalog>,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+) -> Result<T> {
     bind(&mut Binder::new(
         catalog,
         Vec::new(),

@@ -103,6 +103,8 @@ pub struct Catalog {
     pub dropped: Vec<Dropped>,
     /// Functions are compiled so that a replay can show their statements.
     pub traces: bool,
+    /// Some in the catalogue of a branch.
+    pub branch: Option<Arc<crate::exec::branch::Rules>>,
     objects: RedBlackTreeMapSync<u32, Object>,
     names: Names,
     /// The oids that were put or removed since [`Catalog::take_changed`].

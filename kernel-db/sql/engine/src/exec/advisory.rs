@@ -106,7 +106,7 @@ pub fn call(name: &str, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> 
     Ok(if waits { void } else { Value::Bool(granted) })
 }
 
-/// One `bigint` and two `integer`s are separate key spaces, and so is each database.
+/// One `bigint` and two `integer`s are separate key spaces, and so is each database and branch.
 fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
     let mut slot = codec::slot(args.first()?);
     if let Some(layout) = ctx.committed.grown() {
@@ -122,6 +122,11 @@ fn key_of(args: &[Value], ctx: &ExecCtx<'_>) -> Option<AdvisoryKey> {
             .filter_map(Value::as_int)
             .flat_map(i64::to_be_bytes),
     );
+    key.extend(
+        super::branch::branch_of(ctx.env)
+            .into_iter()
+            .flat_map(|own| own.id.to_be_bytes()),
+    );
     Some(AdvisoryKey { key, slot })
 }
 
@@ -130,7 +135,7 @@ pub fn describe(key: &[u8]) -> Option<(u32, u32, u32, i16)> {
     let (database, rest) = key.strip_prefix(ADVISORY)?.split_first_chunk()?;
     let (count, numbers) = rest.split_first()?;
     let first = i64::from_be_bytes(*numbers.first_chunk()?);
-    let last = i64::from_be_bytes(*numbers.last_chunk()?);
+    let last = i64::from_be_bytes(*numbers.get(..8 * usize::from(*count))?.last_chunk()?);
     let class = if *count == 1 { first >> 32 } else { first };
     Some((
         u32::from_be_bytes(*database),

@@ -250,8 +250,10 @@ pub(super) fn write(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
     match &table.capture {
-        Some(capture) => write_captured((table, capture), old, new, ctx),
-        None => Ok(()),
+        Some(capture) if ctx.committed.branch.is_none() => {
+            write_captured((table, capture), old, new, ctx)
+        }
+        _ => Ok(()),
     }
 }
 

@@ -10,6 +10,7 @@ use std::mem::replace;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kernel_base::branch::Command;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Slot};
@@ -205,6 +206,7 @@ impl EncodedRows {
             };
             let values = is_watched.then(|| rules.decode(&row)).transpose()?;
             super::storage_quota::add_row(rules, row.len(), ctx)?;
+            crate::exec::branch::sign(rules, Command::Insert, ctx);
             ctx.store.put_new_at(key, row, slot)?;
             if let Some(values) = values {
                 foreign_keys::note(rules, None, Some(&values), ctx);

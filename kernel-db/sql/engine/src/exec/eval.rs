@@ -452,7 +452,7 @@ fn enter(
             ),
         ));
     }
-    if def.options.is_recorded && ctx.depth == 0 {
+    if def.options.is_recorded && ctx.depth == 0 && ctx.committed.branch.is_none() {
         return super::replay::record(def, compiled?, args, ctx);
     }
     invoke(def, compiled?, args, ctx)

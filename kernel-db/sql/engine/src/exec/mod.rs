@@ -9,6 +9,7 @@ mod analyze;
 pub(super) mod arena;
 mod backfill;
 pub mod batches;
+pub mod branch;
 pub mod capture;
 pub(super) mod compiled;
 mod cost;

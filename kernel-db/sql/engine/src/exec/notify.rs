@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rpds::{RedBlackTreeSetSync, VectorSync};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::ExecCtx;
 use crate::Value;
@@ -37,7 +38,7 @@ impl Outbox {
     }
 
     /// As in PostgreSQL, a repetition within one transaction is dropped.
-    fn add(&mut self, notification: Notification) -> Result<()> {
+    pub(super) fn add(&mut self, notification: Notification) -> Result<()> {
         let pending = self.0.get_or_insert_default();
         if pending.distinct.contains(&notification) {
             return Ok(());
@@ -69,13 +70,25 @@ pub fn send(args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Value> {
     }
     ctx.steps(4 + payload.len() as u64 / 256)?;
     let context = ctx.env.context.as_deref();
-    ctx.state.outbox.add(Notification {
+    let notification = Notification {
         position: 0,
         database_id: context.map_or(0, |context| context.database_id),
         pid: context.map_or(0, |context| context.pid),
         channel: channel.into(),
         payload: payload.into(),
-    })?;
+    };
+    if ctx.committed.branch.is_none() {
+        return ctx.state.outbox.add(notification).map(|()| Value::text(""));
+    }
+    ctx.state.stamps = ctx.state.stamps.saturating_add(1);
+    // Two transactions may begin in the same microsecond. Equal notifications count once anyway.
+    let encoded = notification.to_bytes();
+    let order = [
+        ctx.env.wall_us.unsigned_abs(),
+        ctx.state.stamps.into(),
+        xxh3_64(&encoded),
+    ];
+    (ctx.store).defer_notification(order.map(u64::to_be_bytes).as_flattened(), encoded)?;
     Ok(Value::text(""))
 }
 

@@ -33,6 +33,9 @@ impl ExecCtx<'_> {
     }
 
     pub(crate) fn check_lookup(&self, lookup: Lookup) -> Result<()> {
+        if lookup.bypasses_transaction() {
+            super::branch::require_trunk(self.env, &format!("call {}", lookup.name()))?;
+        }
         match lookup {
             Lookup::RestartNode => self.require_read_write("restart a node"),
             Lookup::Acknowledge | Lookup::DropConsumer => {

@@ -113,6 +113,7 @@ pub fn next_value(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Value> {
 
 pub fn set_value(sequence: &Sequence, position: Position, ctx: &mut ExecCtx<'_>) -> Result<Value> {
     ctx.require_present("change a sequence")?;
+    super::branch::require_trunk(ctx.env, "set the value of a sequence")?;
     let Sequence { name, min, max, .. } = sequence;
     if !(*min..=*max).contains(&position.last) {
         let value = position.last;

@@ -13,6 +13,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::arena::Pooled;
+use super::branch::sign;
 use super::entries::{self, Entry};
 use super::eval::{eval, eval_all};
 use super::heads::{self, Fields};
@@ -25,6 +26,7 @@ use crate::Value;
 use crate::catalog::{ColumnDef, Table};
 use crate::codec;
 use crate::plan::{Assignment, Conflict, ConflictTarget, Delete, Expr, RowRules, Step, Update};
+use kernel_base::branch::Command;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::shared;
@@ -173,6 +175,7 @@ pub fn put_row(rules: &RowRules, row: &[Value], key: &[u8], ctx: &mut ExecCtx<'_
     let value = row_value(&rules.table, row)?;
     ctx.steps(1 + cost::of_row(value.len()))?;
     super::storage_quota::add_row(rules, value.len(), ctx)?;
+    sign(rules, Command::Insert, ctx);
     ctx.put_new(key, value, keys::slot_of(&rules.table, row))?;
     put_entries(rules, row, ctx)
 }
@@ -187,6 +190,7 @@ pub(super) fn insert_row(
     let value = row_value(&rules.table, row)?;
     ctx.steps(1 + cost::of_row(value.len()))?;
     super::storage_quota::add_row(rules, value.len(), ctx)?;
+    sign(rules, Command::Insert, ctx);
     if !ctx.insert(key, value, keys::slot_of(&rules.table, row))? {
         return Ok(false);
     }
@@ -229,6 +233,7 @@ pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>)
     foreign_keys::note(rules, Some(row), None, ctx);
     capture::write(table, Some(row), None, ctx)?;
     let slot = keys::slot_of(table, row);
+    sign(rules, Command::Delete, ctx);
     ctx.delete(&keys::pooled_row_key(table, row), slot)?;
     for index in table.all_indexes() {
         if let Some(entry) = Entry::of(rules, index, row, ctx)? {
@@ -298,6 +303,7 @@ pub(super) fn replace_row(
         }
     }
     ctx.step()?;
+    sign(rules, Command::Update, ctx);
     if moved {
         ctx.delete(&keys::row_key(table, old), slot_before)?;
     }

@@ -1,7 +1,7 @@
 //! The built-in functions that need more than their arguments and the catalogue: sizes, signals,
 //! sequences, notifications and advisory locks.
 
-use crate::DataType::{self, Bool, Bytea, Int4, Int8, Name, Oid, Regclass, Text, Void};
+use crate::DataType::{self, Bool, Bytea, Int4, Int8, Jsonb, Name, Oid, Regclass, Text, Void};
 use crate::catalog::denied;
 use crate::exec::{ExecCtx, advisory, notify};
 use crate::plan::Expr;
@@ -48,6 +48,12 @@ lookups! {
     LastNodeId "dbos_last_node_id" () -> Int4,
     Acknowledge "dbos_provenance_ack" (Text, Int4, Int8) -> Void,
     DropConsumer "dbos_provenance_drop_consumer" (Text) -> Void,
+    CreateBranch "dbos_create_branch" (Text) -> Int8,
+    CreateBranchWith "dbos_create_branch" (Text, Jsonb) -> Int8,
+    MergeBranch "dbos_merge_branch" (Text) -> Int8,
+    MergeBranchWith "dbos_merge_branch" (Text, Bool) -> Int8,
+    DropBranch "dbos_drop_branch" (Text) -> Void,
+    ReadDigest "dbos_read_digest" (Oid, Bytea) -> Int8,
     NextVal "nextval" (Regclass) -> Int8,
     CurrVal "currval" (Regclass) -> Int8,
     LastVal "lastval" () -> Int8,
@@ -102,6 +108,15 @@ impl Lookup {
                 | Self::RestartNode
                 | Self::Acknowledge
                 | Self::DropConsumer
+                | Self::CreateBranch
+                | Self::CreateBranchWith
+        )
+    }
+
+    pub fn ends_branch(self) -> bool {
+        matches!(
+            self,
+            Self::MergeBranch | Self::MergeBranchWith | Self::DropBranch
         )
     }
 

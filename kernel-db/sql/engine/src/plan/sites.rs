@@ -435,6 +435,11 @@ impl<'a> Found<'a> {
                 self.writes = true;
                 self.key_site(&args[0]);
             }
+            _ if lookup.ends_branch() => {
+                self.writes = true;
+                self.sites.push(Site::Computed);
+                Flag::DYNAMIC.note();
+            }
             _ if lookup.is_advisory() => {
                 self.writes = true;
                 Flag::DYNAMIC.note();

@@ -41,6 +41,8 @@ pub struct RowRules {
     pub interleaves_search: bool,
     /// The role that pays for the table, if it has a storage quota.
     pub payer: Option<Arc<crate::catalog::Role>>,
+    /// Whose rights allow the statement. A branch stores it with each row.
+    pub writer: kernel_base::branch::Writer,
 }
 
 /// What row-level security requires of the rows that a statement writes.
@@ -76,6 +78,7 @@ impl RowRules {
             table: Arc::clone(table),
             types: table.types(),
             payer: None,
+            writer: Default::default(),
             checks: Vec::new(),
             computed: Vec::new(),
             generated: Vec::new(),

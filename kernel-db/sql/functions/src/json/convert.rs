@@ -8,7 +8,7 @@ use kernel_sql_types::record::Record;
 use kernel_sql_types::{Value, text, time};
 
 /// `to_json`. With `pretty`, a line feed follows each comma of the outermost array or record.
-pub(super) fn write_value(out: &mut String, value: &Value, pretty: bool) -> Result<()> {
+pub fn write_value(out: &mut String, value: &Value, pretty: bool) -> Result<()> {
     let separator = if pretty { ",\n " } else { "," };
     match value {
         Value::Null => out.push_str("null"),

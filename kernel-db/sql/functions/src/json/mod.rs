@@ -3,6 +3,8 @@
 pub(super) mod build;
 mod convert;
 
+pub use convert::write_value;
+
 use std::collections::HashSet;
 
 use super::overload::{Overload, TEXT_ARRAY, f};

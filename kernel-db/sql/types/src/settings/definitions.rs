@@ -90,6 +90,8 @@ pub(super) static GENERAL: &[Definition] = &[
     free(super::BATCHES, "auto", "enum", |v| {
         one_of(v, &["auto", "on", "off"])
     }),
+    fixed(kernel_base::branch::BRANCH, "", "string"),
+    fixed(kernel_base::branch::BRANCH_STAMP, "", "string"),
     free("dbos.job", "", "string", any),
     fixed(kernel_base::context::LOGIN_JOB, "", "string"),
     free("dbos.mount", "", "string", any),

@@ -194,7 +194,11 @@ pub fn check(name: &str, value: Option<&str>) -> Result<Option<String>> {
     };
     let Some(check) = definition.check else {
         let message = format!("parameter \"{}\" cannot be changed", definition.name);
-        return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
+        let error = Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message);
+        if definition.name == kernel_base::branch::BRANCH {
+            return Err(error.hint("select a branch when you connect, with the database dbos@NAME"));
+        }
+        return Err(error);
     };
     let checked = |value| check(value).map_err(|error| invalid(&error, definition.name, value));
     value.map(checked).transpose()

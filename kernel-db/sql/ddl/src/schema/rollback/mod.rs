@@ -18,6 +18,7 @@ use kernel_base::transaction::{Store, Transaction, TxnEnv};
 use kernel_sql_engine::catalog::{
     Catalog, DEFAULT_DATABASE, Database, Meta, Object, PUBLIC_ROLE, Role, Table,
 };
+use kernel_sql_engine::exec::branch::is_temporary;
 use kernel_sql_engine::schema::Uncommitted;
 use kernel_sql_types::admin::ChangedObject;
 
@@ -159,15 +160,6 @@ fn check_same_cluster(now: &Catalog, then: &Catalog) -> Result<()> {
         Error::unsupported(format!("a rollback to before a {event}"))
             .hint(format!("go back to a time after the {event}")),
     )
-}
-
-fn is_temporary(catalog: &Catalog, object: &Object) -> bool {
-    let is_temporary_schema = |object: &Object| {
-        let schema = object.as_schema();
-        schema.is_some_and(|schema| schema.name.starts_with("pg_temp_"))
-    };
-    let parent = catalog.object(object.meta().parent);
-    is_temporary_schema(object) || parent.is_some_and(is_temporary_schema)
 }
 
 /// True if a rollback can bring the object back.

@@ -14,6 +14,7 @@ use crate::exec::write::{
 use crate::exec::{ExecCtx, Frame, capture, cost, foreign_keys, keys};
 use crate::plan::{self, ConflictAction, ConflictTarget, InsertSource};
 use crate::{DataType, Value, codec};
+use kernel_base::branch::Command;
 use kernel_base::error::Result;
 use kernel_base::head::LARGE_BYTES_MIN;
 
@@ -139,6 +140,7 @@ impl Insert {
         {
             let value = row_value(&rules.table, row)?;
             ctx.steps(1 + cost::of_row(value.len()))?;
+            crate::exec::branch::sign(rules, Command::Insert, ctx);
             return ctx.put(&key, value, None).map(|()| true);
         }
         if self.is_fused {

@@ -13,6 +13,7 @@ use crate::exec::write::{check_row, check_type, generate, row_value, stored_row}
 use crate::exec::{ExecCtx, Frame, capture, cost, entries, foreign_keys, keys};
 use crate::plan::{Assignment, Expr, RowRules};
 use crate::{DataType, Value, codec};
+use kernel_base::branch::Command;
 use kernel_base::error::{Error, Result};
 
 /// The columns of a table that a statement has to decode.
@@ -156,6 +157,7 @@ impl Rewrite {
             false => row_value(table, row)?,
         };
         ctx.steps(cost::of_row(value.len()))?;
+        crate::exec::branch::sign(rules, Command::Update, ctx);
         ctx.put(&keys::pooled_row_key(table, row), value, None)
     }
 

@@ -1,0 +1,81 @@
+//! Reads the base of a branch at a leader.
+//!
+//! The cached rows serve while their table, or the row itself, is unchanged since the base. Other
+//! reads search the state store's history, and one run may make only a few of them.
+
+use bytes::Bytes;
+
+use super::{Overlay, table_of};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Scan, TOO_LONG};
+use kernel_storage::{Reading, StateStore};
+
+/// The searches of the history in one run on an event loop.
+pub(crate) const SEARCHES_MAX: u32 = 128;
+
+/// Counts a search of the history.
+pub(crate) fn count_search(searches: &mut u32) -> Result<()> {
+    *searches += 1;
+    if *searches > SEARCHES_MAX {
+        return Err(Error::retry(TOO_LONG, "the run reads many old rows"));
+    }
+    Ok(())
+}
+
+impl<S: StateStore> Overlay<S> {
+    fn is_unchanged_since(&self, id: u32, ts: u64) -> bool {
+        let table = self.tables.get(&id);
+        table.is_none_or(|table| table.written_batch <= self.batch_applied)
+            && self.store.is_unchanged_since(id, ts)
+    }
+
+    /// The row at `ts`, which the state store has applied. With `heads`, it may return a head.
+    pub(crate) fn base_row(
+        &mut self,
+        key: &[u8],
+        (ts, heads): (u64, bool),
+        searches: &mut u32,
+    ) -> Result<Option<Bytes>> {
+        let id = table_of(key)?;
+        let slot = self.tables.get(&id).and_then(|table| table.slot(key));
+        if let Some(slot) = slot.filter(|slot| (1..=ts).contains(&slot.version.ts())) {
+            return Ok(slot.value.clone());
+        }
+        if self.is_unchanged_since(id, ts) {
+            let row = self.row(key, heads)?;
+            // Apply may have added a large commit's rows meanwhile.
+            if self.store.is_unchanged_since(id, ts) {
+                return Ok(row);
+            }
+        }
+        count_search(searches)?;
+        Ok(self
+            .store
+            .get_as(key, Reading::at(ts, heads))?
+            .map(|row| row.value))
+    }
+
+    /// As `base_row`, for a range.
+    pub(crate) fn base_rows(
+        &mut self,
+        scan: Scan<'_>,
+        (ts, heads): (u64, bool),
+        searches: &mut u32,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
+        let id = table_of(scan.from)?;
+        if self.is_unchanged_since(id, ts) {
+            let mut rows = Vec::new();
+            self.rows(scan, heads, &mut rows)?;
+            if self.store.is_unchanged_since(id, ts) {
+                return Ok(rows);
+            }
+        }
+        count_search(searches)?;
+        let mut rows = Vec::new();
+        (self.store).scan_as(scan, Reading::at(ts, heads).brief(true), &mut rows)?;
+        Ok(rows
+            .into_iter()
+            .map(|(key, row)| (key, row.value))
+            .collect())
+    }
+}

@@ -1,0 +1,65 @@
+//! Binds what the merge and the diff of a branch check on today's trunk.
+
+use std::sync::Arc;
+
+use super::rules::{alone, table_rules};
+use crate::catalog::{Catalog, ForeignKey, PolicyCommand, Privileges, ReferentialAction, Table};
+use crate::plan::{Expr, Link, RowPolicies, RowRules};
+use kernel_base::branch::{Command, Writer};
+use kernel_base::error::Result;
+
+/// The rules for the rows of one writer. `conflicting` has the policies on the old rows, and
+/// `updated` those on the new ones. 42501 if the writer has lost its privilege.
+pub fn merged_rules(
+    catalog: &Arc<Catalog>,
+    table: &Arc<Table>,
+    writer: Writer,
+) -> Result<RowRules> {
+    let mut rules = table_rules(catalog, table)?;
+    rules.parents = Link::outgoing(catalog, table)?;
+    for link in Link::incoming(catalog, table)? {
+        // The actions ran in the branch. A child that the trunk has added must not vanish unseen.
+        let key = ForeignKey {
+            on_delete: ReferentialAction::NoAction,
+            on_update: ReferentialAction::NoAction,
+            ..link.key.clone()
+        };
+        rules
+            .children
+            .push(Arc::new(Link::new(&link.child.table, &key, table)?));
+    }
+    let (privilege, command) = match writer.command {
+        _ if writer.role == 0 => return Ok(rules),
+        Command::Insert => (Privileges::INSERT, Some(PolicyCommand::Insert)),
+        Command::Update => (Privileges::UPDATE, Some(PolicyCommand::Update)),
+        Command::Delete => (Privileges::DELETE, Some(PolicyCommand::Delete)),
+        Command::Truncate => (Privileges::TRUNCATE, None),
+    };
+    if !writer.is_lent {
+        catalog.require_visible(&table.meta)?;
+    }
+    catalog.require_of(writer.role, table.secured(), privilege)?;
+    if let Some(command) = command.filter(|_| catalog.is_restricted(writer.role, table)) {
+        // An INSERT replaces a row only after a DELETE.
+        let removal = if command == PolicyCommand::Insert {
+            PolicyCommand::Delete
+        } else {
+            command
+        };
+        rules.policies = Some(Arc::new(alone(catalog, |binder| {
+            Ok(RowPolicies {
+                conflicting: binder.existing_row_checks(writer.role, table, &[removal])?,
+                updated: binder.new_row_checks(writer.role, table, command, false)?,
+                inserted: Vec::new(),
+            })
+        })?));
+    }
+    Ok(rules)
+}
+
+/// The condition on the rows that the current role may read. None if it may read all.
+pub fn select_guard(catalog: &Arc<Catalog>, table: &Table) -> Result<Option<Arc<Expr>>> {
+    alone(catalog, |binder| {
+        binder.guard(catalog.current_role(), table, &[PolicyCommand::Select])
+    })
+}

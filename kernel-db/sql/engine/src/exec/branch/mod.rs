@@ -1,0 +1,199 @@
+//! SQL in [branches](kernel_base::branch), and their diff and merge.
+//!
+//! A statement in a branch runs unchanged, over a [`BranchStore`] and the branch's own `catalogue`.
+//! The services say through `rules` how their tables and procedures behave there. The `merge` is a
+//! statement of an ordinary transaction on the trunk.
+
+mod catalogue;
+mod diff;
+mod erased;
+mod merge;
+mod reads;
+mod rules;
+
+use std::sync::Arc;
+
+use super::{ExecCtx, capture, write};
+use crate::catalog::{Actor, Catalog, NameScope, Table, denied};
+use crate::plan::RowRules;
+use crate::{Value, bind, json};
+pub use catalogue::{Base, OwnObjects, is_temporary, own_objects};
+pub use diff::{Diff, changed_tables};
+pub use erased::repair_delta;
+use kernel_base::branch::reads::ReadLog;
+use kernel_base::branch::registry::Record;
+use kernel_base::branch::{Branch, BranchStore, Command, Writer, ended, refused};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{LeaseAsk, Slot, Store, TxnEnv};
+pub use merge::{discard, merge};
+pub use reads::{digest, reads_of};
+pub use rules::Rules;
+
+/// The branch of a transaction. None on the trunk.
+#[inline]
+pub fn branch_of(env: &TxnEnv) -> Option<Branch> {
+    env.context.as_ref()?.branch
+}
+
+/// 0A000 in a branch. `what` completes "cannot ...".
+pub fn require_trunk(env: &TxnEnv, what: &str) -> Result<()> {
+    branch_of(env).map_or(Ok(()), |_| Err(refused(what)))
+}
+
+/// Calls `run` with the store of the transaction's branch, or on the trunk with `store` itself.
+/// `partition` is one that `store` can read.
+#[inline]
+pub fn within<T>(
+    (store, partition): (&mut dyn Store, u32),
+    env: &mut TxnEnv,
+    catalog: &Catalog,
+    run: impl FnOnce(&mut dyn Store, &mut TxnEnv) -> Result<T>,
+) -> Result<T> {
+    let (branch, rules) = match (branch_of(env), &catalog.branch) {
+        (None, None) => return run(store, env),
+        (Some(branch), Some(rules)) => (branch, rules),
+        _ => {
+            return Err(Error::internal(
+                "a plan and its connection differ in their branch",
+            ));
+        }
+    };
+    let log = ReadLog::find(branch).ok_or_else(ended)?;
+    let mut own = BranchStore::new(store, branch, &rules.modes, partition as Slot).with_log(log);
+    let result = run(&mut own, env);
+    let asked = env.lease.as_mut().and_then(|lease| lease.asked.as_mut());
+    if let Some(LeaseAsk::Claim { table, .. }) = asked {
+        *table = (rules.modes.of(*table).lane(branch)).map_or(0, |lane| lane.0);
+    }
+    match result {
+        // The base of a branch that has ended may be gone.
+        Err(error) if error.sqlstate() != sqlstate::SNAPSHOT_TOO_OLD => Err(error),
+        result => own.finish().and(result),
+    }
+}
+
+/// In a branch, tells the store with which rights the next row is written.
+#[inline]
+pub(super) fn sign(rules: &RowRules, command: Command, ctx: &mut ExecCtx<'_>) {
+    if ctx.committed.branch.is_some() {
+        let is_truncated = rules.writer.command == Command::Truncate;
+        let command = if is_truncated {
+            Command::Truncate
+        } else {
+            command
+        };
+        ctx.store.write_as(Writer {
+            command,
+            ..rules.writer
+        });
+    }
+}
+
+/// TRUNCATE in a branch deletes the rows one by one, so that the branch can still be merged.
+pub fn delete_all(table: &Arc<Table>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let catalog = Arc::clone(ctx.catalog());
+    let mut rules = bind::table_rules(&catalog.as_owner_of(table), table)?;
+    rules.writer = Writer {
+        role: catalog.current_role(),
+        command: Command::Truncate,
+        is_lent: catalog.scope().actor.definer.is_some(),
+    };
+    acting(&catalog.as_owner_of(table), ctx, |ctx| {
+        super::rebuild::each_row(table, ctx, &mut |ctx, row| {
+            write::remove_row(&rules, row, ctx)
+        })
+    })
+}
+
+/// 42501 unless `role` may use, merge and drop the branch.
+pub fn require_owner(catalog: &Catalog, role: u32, record: &Record) -> Result<()> {
+    if catalog.is_superuser_role(role) || catalog.is_member(role, record.owner) {
+        return Ok(());
+    }
+    Err(
+        denied(format!("permission denied for branch {}", record.name))
+            .hint("only its owner, the members of that role and superusers can use a branch"),
+    )
+}
+
+/// The oid and the name of a table's database.
+pub fn database_of<'c>(catalog: &'c Catalog, table: &Table) -> (u32, &'c str) {
+    let schema = catalog.object(table.meta.parent);
+    let database = schema.and_then(|schema| catalog.object(schema.meta().parent));
+    database.map_or((0, ""), |database| (database.oid(), database.name()))
+}
+
+/// A handle with which `role` works in the table's database.
+fn handle_for(catalog: &Arc<Catalog>, table: &Table, role: u32) -> Arc<Catalog> {
+    catalog.scoped(&Arc::new(NameScope {
+        database: database_of(catalog, table).0,
+        actor: Actor::definer(role),
+        ..NameScope::default()
+    }))
+}
+
+/// Runs a part of the statement with the role and the database of `catalog`.
+fn acting<T>(
+    catalog: &Arc<Catalog>,
+    ctx: &mut ExecCtx<'_>,
+    work: impl FnOnce(&mut ExecCtx<'_>) -> Result<T>,
+) -> Result<T> {
+    capture::store_writes(ctx)?;
+    let mut own = ExecCtx::new(&mut *ctx.store, &mut *ctx.env, catalog, ctx.system);
+    (own.depth, own.state) = (ctx.depth + 1, std::mem::take(&mut ctx.state));
+    let schema = own.state.schema.take();
+    let result = work(&mut own);
+    let result = capture::finish(result, &mut own);
+    own.state.schema = schema;
+    ctx.state = own.state;
+    ctx.events.append(&mut own.events);
+    result
+}
+
+/// Some columns of a row as a JSON object.
+fn json_of(table: &Table, row: &[Value], columns: impl Iterator<Item = usize>) -> Result<String> {
+    let mut text = String::from("{");
+    for at in columns {
+        text.push_str(if text.len() > 1 { "," } else { "" });
+        json::write_string(&mut text, &table.columns[at].name);
+        text.push(':');
+        crate::functions::json::write_value(&mut text, &row[at], false)?;
+    }
+    json::canonical(&(text + "}"))
+}
+
+/// A row as `jsonb`, or NULL.
+fn row_json(table: &Table, row: Option<&[Value]>) -> Result<Value> {
+    let text = row.map(|row| json_of(table, row, 0..table.visible_columns().len()));
+    Ok(text
+        .transpose()?
+        .map_or(Value::Null, |text| Value::Jsonb(text.into())))
+}
+
+/// The primary key of a row. A table without one shows all columns.
+fn key_json(table: &Table, row: &[Value]) -> Result<String> {
+    if table.hidden_row_id {
+        return json_of(table, row, 0..table.visible_columns().len());
+    }
+    json_of(table, row, table.primary_key.iter().copied())
+}
+
+/// True if two stored rows have the same values, although a column may have been added between.
+fn is_same_row(
+    table: &Table,
+    left: Option<&bytes::Bytes>,
+    right: Option<&bytes::Bytes>,
+) -> Result<bool> {
+    let (Some(left), Some(right)) = (left, right) else {
+        return Ok(left == right);
+    };
+    if left == right || left.len() == right.len() && table.stored_fields.is_empty() {
+        return Ok(left == right);
+    }
+    let types = table.types();
+    let again = |stored| {
+        let row = crate::codec::row::decode(&*table.arranged(stored)?, &types)?;
+        write::row_value(table, &row)
+    };
+    Ok(again(left)? == again(right)?)
+}

@@ -1,0 +1,66 @@
+//! What a branch has read, and digests that tell later whether it has changed.
+
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::catalog::Table;
+use crate::exec::keys;
+use kernel_base::branch::Pages;
+use kernel_base::branch::reads::{Span, TableReads, Unstored};
+use kernel_base::branch::registry::Record;
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::{Budget, Slot, Store};
+
+/// All reads of a branch. 55000 if some are lost.
+pub fn reads_of(
+    record: &Record,
+    unstored: Unstored,
+    store: &mut dyn Store,
+) -> Result<Vec<TableReads>> {
+    unstored.complete(record.branch, store)?.ok_or_else(|| {
+        let message = format!(
+            "what branch \"{}\" has read is not known: a node stopped while it served the branch, or does not respond",
+            record.name
+        );
+        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .hint("check the nodes, or merge without the check of its reads")
+    })
+}
+
+/// True if the table still has the indexes that were read.
+pub(super) fn has_indexes(table: &Table, reads: &TableReads) -> bool {
+    let exists = |span: &Span| {
+        (table.all_indexes()).any(|index| span.from.starts_with(&index.id.to_be_bytes()))
+    };
+    reads
+        .spans
+        .iter()
+        .all(|span| span.is_of_rows() || exists(span))
+}
+
+/// The slot of a span that is one row.
+pub(super) fn slot_of(table: &Table, span: &Span) -> Option<Slot> {
+    let is_row = span.is_of_rows() && span.to.is_empty();
+    is_row.then(|| keys::slot_of_key(table, &span.bounds(table.id).0))?
+}
+
+/// A hash of the rows and index entries in the spans. None if the table has lost such an index.
+pub fn digest(
+    table: &Table,
+    reads: &TableReads,
+    store: &mut dyn Store,
+    budget: &mut Budget,
+) -> Result<Option<i64>> {
+    let mut hash = Xxh3::new();
+    for span in &reads.spans {
+        let mut pages = Pages::new(span.bounds(table.id), slot_of(table, span));
+        while let Some(page) = pages.next(store)? {
+            budget.step(page.len() as u64)?;
+            for (key, row) in page {
+                // The storage id and the stamp of an index entry may change while the rows stay.
+                hash.update(&key[4..]);
+                hash.update(if span.is_of_rows() { &row } else { &[] });
+            }
+        }
+    }
+    Ok(has_indexes(table, reads).then(|| hash.digest().cast_signed()))
+}

@@ -1,0 +1,242 @@
+//! `dbos_branch_tables`, `dbos_branch_diff`, `dbos_branch_schema_changes` and `dbos_branch_reads`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kernel_base::branch::reads::TableReads;
+use kernel_base::branch::registry::Record;
+use kernel_base::branch::{BranchStore, Mode, refused};
+use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Store;
+use kernel_sql_engine::catalog::{CaptureLevel, Catalog, Table, oid};
+use kernel_sql_engine::cluster::cluster;
+use kernel_sql_engine::exec::branch::{self, Base, Diff, OwnObjects};
+use kernel_sql_engine::exec::{ExecCtx, row_bytes};
+use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
+use kernel_sql_types::DataType::{self, Bool, Bytea, Int8, Jsonb, Oid, Text};
+use kernel_sql_types::quote::qualified;
+use kernel_sql_types::{Value, array, codec};
+
+type Source = fn(&SetFunction, &[Value], &mut ExecCtx<'_>) -> Result<Rows>;
+
+pub(crate) const SETS: &[(&str, Resolver)] = &[
+    ("dbos_branch_tables", |given| {
+        let columns = [
+            ("database_name", Text),
+            ("table_name", Text),
+            ("table_oid", Oid),
+            ("is_service", Bool),
+            ("is_readable", Bool),
+        ];
+        function("dbos_branch_tables", (&[Text], given), &columns, tables)
+    }),
+    ("dbos_branch_diff", |given| {
+        let columns = [
+            ("action", Text),
+            ("key", Jsonb),
+            ("old_row", Jsonb),
+            ("new_row", Jsonb),
+        ];
+        function("dbos_branch_diff", (&[Text, Oid], given), &columns, diff)
+    }),
+    ("dbos_branch_schema_changes", |given| {
+        function(
+            "dbos_branch_schema_changes",
+            (&[Text], given),
+            &[("object", Text)],
+            schema_changes,
+        )
+    }),
+    ("dbos_branch_reads", |given| {
+        let columns = [
+            ("table_name", Text),
+            ("table_oid", Oid),
+            ("spans", Bytea),
+            ("digest", Int8),
+            ("key_start", Int8.array_of()),
+        ];
+        function("dbos_branch_reads", (&[Text], given), &columns, reads)
+    }),
+];
+
+fn function(
+    name: &'static str,
+    (args, given): (&[DataType], &[DataType]),
+    columns: &[(&str, DataType)],
+    rows: Source,
+) -> Option<SetFunction> {
+    (args.len() == given.len()).then(|| SetFunction {
+        name,
+        args: args.to_vec(),
+        columns: columns
+            .iter()
+            .map(|(name, of)| ((*name).to_owned(), *of))
+            .collect(),
+        strict: true,
+        rows,
+    })
+}
+
+fn listed(rows: Vec<Vec<Value>>) -> Rows {
+    Box::new(rows.into_iter().map(Ok))
+}
+
+/// A branch at a fresh snapshot of the trunk.
+struct Opened {
+    record: Record,
+    base: Arc<Base>,
+    own: OwnObjects,
+    store: Box<dyn Store + Send>,
+}
+
+impl Opened {
+    fn new(name: &Value, ctx: &ExecCtx<'_>) -> Result<Self> {
+        let mut store = crate::provenance::snapshot(ctx)?;
+        let record = Record::find(name.as_str().unwrap_or_default(), &mut *store)?;
+        branch::require_owner(ctx.catalog(), ctx.role(), &record)?;
+        if branch::branch_of(ctx.env).is_some_and(|own| own != record.branch) {
+            return Err(refused("examine another branch"));
+        }
+        Ok(Self {
+            base: cluster(ctx)?.branch_base(&record)?,
+            own: branch::own_objects(record.branch, &mut *store)?,
+            record,
+            store,
+        })
+    }
+
+    fn catalog(&self, ctx: &ExecCtx<'_>) -> Arc<Catalog> {
+        match ctx.catalog().branch {
+            Some(_) => Arc::clone(ctx.catalog()),
+            None => Arc::new(self.base.catalog(ctx.catalog(), &self.own, None)),
+        }
+    }
+
+    fn diff(&self, catalog: &Arc<Catalog>, table: &Arc<Table>, ctx: &ExecCtx<'_>) -> Result<Diff> {
+        Diff::new(
+            (self.record.branch, Arc::clone(&self.base)),
+            catalog,
+            Arc::clone(table),
+            ctx,
+        )
+    }
+}
+
+fn tables(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let mut opened = Opened::new(&args[0], ctx)?;
+    let catalog = opened.catalog(ctx);
+    let changed = branch::changed_tables(
+        opened.record.branch,
+        &catalog,
+        &opened.base,
+        &mut *opened.store,
+    )?;
+    let row = |table: &Arc<Table>| {
+        vec![
+            branch::database_of(&catalog, table).1.into(),
+            qualified(&table.schema, &table.name).into(),
+            Value::Oid(oid::table(table)),
+            Value::Bool(opened.base.rules.modes.of(table.id) != Mode::Plain),
+            Value::Bool(opened.diff(&catalog, table, ctx).is_ok()),
+        ]
+    };
+    Ok(listed(changed.iter().map(row).collect()))
+}
+
+fn diff(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let opened = Opened::new(&args[0], ctx)?;
+    let catalog = opened.catalog(ctx);
+    let table = oid::object_id(oid::oid_of(&args[1])).and_then(|id| catalog.table_by_oid(id));
+    let table = table
+        .ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, "the branch has no such table"))?;
+    let (mut diff, mut store) = (opened.diff(&catalog, table, ctx)?, opened.store);
+    if table
+        .capture
+        .as_ref()
+        .is_some_and(|own| own.level >= CaptureLevel::Reads)
+    {
+        // The events of the reads need the statement's view of the nodes.
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while let Some(page) = diff.next(&mut *store, ctx.env, ctx.system)? {
+            bytes += page.iter().map(|row| row_bytes(row)).sum::<u64>();
+            ctx.env.budget.check_result(bytes)?;
+            rows.extend(page);
+        }
+        return Ok(listed(rows));
+    }
+    let mut env = ctx.env.clone();
+    let pages = std::iter::from_fn(move || diff.next(&mut *store, &mut env, None).transpose());
+    Ok(Box::new(pages.flat_map(|page| {
+        page.map_or_else(|error| Box::new([Err(error)].into_iter()) as Rows, listed)
+    })))
+}
+
+fn schema_changes(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    let opened = Opened::new(&args[0], ctx)?;
+    let changes = opened.base.schema_changes(&opened.own).into_iter();
+    Ok(listed(changes.map(|object| vec![object.into()]).collect()))
+}
+
+/// A user's table has one row, with the digest of what the branch shows in the spans now. A service's
+/// table has a row for each start of a key.
+fn reads(_: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
+    super::require_superuser(ctx)?;
+    let own = match branch::branch_of(ctx.env) {
+        Some(own) => own,
+        None => Opened::new(&args[0], ctx)?.record.branch,
+    };
+    let unstored = cluster(ctx)?.unstored_reads(own)?;
+    let mut opened = Opened::new(&args[0], ctx)?;
+    let (catalog, modes, mut rows) = (opened.catalog(ctx), &opened.base.rules.modes, Vec::new());
+    for mut reads in branch::reads_of(&opened.record, unstored, &mut *opened.store)? {
+        let table = catalog.table_by_id(reads.table);
+        let Some(table) = table.filter(|own| opened.base.then.table_by_id(own.id).is_some()) else {
+            continue;
+        };
+        let names = [
+            qualified(&table.schema, &table.name).into(),
+            Value::Oid(oid::table(table)),
+        ];
+        if modes.of(table.id) != Mode::Plain {
+            for start in key_starts(table, &reads) {
+                let start = array::value(Int8, start.into_iter().map(Value::Int8).collect())?;
+                rows.push([&names[..], &[Value::Null, Value::Null, start]].concat());
+            }
+            continue;
+        }
+        if table.personal.is_some() {
+            reads = TableReads::whole(table.id);
+        }
+        let mut store = BranchStore::new(&mut *opened.store, own, modes, 0);
+        let digest = branch::digest(table, &reads, &mut store, &mut ctx.env.budget)?;
+        let digest = digest.map_or(Value::Null, Value::Int8);
+        rows.push(
+            [
+                &names[..],
+                &[Value::Bytea(reads.to_bytes()), digest, Value::Null],
+            ]
+            .concat(),
+        );
+    }
+    Ok(listed(rows))
+}
+
+/// The first two integer columns of the primary key at which the spans begin, as far as they have them.
+fn key_starts(table: &Table, reads: &TableReads) -> BTreeSet<Vec<i64>> {
+    let start = |mut rest: &[u8]| {
+        let types = table
+            .primary_key
+            .iter()
+            .take(2)
+            .map(|at| table.columns[*at].data_type);
+        types
+            .map_while(|of| {
+                codec::key::decode_value(&mut rest, of, false)
+                    .ok()?
+                    .as_int()
+            })
+            .collect()
+    };
+    let spans = reads.spans.iter().filter(|span| span.is_of_rows());
+    spans.map(|span| start(&span.from[2..])).collect()
+}
