@@ -14,6 +14,13 @@ CREATE OR REPLACE FUNCTION fs.detached_name(in_epoch int8, in_inode int8) RETURN
     SELECT lpad(in_epoch::text, 19, '0') || lpad(in_inode::text, 19, '0')
 $$;
 
+-- True in a branch, for the creation time of an inode that the trunk has too. A mount of the trunk may
+-- have it open at the merge, so the branch only detaches it.
+CREATE OR REPLACE FUNCTION fs.predates_branch(in_created_at timestamptz) RETURNS bool LANGUAGE sql STABLE AS $$
+    SELECT coalesce(in_created_at <= to_timestamp(nullif(current_setting('dbos.branch_stamp', true), '')::float8 / 1e6),
+                    false)
+$$;
+
 -- Locks the tree and returns its epoch.
 CREATE OR REPLACE FUNCTION fs.lock_tree(in_home int8, in_user text) RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
@@ -439,9 +446,9 @@ BEGIN
         is_mounted := EXISTS (SELECT 1 FROM fs.mount WHERE home = in_home AND user_name = in_user
                                                        AND last_seen > now() - interval '5 minutes');
     END IF;
-    SELECT links, xattrs, fs.stored_bytes(size, blocks, block_size) < size AS has_holes INTO f FROM directory
+    SELECT links, xattrs, created_at, fs.stored_bytes(size, blocks, block_size) < size AS has_holes INTO f FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name AND kind <> 0 FOR UPDATE;
-    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR f.has_holes OR is_mounted) THEN
+    IF FOUND AND (f.links > 1 OR f.xattrs > 0 OR f.has_holes OR is_mounted OR fs.predates_branch(f.created_at)) THEN
         PERFORM fs.remove_name(in_home, in_user, in_parent, in_name, coalesce(t.epoch, 0));
         RETURN true;
     END IF;

@@ -172,6 +172,7 @@ BEGIN
         WHERE m.home = in_home AND m.user_name = in_user;
     FOR o IN SELECT d.name, d.kind, d.file_id, d.size, (d.size + d.block_size - 1) / d.block_size AS span FROM directory d
              WHERE d.home = in_home AND d.user_name = in_user AND d.parent = '~' AND d.name < horizon
+               AND NOT fs.predates_branch(d.created_at)
                AND NOT EXISTS (SELECT 1 FROM fs.handle h
                                WHERE h.home = in_home AND h.user_name = in_user AND h.inode = d.file_id)
              ORDER BY d.name LIMIT 128

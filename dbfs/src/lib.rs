@@ -85,6 +85,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0002_cut_size.sql"),
         sql_file!("0003_posix.sql"),
         sql_file!("0004_mount_procedures.sql"),
+        sql_file!("0005_branches.sql"),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
@@ -98,6 +99,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("batches.sql"),
         sql_file!("mounts.sql"),
         sql_file!("whole_files.sql"),
+        sql_file!("revert.sql"),
     ],
     replaceable: &[],
 };

@@ -33,6 +33,8 @@ pub const SERVICE: Service = Service {
         "sched.request",
         "sched.lease",
         "sched.quota",
+        "sched.success",
+        "sched.input",
     ],
     migrations: &[
         FILES[1],
@@ -42,6 +44,7 @@ pub const SERVICE: Service = Service {
         sql!("0005_liveness.sql"),
         sql!("0006_capacity_index.sql"),
         sql!("0007_quotas.sql"),
+        sql!("0008_atomic.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -59,6 +62,8 @@ pub const SERVICE: Service = Service {
         sql!("jobs/sandbox.sql"),
         sql!("jobs/submit.sql"),
         sql!("jobs/attempts.sql"),
+        sql!("jobs/atomic.sql"),
+        sql!("jobs/inputs.sql"),
         sql!("jobs/dispatch.sql"),
         sql!("jobs/workers.sql"),
         sql!("jobs/output.sql"),
@@ -98,6 +103,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0002_policies.sql"),
         sql!("access/0003_role_ids.sql"),
         sql!("access/0004_sandbox.sql"),
+        sql!("access/0005_atomic.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

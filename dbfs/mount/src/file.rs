@@ -154,6 +154,16 @@ impl State {
 
     /// Adds a descriptor of an inode that `held` protects. Returns its handle and its FUSE flags.
     pub fn open(&self, inode: &Inode, held: Option<Handle>, flags: i32) -> (u64, FopenFlags) {
+        let reads = flags & libc::O_ACCMODE != libc::O_WRONLY && flags & libc::O_TRUNC == 0;
+        self.observe(
+            inode.number,
+            None,
+            if reads {
+                crate::Use::Read
+            } else {
+                crate::Use::LookedUp
+            },
+        );
         let file = {
             let mut files = lock(&self.files);
             let (file, descriptors) = files.entry(inode.number).or_insert_with(|| {

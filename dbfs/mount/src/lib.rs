@@ -23,6 +23,7 @@ mod leased;
 mod listings;
 mod locks;
 mod mountpoint;
+mod observed;
 mod operations;
 mod page_cache;
 mod promises;
@@ -45,6 +46,7 @@ use futures::FutureExt;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 
 pub use mountpoint::unmount;
+pub use observed::{Observed, Use};
 use state::State;
 
 /// How often buffered writes are sent without a close or an fsync.
@@ -82,6 +84,8 @@ pub struct Options {
     pub write_back: bool,
     /// All files appear to have this user and group, and new ones are stored without.
     pub owner: Option<(u32, u32)>,
+    /// Keeps the paths for [`Mount::observed`].
+    pub observes: bool,
 }
 
 impl Mount {
@@ -149,6 +153,10 @@ impl Mount {
     /// The absolute path of the mount point.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    pub fn observed(&self) -> Option<Observed> {
+        self.state.observed.clone()
     }
 
     /// Serves until the directory is unmounted or `stop` completes. Then stores the buffered writes

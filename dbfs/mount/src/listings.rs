@@ -82,6 +82,7 @@ impl Listings {
 impl State {
     /// Returns the handle and its FUSE flags.
     pub fn open_directory(&self, number: i64) -> (u64, FopenFlags) {
+        self.observe(number, None, crate::Use::Listed);
         let (handle, now) = (self.next_handle(), Instant::now());
         let mut known = lock(&self.known);
         let mut listings = lock(&self.listings);

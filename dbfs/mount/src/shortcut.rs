@@ -161,6 +161,8 @@ impl Filesystem for Shortcut {
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let (directory, stored) = (self.state.number(parent), stored_name(name).ok());
+        self.state
+            .observe(directory, stored.as_deref(), crate::Use::LookedUp);
         match stored.and_then(|name| Some((self.child(directory, &name)?, name))) {
             Some((Some(inode), name)) => {
                 let (for_attributes, for_name) = self.state.times_to_live(&inode, directory, &name);

@@ -36,6 +36,7 @@ pub(crate) struct State {
     pub write_back: Option<WriteBack>,
     /// See [`crate::Options::owner`].
     pub owner: Option<(u32, u32)>,
+    pub observed: Option<crate::Observed>,
     /// The number of the directory that is mounted.
     pub top: i64,
     pub promises: Arc<Promises>,
@@ -88,6 +89,7 @@ impl State {
             callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
             owner: options.owner,
+            observed: options.observes.then(Default::default),
             known,
             leases,
             volume,

@@ -56,6 +56,21 @@ impl Volume {
         let _ = session.leave().await;
         restored
     }
+
+    /// Copies one inode of `past` into a directory, and returns the number of the copy.
+    pub async fn copy_from(&self, past: &Volume, old: &Inode, directory: i64) -> Result<i64> {
+        let copier = Copier {
+            past,
+            present: self,
+            linked: HashMap::new(),
+            progress: &|_| (),
+        };
+        let number = fresh_number();
+        copier
+            .inode(old, Some((directory, &number.to_string())), number)
+            .await?;
+        Ok(number)
+    }
 }
 
 impl Copier<'_> {

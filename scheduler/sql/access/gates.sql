@@ -63,6 +63,19 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION sched.proof(in_pool int4) RETURNS uuid LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN sched.prove_caller(in_pool);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.authorize(in_pool int4, in_proof uuid, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require_own_job(in_pool, in_proof, in_job_id);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.gate_submit(in_pool int4, in_token uuid, in_spec jsonb)
 RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -21,6 +21,10 @@ SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
                                  'advance_reserved_ids']);
 
+-- Each of these begins with sched.authorize.
+SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
+                                 'stored_inputs', 'rerun_tasks']);
+
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
 
 GRANT EXECUTE ON FUNCTION
@@ -29,7 +33,7 @@ GRANT EXECUTE ON FUNCTION
     sched.create_service, sched.update_service, sched.scale_service, sched.roll_back_service,
     sched.remove_service, sched.services, sched.add_schedule, sched.pause_schedule,
     sched.remove_schedule, sched.cron_next, sched.policies, sched.tick, sched.service_versions,
-    sched.service_replicas
+    sched.service_replicas, sched.stale, sched.rerun, sched.commit_attempt, sched.record_inputs
 TO PUBLIC;
 
 -- What the procedures above, and the policies, call with the user's privileges.
@@ -39,7 +43,9 @@ GRANT EXECUTE ON FUNCTION
     sched.require, sched.require_job, sched.misfit, sched.slots, sched.add_resources, sched.ahead,
     sched.why_queued, sched.replicas, sched.cron_fields, sched.cron_values, sched.cron_moments,
     sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of, sched.quota_slots,
-    sched.quota_hint
+    sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
+    sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
+    sched.file_inputs
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

@@ -66,11 +66,15 @@ DECLARE
     t       record;
     again   bool;
     outcome text;
+    due     timestamptz;
 BEGIN
     IF in_cause = 'exit' AND in_exit_code = 0 AND in_kind <> 'service' THEN
         outcome := 'succeeded';
     ELSIF in_cancelled THEN
         outcome := 'cancelled';
+    ELSIF in_cause = 'conflict' THEN
+        due := sched.after_conflict(in_pool, in_now, in_job_id, in_task_index, in_run_s);
+        outcome := CASE WHEN due IS NULL THEN 'failed' ELSE 'pending' END;
     ELSE
         UPDATE sched.task x SET losses = x.losses + (in_cause = 'worker_lost')::int4,
             -- A replica that has run for a minute begins its back-off anew.
@@ -85,11 +89,12 @@ BEGIN
         INTO again FROM sched.step s, sched.pool p
         WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step AND p.pool = in_pool;
         outcome := CASE WHEN again THEN 'pending' ELSE 'failed' END;
+        IF in_kind = 'service' AND t.failures > 0 THEN
+            due := in_now + make_interval(secs => least(1 << least(t.failures - 1, 6), 60));
+        END IF;
     END IF;
     IF outcome = 'pending' AND in_kind <> 'gang' THEN
-        PERFORM sched.enqueue(in_pool, in_now, in_job_id, in_task_index,
-            CASE WHEN in_kind = 'service' AND t.failures > 0 THEN
-                in_now + make_interval(secs => least(1 << least(t.failures - 1, 6), 60)) END);
+        PERFORM sched.enqueue(in_pool, in_now, in_job_id, in_task_index, due);
     ELSE
         UPDATE sched.task x SET state = outcome
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
@@ -123,6 +128,14 @@ BEGIN
     END IF;
     reason := CASE in_cause WHEN 'stopped' THEN coalesce(r.stop, 'worker_stopped')
                             ELSE in_cause END;
+    -- S5
+    IF reason <> 'exit' THEN
+        PERFORM 1 FROM sched.success s WHERE s.pool = in_pool AND s.job_id = in_job_id
+            AND s.task_index = in_task_index AND s.attempt = in_attempt;
+        IF FOUND THEN
+            SELECT 'exit', 0, NULL::text INTO reason, in_exit_code, in_detail;
+        END IF;
+    END IF;
     run_s := greatest(date_part('epoch', in_now - r.started_at), 0);
     -- S1
     UPDATE sched.worker w SET free_cpus = w.free_cpus + r.cpus,

@@ -80,6 +80,22 @@ BEGIN
 END
 $$;
 
+-- A procedure that takes a proof calls sched.authorize with it. Under the access rules it is
+-- SECURITY DEFINER, and these two let only the job's owner pass. They are loaded after all such
+-- procedures, so an interrupted reload leaves none of them unguarded.
+CREATE OR REPLACE FUNCTION sched.proof(in_pool int4) RETURNS uuid LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN NULL;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.authorize(in_pool int4, in_proof uuid, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require_job(in_pool, in_job_id);
+END
+$$;
+
 -- The procedures that end work, or keep it alive, go on while the journal of provenance events is
 -- full. PostgreSQL has no journal, and lets only a superuser store a custom setting.
 DO $$

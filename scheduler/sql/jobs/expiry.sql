@@ -74,11 +74,21 @@ CREATE OR REPLACE FUNCTION sched.purge(in_pool int4, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
 DECLARE
     last int8;
+    old  record;
 BEGIN
     PERFORM sched.lock_pool(in_pool);
     PERFORM 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.expired;
     IF NOT FOUND THEN
         RETURN false;
+    END IF;
+    FOR old IN SELECT i.task_index, i.attempt, i.position FROM sched.input i
+               WHERE i.pool = in_pool AND i.job_id = in_job_id LIMIT 500
+    LOOP
+        DELETE FROM sched.input i WHERE i.pool = in_pool AND i.job_id = in_job_id
+            AND i.task_index = old.task_index AND i.attempt = old.attempt AND i.position = old.position;
+    END LOOP;
+    IF FOUND THEN
+        RETURN true;
     END IF;
     SELECT max(x.task_index) INTO last FROM (
         SELECT t.task_index FROM sched.task t WHERE t.pool = in_pool AND t.job_id = in_job_id
@@ -89,6 +99,8 @@ BEGIN
     IF last IS NOT NULL THEN
         DELETE FROM sched.attempt a
         WHERE a.pool = in_pool AND a.job_id = in_job_id AND a.task_index <= last;
+        DELETE FROM sched.success s
+        WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index <= last;
         DELETE FROM sched.edge e
         WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index <= last;
         DELETE FROM sched.task t

@@ -46,6 +46,8 @@ BEGIN
             UPDATE sched.pool p SET last_job_id = r.job_id
             WHERE p.pool = in_pool AND p.last_job_id < r.job_id;
             PERFORM sched.admit_job(in_pool, in_now, r.job_id, r.after);
+        ELSIF r.action = 'rerun' THEN
+            PERFORM sched.requeue_tasks(in_pool, in_now, r.job_id, r.after);
         ELSIF r.action = 'cancel' THEN
             PERFORM sched.cancel_job(in_pool, in_now, r.job_id);
         ELSE

@@ -5,21 +5,23 @@ CREATE OR REPLACE FUNCTION sched.add_step(
     in_pool int4, in_job_id int8, in_step int4, in_name text, in_spec jsonb, in_is_service bool)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    s record;
+    s      record;
+    grants jsonb := sched.check_grants(in_spec -> 'sandbox');
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health', 'umask', 'sandbox']);
+        'health', 'umask', 'sandbox', 'atomic', 'review', 'branch']);
     PERFORM sched.require(jsonb_typeof(in_spec -> 'command') = 'array',
         'command must be a list of words, such as ["echo", "hello"]');
     SELECT x.command, x.script, x.cwd, x.env, x.stdout, x.stderr, x.resources, x.constraints,
            x.time_limit_s, x.health, x.umask, coalesce(x.memory, 0) AS memory,
            coalesce(x.cpus, CASE WHEN in_is_service THEN 0 ELSE 1 END) AS cpus,
-           coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue
+           coalesce(x.retries, 0) AS retries, coalesce(x.requeue, true) AS requeue, x.branch,
+           nullif(x.atomic OR x.review, false) AS atomic, nullif(x.review, false) AS review
     INTO s FROM jsonb_to_record(in_spec) AS x (
         command text[], script text, cwd text, env jsonb, stdout text, stderr text, cpus int4,
         memory int8, resources jsonb, constraints text[], time_limit_s float8, retries int4,
-        requeue bool, health jsonb, umask int4);
+        requeue bool, health jsonb, umask int4, atomic bool, review bool, branch text);
     PERFORM sched.require(false, c.message) FROM (VALUES
         (array_ndims(s.command) = 1 AND s.command[1] <> ''
             AND NOT in_spec -> 'command' @> '[null]', 'the command is empty'),
@@ -33,16 +35,22 @@ BEGIN
         (coalesce(s.umask, 0) BETWEEN 0 AND 511, 'umask must be from 0 to 511'),
         (s.health IS NULL OR in_is_service, 'only a service has a health check')
     ) AS c (holds, message) WHERE c.holds IS NOT TRUE;
+    IF s.atomic OR s.branch IS NOT NULL THEN
+        PERFORM sched.check_branch(s.atomic, s.branch, in_is_service);
+        PERFORM sched.require(s.review IS NULL OR in_name IS NULL, 'the tasks of a graph would not see '
+            || 'each other''s results before a review; run the graph in one named branch');
+        grants := coalesce(grants, '{}');
+    END IF;
     INSERT INTO sched.step (pool, job_id, step, name, command, cwd, cpus, memory, resources, labels,
-                            time_limit_s, retries, requeue)
+                            time_limit_s, retries, requeue, atomic, review, branch)
     VALUES (in_pool, in_job_id, in_step, in_name, s.command, s.cwd, s.cpus, s.memory,
             sched.check_resources(s.resources), nullif(s.constraints, '{}'), s.time_limit_s,
-            s.retries, s.requeue);
+            s.retries, s.requeue, s.atomic, s.review, s.branch);
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
         'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name,
-        'sandbox', sched.check_grants(in_spec -> 'sandbox')))::text);
+        'sandbox', grants, 'atomic', s.atomic, 'review', s.review, 'branch', s.branch))::text);
 END
 $$;
 
@@ -139,7 +147,8 @@ BEGIN
         'a job has at most 4 MiB of commands, scripts and environment');
     SELECT * INTO j FROM jsonb_to_record(in_spec) AS x (
         name text, "user" text, priority int4, throttle int4, shard int4, at timestamptz,
-        after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb);
+        after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb, atomic bool,
+        review bool);
     step_spec := jsonb_strip_nulls(in_spec - ARRAY['name', 'user', 'priority', 'throttle', 'shard',
         'at', 'after', 'environment', 'array', 'gang', 'tasks']);
     PERFORM sched.require(false, c.message) FROM (VALUES
@@ -148,6 +157,8 @@ BEGIN
         (j.gang BETWEEN 1 AND 256, 'a gang has from 1 to 256 members'),
         (j.throttle IS NULL OR j.throttle >= 1 AND j.gang IS NULL,
             'the throttle must be at least 1, and a gang has none'),
+        (j.gang IS NULL OR NOT (j.atomic OR j.review),
+            'a gang cannot be atomic; run it in a named branch'),
         (isfinite(j.at), 'the start time must be finite'),
         (length(j.name) <= 255, 'a name has at most 255 characters'),
         (length(j."user") <= 255, 'a user name has at most 255 characters'),

@@ -52,6 +52,8 @@ pub struct Start {
     /// Added to the environment.
     pub variables: BTreeMap<String, String>,
     pub stdin: Option<PathBuf>,
+    /// The bytes of standard input, in place of a file.
+    pub input: Option<Vec<u8>>,
     /// Files that receive the output instead of the worker.
     pub stdout: Option<PathBuf>,
     pub stderr: Option<PathBuf>,
@@ -112,6 +114,10 @@ pub enum Cause {
     WorkerLost,
     /// A draining worker did not start the attempt.
     Returned,
+    /// The command of an atomic task succeeded, but its branch conflicts with the trunk.
+    Conflict,
+    /// As `Conflict`, for any other reason.
+    NotMerged,
 }
 
 /// How a task ended. None of its processes is left.

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -27,6 +27,14 @@ pub fn apply(
     if let Some(path) = &start.stdin {
         let file = open_input(&cwd.join(path), pause);
         command.stdin(file.map_err(context(format!("cannot read {}", path.display())))?);
+    }
+    if let Some(bytes) = &start.input {
+        let file = File::from(rustix::fs::memfd_create(
+            "input",
+            rustix::fs::MemfdFlags::CLOEXEC,
+        )?);
+        file.write_all_at(bytes, 0)?;
+        command.stdin(file);
     }
     let mut open = |path: &Path, truncates: bool| {
         open_output(&cwd.join(path), truncates, pause)

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 use cli_cluster::{
-    BackupCommand, ClusterCommand, DashboardArgs, DownArgs, HistoryArgs, InstallArgs, SnapshotArgs,
-    UpArgs,
+    BackupCommand, BranchArgs, BranchFlag, ClusterCommand, DashboardArgs, DownArgs, HistoryArgs,
+    InstallArgs, SnapshotArgs, UpArgs,
 };
 use cli_console::{TargetArgs, exit};
 use cli_demo::BenchArgs;
@@ -73,6 +73,11 @@ pub(crate) enum Command {
     /// A snapshot's name works in AS OF SYSTEM TIME, `fs mount --as-of`, `fs restore --to` and
     /// `cluster rollback --to`. All but `list` need a superuser.
     Snapshot(SnapshotArgs),
+    /// Try changes on a private copy of all tables and files, review them, and merge or drop them
+    ///
+    /// `--branch BRANCH` selects a branch for `sql`, `fs`, `queue`, `topic` and `run`. Any PostgreSQL
+    /// driver selects it with the database name `dbos@BRANCH`.
+    Branch(BranchArgs),
     /// Record calls of stored functions, and run them again without changing anything
     ///
     /// With a transaction id, it shows each statement of that transaction's calls on the state that
@@ -100,7 +105,12 @@ pub(crate) enum Command {
     ///
     /// Scripts and the shell understand psql's common \d commands, \timing and \watch; \? lists
     /// them. The shell completes keywords and names with Tab.
-    Sql(SqlArgs),
+    Sql {
+        #[command(flatten)]
+        args: SqlArgs,
+        #[command(flatten)]
+        branch: BranchFlag,
+    },
     /// Archive events and jobs in Parquet files, and query them with files and live tables
     ///
     /// Runs the program dbos-history, which must be beside this program or in PATH.
@@ -159,6 +169,8 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: FsCommand,
         #[command(flatten)]
+        branch: BranchFlag,
+        #[command(flatten)]
         target: TargetArgs,
         /// Whose directory tree to use [default: dbos, or with access control your role's name]
         #[arg(long, global = true)]
@@ -169,12 +181,16 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Box<QueueCommand>,
         #[command(flatten)]
+        branch: BranchFlag,
+        #[command(flatten)]
         common: Common,
     },
     /// Publish messages to topics, subscribe to them, and replay them
     Topic {
         #[command(subcommand)]
         command: Box<TopicCommand>,
+        #[command(flatten)]
+        branch: BranchFlag,
         #[command(flatten)]
         common: Common,
     },

@@ -75,7 +75,11 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
             print!("{}", NodeConfig::default_toml());
             Ok(())
         }
-        Command::Sql(args) => cli_shell::sql(args),
+        Command::Branch(args) => cli_cluster::branch(args),
+        Command::Sql { mut args, branch } => {
+            branch.enter(&mut args.target)?;
+            cli_shell::sql(args)
+        }
         Command::Top(args) => cli_shell::top(args),
         Command::Run(args) => cli_jobs::run(*args),
         Command::Job { command, pool } => cli_jobs::job(command, &pool),
@@ -91,11 +95,29 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         }
         Command::Fs {
             command,
-            target,
+            branch,
+            mut target,
             user,
-        } => cli_files::fs(command, &target, user.as_deref()),
-        Command::Queue { command, common } => cli_messages::queue(*command, &common),
-        Command::Topic { command, common } => cli_messages::topic(*command, &common),
+        } => {
+            branch.enter(&mut target)?;
+            cli_files::fs(command, &target, user.as_deref())
+        }
+        Command::Queue {
+            command,
+            branch,
+            mut common,
+        } => {
+            branch.enter(&mut common.target)?;
+            cli_messages::queue(*command, &common)
+        }
+        Command::Topic {
+            command,
+            branch,
+            mut common,
+        } => {
+            branch.enter(&mut common.target)?;
+            cli_messages::topic(*command, &common)
+        }
         Command::Msg { command, target } => cli_messages::msg(command, &target),
         Command::Provenance(args) => cli_provenance::provenance(args),
         Command::Replay(args) => cli_provenance::replay(args),

@@ -9,7 +9,9 @@ use std::process::Command;
 pub const VARIABLE: &str = "PGOPTIONS";
 
 const JOB: &str = "dbos.job";
-const SETTINGS: [&str; 3] = [JOB, "dbos.workflow", "dbos.mount"];
+/// A connection that lost this setting would write to the trunk, so it travels with the others.
+const BRANCH: &str = "dbos.branch";
+const SETTINGS: [&str; 4] = [JOB, "dbos.workflow", "dbos.mount", BRANCH];
 
 /// A job's pool and id.
 pub type Job = (i32, i64);
@@ -37,13 +39,15 @@ pub fn job_of_runner(name: &str) -> Option<Job> {
 
 /// `options` with this job in place of any other.
 pub fn with_job(options: &str, pool: i32, job_id: i64) -> String {
-    let others = without_job(options).map(|others| others + " ");
-    format!("{}-c {JOB}={pool}/{job_id}", others.unwrap_or_default())
+    let others = select(options, |name| name != JOB);
+    format!("{others} -c {JOB}={pool}/{job_id}")
+        .trim_start()
+        .to_owned()
 }
 
-/// `options` without its job, or `None` if nothing else is left.
+/// `options` without its job and its branch, or `None` if nothing else is left.
 pub fn without_job(options: &str) -> Option<String> {
-    Some(select(options, |name| name != JOB)).filter(|rest| !rest.is_empty())
+    Some(select(options, |name| name != JOB && name != BRANCH)).filter(|rest| !rest.is_empty())
 }
 
 /// Keeps a process that outlives this task from acting in the name of its job.
@@ -56,7 +60,7 @@ pub fn leave_job(command: &mut Command) {
     }
 }
 
-/// The part of `options` that sets the job, the workflow or the mount.
+/// The part of `options` that sets the job, the workflow, the mount or the branch.
 pub(crate) fn of(options: &str) -> String {
     select(options, |name| SETTINGS.contains(&name))
 }
@@ -119,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_three_settings_are_passed_on() {
+    fn only_these_settings_are_passed_on() {
         let options = "-c search_path=x --dbos.workflow=é\\ b -c dbos.session=1 -c dbos.job=0/1 -c";
         assert_eq!(of(options), "--dbos.workflow=é\\ b -c dbos.job=0/1");
     }

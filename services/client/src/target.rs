@@ -59,6 +59,31 @@ impl Target {
         &self.seeds
     }
 
+    /// The connection string of each server, in a branch. A server without branches refuses it.
+    pub fn urls_in_branch(&self, branch: &str) -> Vec<String> {
+        let one = |(url, login): (String, &Login)| {
+            let database = login
+                .config
+                .get_dbname()
+                .or(login.config.get_user())
+                .unwrap_or("dbos");
+            let name = format!("{database}@{branch}");
+            if !url.contains("://") {
+                return format!(
+                    "{url} dbname='{}'",
+                    name.replace('\\', r"\\").replace('\'', r"\'")
+                );
+            }
+            let separator = if url.contains('?') { '&' } else { '?' };
+            format!("{url}{separator}dbname={}", crate::url_encode(name))
+        };
+        crate::hosts::one_url_per_host(&self.text)
+            .into_iter()
+            .zip(&self.seeds)
+            .map(one)
+            .collect()
+    }
+
     /// Sets `dbos.mount` on all connections, so that provenance events name the mount.
     pub fn for_mount(mut self, id: i64) -> Self {
         (self.seeds.iter_mut()).for_each(|seed| seed.act_for_mount(id));

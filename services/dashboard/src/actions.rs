@@ -21,6 +21,12 @@ pub enum Action {
         pool: i32,
         job: i64,
     },
+    MergeBranch {
+        branch: String,
+    },
+    DropBranch {
+        branch: String,
+    },
     CancelWorkflow(Workflow),
     ResumeWorkflow(Workflow),
     ForkWorkflow {
@@ -82,6 +88,18 @@ pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> 
             };
             database.write(&default, retry).await.map(Done::from)
         }
+        Action::MergeBranch { branch } => {
+            database
+                .write(&default, |client| merge(client, &branch))
+                .await
+        }
+        Action::DropBranch { branch } => {
+            let discard = |client: Client| async move {
+                branches::discard(&client, &branch).await?;
+                Ok(format!("branch {branch} dropped").into())
+            };
+            database.write(&default, discard).await
+        }
         Action::CancelWorkflow(workflow) => workflow.change(database, Change::Cancel).await,
         Action::ResumeWorkflow(workflow) => workflow.change(database, Change::Resume).await,
         Action::ForkWorkflow { workflow, step } => {
@@ -90,6 +108,26 @@ pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> 
         }
         Action::Node { command, node } => control_node(cluster, command, node),
     }
+}
+
+async fn merge(client: Client, branch: &str) -> Result<Done> {
+    let Err(error) = branches::merge(&client, branch, false).await else {
+        return Ok(format!("branch {branch} merged").into());
+    };
+    let conflicts = Vec::from_iter(
+        branches::Conflict::all_of(&error)
+            .iter()
+            .take(5)
+            .map(ToString::to_string),
+    );
+    if conflicts.is_empty() {
+        return Err(error.into());
+    }
+    let message = format!(
+        "nothing was merged, because of conflicts: {}",
+        conflicts.join("; ")
+    );
+    Err(Error::refused(message).hint("`dbos branch merge` lists more of them"))
 }
 
 enum Change {

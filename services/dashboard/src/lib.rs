@@ -18,6 +18,7 @@ mod console;
 mod database;
 mod error;
 mod export;
+mod file_diff;
 mod panels;
 mod routes;
 mod table;

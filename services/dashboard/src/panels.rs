@@ -12,6 +12,8 @@ use crate::table::{self, Limits, Table};
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/sql.rs"));
 /// This query depends on the library's version, so the crate `workflows` supplies it.
 const WORKFLOW: &str = "workflows/show";
+/// This panel runs its query at two places, and compares the results.
+const FILE_DIFF: &str = "branches/file_diff";
 /// A backstop: the queries limit their own results.
 const LIMITS: Limits = Limits {
     rows: 20_000,
@@ -38,7 +40,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     let files = FILES.iter().map(|(path, _)| path.trim_end_matches(".sql"));
     files
         .filter(|name| !name.starts_with("examples/"))
-        .chain([WORKFLOW])
+        .chain([WORKFLOW, FILE_DIFF])
 }
 
 /// The console's example queries. The first line of each is its question.
@@ -56,6 +58,13 @@ pub async fn run(database: &Database, name: &str, request: Request) -> Result<Re
     let sql = file.map(|(_, sql)| *sql);
     if !names().any(|known| known == name) {
         return Err(Error::new(StatusCode::NOT_FOUND, "no such panel"));
+    }
+    if name == FILE_DIFF {
+        let table = crate::file_diff::run(database, &request.params, LIMITS).await?;
+        return Ok(Response {
+            sql: branches::text::CONTENT.into(),
+            table,
+        });
     }
     let result = database.read(&request.scope, Purpose::Panel, |client| {
         query(client, sql, request.clone()).boxed()

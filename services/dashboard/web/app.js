@@ -3,6 +3,7 @@
 import { adoptToken } from "./api.js";
 import { printable } from "./format.js";
 import { activityPage, procedurePage } from "./pages/activity.js";
+import { branchPage, branchesPage } from "./pages/branches.js";
 import { clusterPage, nodePage, partitionPage } from "./pages/cluster.js";
 import { consolePage } from "./pages/console.js";
 import { filesPage } from "./pages/files.js";
@@ -21,6 +22,7 @@ import { empty } from "./ui/widgets.js";
 import { html, nothing, render } from "./vendor/lit-html.min.js";
 
 const THEME_KEY = "dbos.theme";
+const SECTION_KEYS = "1234567890b";
 
 /** @type {Map<string, () => Page>} */
 const PAGES = new Map(
@@ -45,10 +47,12 @@ const PAGES = new Map(
     workflow: workflowPage,
     sql: consolePage,
     provenance: provenancePage,
+    branches: branchesPage,
+    branch: branchPage,
   }),
 );
 
-/** The page, label and icon of each section. The key `g` and then its number opens it. */
+/** The page, label and icon of each section. The key `g` and then its own key opens it. */
 const SECTIONS = [
   ["cluster", "Cluster", "M3 3h14v5H3zM3 12h14v5H3zM6 5.500h1M6 14.500h1"],
   ["activity", "Activity", "M2 10h4l2.500-6 3 12 2.500-6h4"],
@@ -60,6 +64,7 @@ const SECTIONS = [
   ["workflows", "Workflows", "M3 3h5v5H3zM12 12h5v5h-5zM5.500 8v6.500H12"],
   ["sql", "SQL console", "M4 6l4 4-4 4M10 15h6"],
   ["provenance", "Provenance", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4"],
+  ["branches", "Branches", "M6 3v14M6 13c0-4 8-2 8-6M12 3h4v4h-4z"],
 ];
 
 /**
@@ -92,7 +97,7 @@ function navigation(page) {
   const entry = (/** @type {string[]} */ [section, label, icon], /** @type {number} */ index) =>
     html`<a
       href=${sectionAddress(section)}
-      title="Shortcut: g ${(index + 1) % 10}"
+      title="Shortcut: g ${SECTION_KEYS[index]}"
       aria-current=${section === page.section ? "page" : nothing}
     >
       <svg viewBox="0 0 20 20" aria-hidden="true"><path d=${icon} /></svg>${label}
@@ -149,7 +154,7 @@ addEventListener("keydown", (event) => {
   const isTyping =
     event.target instanceof Element && event.target.matches("input, textarea, select");
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-  const section = previousKey === "g" ? SECTIONS["1234567890".indexOf(event.key)] : undefined;
+  const section = previousKey === "g" ? SECTIONS[SECTION_KEYS.indexOf(event.key)] : undefined;
   if (section) location.hash = sectionAddress(section[0]);
   previousKey = event.key;
 });

@@ -307,7 +307,7 @@ fn state_machines_name_no_outside_world() {
 #[test]
 fn every_invariant_is_named_where_it_is_kept() {
     let sources = rust_sources();
-    let missing: Vec<String> = (1..=13)
+    let missing: Vec<String> = (1..=14)
         .map(|number| format!("I{number}"))
         .filter(|name| {
             let named = |text: &str| {
@@ -336,7 +336,14 @@ fn word(line: &str, name: &str) -> bool {
 fn services_depend_on_the_client_and_never_on_the_kernel() {
     let metadata = metadata();
     let graph = dependency_graph(&metadata);
-    for service in ["scheduler", "dbfs", "ipc", "workflows", "provenance"] {
+    for service in [
+        "scheduler",
+        "dbfs",
+        "ipc",
+        "workflows",
+        "provenance",
+        "branches",
+    ] {
         let reach = reachable(&graph, service);
         assert!(
             reach.contains("dbos-client"),

@@ -223,6 +223,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         ended = both => ended,
         never = sponsor_tasks(&worker.client) => match never {},
         never = storage_quotas::watch(&worker.options.target), if is_first => match never {},
+        never = sweep_branches(&worker.task_client) => match never {},
         () = signals => return Err(Failure::interrupted()),
         never = alerts::watch(&worker.options.target), if role != Role::Foreground => match never {},
     };
@@ -234,6 +235,31 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         finished: tasks.finished + jobs,
         lost: tasks.lost,
     })
+}
+
+async fn sweep_branches(client: &Client) -> std::convert::Infallible {
+    const INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if let Err(error) = branches::sweep(client).await {
+            tracing::debug!(%error, "cannot clean up after branches");
+        }
+    }
+}
+
+/// Runners for a command that runs sandboxed programs itself, with its own login.
+pub fn local_runners(client: &Client, target: &dbos_cluster::Target) -> Result<Runners> {
+    let urls = target.urls()?;
+    let host = relay::SandboxHost::new(client, &urls, target)?;
+    let runners = Runners::new(
+        dbos_operation::program::path()?.into(),
+        vec!["runner".into()],
+        None,
+    );
+    Ok(runners
+        .with_sandbox_host(Arc::new(host))
+        .hiding(hidden_variables(&urls))
+        .with_open_files(dbos_operation::inherited::open_files()))
 }
 
 fn delegation(options: &Options) -> Result<Option<Delegation>> {

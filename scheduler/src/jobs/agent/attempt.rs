@@ -7,12 +7,13 @@ use dbos_client::first_field;
 use serde::Serialize;
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
+use super::atomic::Atomic;
 use super::health::{Check, Probe};
 use super::login::Logins;
 use super::order::{AttemptId, Order};
 use super::output::Log;
 use super::owner::{Owner, harmless_variables};
-use super::sandbox::{self, Access, Sandboxes};
+use super::sandbox::{self, Access, Identity, Sandboxes};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
 use crate::runner::{Cause, Deadline, Ended, Output, Runners, Start};
@@ -108,7 +109,8 @@ struct Prepared {
     start: Start,
     check: Option<Check>,
     /// Dropping it ends the sandbox's database connections.
-    _access: Option<Access>,
+    access: Option<Access>,
+    atomic: Option<Atomic>,
 }
 
 async fn prepare(
@@ -130,11 +132,34 @@ async fn prepare(
             .get_or_insert_with(|| harmless_variables().to_string());
         defaults = sandbox::relayed(defaults);
     }
+    let (is_atomic, is_reviewed, branch) = (launch.atomic, launch.review, launch.branch.clone());
     let (mut start, check) = order.prepare(launch, gpus.as_deref(), &defaults, owner.as_ref())?;
-    let mut access = None;
-    if let Some(wanted) = wanted {
-        let task = (&*order, owner.as_ref(), check.as_ref());
-        access = Some(sandbox::provide(context, task, wanted, &mut start, log).await?);
+    let (mut access, mut atomic) = (None, None);
+    if let Some(mut wanted) = wanted {
+        wanted.service = sandbox::service(order, &context.host, check.as_ref());
+        let identity = Identity {
+            login: owner.as_ref().map(|owner| owner.login().clone()),
+            job: Some(format!("{}/{}", context.jobs.pool(), order.id.job_id)),
+            branch,
+            ..Identity::of(&context.runners)?
+        };
+        if is_atomic {
+            let begun =
+                Atomic::begin(context, order.id, identity, start.time_limit, is_reviewed).await?;
+            match Access::provide(&begun.identity, None, wanted, &mut start).await {
+                Ok(provided) => (access, atomic) = (Some(provided), Some(begun)),
+                Err(error) => {
+                    begun.discard().await;
+                    return Err(error);
+                }
+            }
+        } else {
+            let provided =
+                Access::provide(&identity, Some(&context.sandboxes), wanted, &mut start).await?;
+            if let Some(reason) = access.insert(provided).missing_files() {
+                log.notice(&format!("the task runs without $DBOS_FILES: {reason}"));
+            }
+        }
     } else if context.has_provenance().await? {
         order.attribute(&mut start, context.jobs.pool())?;
     }
@@ -142,7 +167,8 @@ async fn prepare(
         owner,
         start,
         check,
-        _access: access,
+        access,
+        atomic,
     })
 }
 
@@ -153,17 +179,43 @@ async fn execute(
     stop: oneshot::Receiver<()>,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let Prepared {
-        owner,
-        start,
-        check,
-        _access,
-    } = match prepare(context, order, gpus, log).await {
+    let mut prepared = match prepare(context, order, gpus, log).await {
         Err(_) if context.lease.borrow().left().is_zero() => {
             return Ok(Ended::because(Cause::WorkerLost));
         }
         prepared => prepared?,
     };
+    let (access, atomic) = (prepared.access.take(), prepared.atomic.take());
+    // The merge needs the owner's login too.
+    let owner = prepared.owner.take();
+    let renew_login = async {
+        match &owner {
+            Some(owner) => owner.renew_login(context, order.id.job_id).await,
+            None => pending().await,
+        }
+    };
+    let work = async {
+        let ended = supervise(context, order, prepared, stop, log).await?;
+        Ok(match atomic.zip(access) {
+            Some((atomic, access)) => atomic.end(context, access, ended, log).await,
+            None => ended,
+        })
+    };
+    tokio::select! {
+        ended = work => ended,
+        never = renew_login => match never {},
+    }
+}
+
+/// Runs the process, with its health checks.
+async fn supervise(
+    context: &Context,
+    order: &Order,
+    prepared: Prepared,
+    stop: oneshot::Receiver<()>,
+    log: &mut Log<'_>,
+) -> std::io::Result<Ended> {
+    let Prepared { start, check, .. } = prepared;
     for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
         if let Some(file) = file {
             log.notice(&format!("{stream} goes to {}", file.display()));
@@ -187,12 +239,6 @@ async fn execute(
             None => pending().await,
         }
     };
-    let renew_login = async {
-        match &owner {
-            Some(owner) => owner.renew_login(context, order.id.job_id).await,
-            None => pending().await,
-        }
-    };
     let mut runner = context.runners.take(Output::Piped, &start)?;
     let (finished, has_finished) = oneshot::channel();
     let process = async {
@@ -200,7 +246,6 @@ async fn execute(
         let ended = tokio::select! {
             ended = runner.link.run(start, context.lease.clone(), stop) => ended,
             never = watch_health => match never {},
-            never = renew_login => match never {},
         };
         drop(finished);
         ended

@@ -4,6 +4,7 @@
 //! half a second has passed. It holds no state that matters after its death: its runners kill its
 //! tasks, and the pool requeues them when the lease has run out.
 
+mod atomic;
 mod attempt;
 mod expiry;
 mod health;
@@ -29,6 +30,7 @@ use crate::NOT_THERE;
 use crate::runner::{Account, Runners};
 use crate::worker::may_pass;
 pub use login::TaskLogin;
+pub use sandbox::local::{Finished, LocalSandbox};
 use session::Session;
 
 const JOIN_PAUSE: Duration = Duration::from_secs(1);

@@ -56,6 +56,11 @@ pub struct Launch {
     task_name: Option<String>,
     /// What the job asks for.
     pub sandbox: Option<Grants>,
+    #[serde(default)]
+    pub atomic: bool,
+    #[serde(default)]
+    pub review: bool,
+    pub branch: Option<String>,
     /// The most that the pool allows, if it requires the sandbox.
     pub pool_rule: Option<Grants>,
     /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
@@ -148,6 +153,7 @@ impl Order {
             environment: self.environment.take(),
             variables,
             stdin: stdin.map(|pattern| self.file_name(&pattern)),
+            input: None,
             stdout: launch.stdout.map(|pattern| self.file_name(&pattern)),
             stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
             truncate_stdout,

@@ -93,6 +93,19 @@ pub struct TaskSpec {
     pub umask: Option<u32>,
     /// Runs the task in a sandbox with these grants.
     pub sandbox: Option<Grants>,
+    /// Keeps the task's effects from the trunk. It implies the sandbox.
+    pub isolation: Option<Isolation>,
+}
+
+/// The branch in which a task runs.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Isolation {
+    /// Each attempt has its own, which is merged together with its success.
+    Atomic,
+    /// As `Atomic`, but a person merges or drops it.
+    Review,
+    /// All attempts use this one.
+    Branch(String),
 }
 
 /// A task of a graph.
@@ -222,6 +235,12 @@ impl TaskSpec {
             ("requeue", json!(self.requeue)),
             ("umask", json!(self.umask)),
             ("sandbox", json!(self.sandbox)),
+            match &self.isolation {
+                None => ("atomic", Value::Null),
+                Some(Isolation::Atomic) => ("atomic", json!(true)),
+                Some(Isolation::Review) => ("review", json!(true)),
+                Some(Isolation::Branch(name)) => ("branch", json!(name)),
+            },
         ])
     }
 
@@ -244,6 +263,7 @@ impl TaskSpec {
             requeue: self.requeue.or(defaults.requeue),
             umask: self.umask.or(defaults.umask),
             sandbox: self.sandbox.or(defaults.sandbox),
+            isolation: self.isolation.or(defaults.isolation),
         }
     }
 

@@ -13,7 +13,8 @@ use super::{Environment, JobSpec, graph, sbatch};
 use crate::jobs::variables::{INPUT, OPEN_MODE, TRUNCATE, names_task};
 
 /// A worker sets these. A job that a task submits must not inherit them.
-const WORKER_VARIABLES: [&str; 11] = [
+const WORKER_VARIABLES: [&str; 12] = [
+    "DBOS_BRANCH",
     "DBOS_SANDBOX",
     "DBOS_FILES",
     "DBOS_JOB_ID",

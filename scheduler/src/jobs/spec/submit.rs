@@ -1,9 +1,9 @@
 //! Submits a specification to a pool.
 
-use dbos_client::first_field;
+use dbos_client::{ServerKind, first_field};
 use dbos_operation::{Failure, Result};
 
-use super::JobSpec;
+use super::{Isolation, JobSpec};
 use crate::jobs::variables::{APPEND, INPUT, LATIN1, OPEN_MODE, SCRIPT};
 use crate::jobs::{Jobs, failure};
 
@@ -27,6 +27,15 @@ impl JobSpec {
     pub async fn fit(&mut self, jobs: &Jobs) -> Result<()> {
         if self.shard.is_none() {
             self.shard = home_partition(jobs, self.user.as_deref()).await;
+        }
+        if let Some(Isolation::Branch(name)) = &self.task.isolation
+            && jobs.client().kind() == ServerKind::KernelDb
+        {
+            let found = jobs.client().read_all(branches::REQUIRE, &[name]).await;
+            found.map_err(|error| match error.sqlstate() {
+                Some(sqlstate::UNDEFINED_OBJECT) => Failure::not_found(error.message()),
+                _ => error.into(),
+            })?;
         }
         check_workers(jobs, self).await
     }

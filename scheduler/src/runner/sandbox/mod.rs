@@ -41,13 +41,13 @@ pub const PROGRAMS: &str = "/run/dbos-task/bin";
 /// What sandboxes need of the program that runs the worker.
 pub trait Host: Send + Sync {
     /// Serves the database connections that arrive at `listener`, until it is dropped. They use
-    /// `login`, or the worker's own if the job has no owner. `job` is the value of `dbos.job`.
+    /// `login`, or the worker's own if the job has no owner. `options` are startup settings that
+    /// the task cannot change.
     fn relay(
         &self,
         listener: tokio::net::UnixListener,
         login: Option<TaskLogin>,
-        job: String,
-        is_mount: bool,
+        options: String,
     ) -> BoxFuture<'static, ()>;
     /// The scheduler's database.
     fn database(&self) -> &str;

@@ -24,7 +24,7 @@ pub struct HistoryArgs {
 
 /// Replaces this process, so it returns only with an error.
 pub fn run(args: HistoryArgs) -> Result<()> {
-    let mut target = args.target.0;
+    let mut target = (*args.target).clone();
     let words = take_target(args.words, &mut target)?;
     let is_default = target.name.is_none() && target.url.is_none();
     // Help needs no cluster. The other commands report that there is none.

@@ -1,6 +1,7 @@
-//! `dbos up`, `down`, `cluster`, `install`, `backup`, `snapshot`, `dashboard` and `history`.
+//! `dbos up`, `down`, `cluster`, `install`, `backup`, `snapshot`, `branch`, `dashboard` and `history`.
 
 mod backup;
+mod branch;
 mod cluster;
 mod dashboard;
 mod history;
@@ -15,6 +16,7 @@ use futures::future::LocalBoxFuture;
 
 pub use self::dashboard::DashboardArgs;
 pub use backup::BackupCommand;
+pub use branch::{BranchArgs, BranchFlag};
 pub use cluster::args::{ClusterCommand, DownArgs, UpArgs};
 pub use history::{HistoryArgs, run as history};
 pub use install::InstallArgs;
@@ -42,6 +44,10 @@ pub fn backup(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()>
 
 pub fn snapshot(args: SnapshotArgs) -> Result<()> {
     block_on(snapshot::run(args))
+}
+
+pub fn branch(args: BranchArgs) -> Result<()> {
+    block_on(branch::run(args))
 }
 
 pub fn dashboard(args: DashboardArgs) -> Result<()> {

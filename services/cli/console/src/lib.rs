@@ -1,6 +1,7 @@
 //! What all commands share: the flags that choose a database, tables, spinners and exit codes.
 
 pub mod exit;
+mod grants;
 pub mod output;
 pub mod query;
 pub mod table;
@@ -9,6 +10,7 @@ mod target;
 use dbos_operation::{Result, cannot};
 use futures::future::LocalBoxFuture;
 
+pub use grants::GrantArgs;
 pub use target::TargetArgs;
 
 /// Runs a command on one thread, which is enough because commands mostly wait.

@@ -8,7 +8,11 @@ use dbos_operation::{Failure, Result, Servers};
 
 /// A [`Target`] that a command can flatten into its arguments.
 #[derive(Clone, Debug, Default)]
-pub struct TargetArgs(pub Target);
+pub struct TargetArgs {
+    target: Target,
+    /// All connections are in this branch.
+    pub branch: Option<String>,
+}
 
 /// Which database a command talks to.
 #[derive(Args)]
@@ -37,7 +41,10 @@ impl FromArgMatches for TargetArgs {
         // A sandbox has no local cluster, only its socket.
         let is_sandboxed = name.is_none() && std::env::var_os("DBOS_SANDBOX").is_some();
         let url = target.or_else(|| std::env::var("DBOS_TASK_URL").ok().filter(|_| is_sandboxed));
-        Ok(Self(Target { name, url }))
+        Ok(Self {
+            target: Target { name, url },
+            branch: None,
+        })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -50,16 +57,20 @@ impl Deref for TargetArgs {
     type Target = Target;
 
     fn deref(&self) -> &Target {
-        &self.0
+        &self.target
     }
 }
 
 impl Servers for TargetArgs {
     fn urls(&self) -> Result<Vec<String>> {
-        self.0.urls()
+        let urls = self.target.urls()?;
+        match &self.branch {
+            Some(branch) => Ok(dbos_operation::service::servers(&urls)?.urls_in_branch(branch)),
+            None => Ok(urls),
+        }
     }
 
     fn unanswered(&self, failure: Failure) -> Failure {
-        self.0.unanswered(failure)
+        self.target.unanswered(failure)
     }
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use cli_console::TargetArgs;
 use cli_console::exit::written;
-use dbfs_mount::{Mount, Options};
+use dbfs_mount::{Mount, Options, Use};
 use dbos_client::{Login, without_password};
 use dbos_cluster::daemon::in_new_session;
 use dbos_operation::service;
@@ -54,6 +54,7 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         allow_other: args.allow_other,
         write_back: args.write_back,
         owner: args.owner,
+        observes: args.print_inputs,
     };
     let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options).await;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
@@ -74,6 +75,34 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
     }
     // The mount is of use even if nobody reads this.
     let _ = writeln!(std::io::stdout(), "{ready}");
+    let observed = mount.observed();
+    serve(mount, volume, args, &mut interrupts).await?;
+    if let Some(observed) = observed {
+        let named = |(path, how)| {
+            (
+                path,
+                match how {
+                    Use::LookedUp => "lookup",
+                    Use::Read => "read",
+                    Use::Listed => "list",
+                },
+            )
+        };
+        let paths = observed
+            .paths()
+            .map(|paths| paths.into_iter().map(named).collect::<serde_json::Value>());
+        println!("{}", json!({"user": actor.user, "paths": paths}));
+    }
+    Ok(())
+}
+
+async fn serve(
+    mount: Mount,
+    volume: dbfs::posix::Volume,
+    args: &MountArgs,
+    interrupts: &mut Interrupts,
+) -> Result<()> {
+    let (path, pid) = (mount.path().to_owned(), std::process::id());
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let served = async {
         let served = mount.serve(async { drop(stopped.await) }).await;

@@ -66,7 +66,7 @@ pub struct WorkerArgs {
 
 pub async fn run(args: WorkerArgs) -> Result<()> {
     let options = Options {
-        target: args.target.0,
+        target: (*args.target).clone(),
         pool: args.pool,
         name: args.worker_name,
         address: args.address,

@@ -1,4 +1,4 @@
-//! Brings the three services and provenance up to date, for `dbos up` and `dbos install`.
+//! Brings the three services, branches and provenance up to date, for `dbos up` and `dbos install`.
 
 mod capture;
 
@@ -36,6 +36,7 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Insta
     let files = FileSystem::new(client.clone());
     let user = NewUser::named(FILE_SYSTEM_USER);
     files.create_user(user).await?;
+    branches::install(client).await?;
     Ok(Installation {
         services: outcomes,
         provenance: capture::install(client).await?,

@@ -14,7 +14,7 @@ const HEX_BYTES_SHOWN = 32;
  * @param {Row} message
  * @returns {View}
  */
-function payload({ payload: base64, size }) {
+export function payload({ payload: base64, size }) {
   const data = format.fromBase64(base64);
   const text = format.asText(data);
   const shown = text === null ? HEX_BYTES_SHOWN : data.length;

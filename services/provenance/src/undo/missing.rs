@@ -13,6 +13,16 @@ const ENDED_CAPTURES: &str = include_str!("../../sql/undo/ended_captures.sql");
 const MAY_READ_AUDIT: &str = "SELECT has_table_privilege('pg_catalog.dbos_audit', 'SELECT')";
 
 impl Undo {
+    pub(super) async fn has_lost_events(&self, client: &Client, table: u32) -> Result<bool> {
+        let Request { since, user, .. } = &self.request;
+        let removed = client
+            .query(REMOVED, &[since, user, &self.task_prefix])
+            .await?;
+        Ok(removed
+            .iter()
+            .any(|row| row.get::<_, Option<u32>>(0) == Some(table)))
+    }
+
     /// Must follow the reading of the events, because a partition may remove some meanwhile.
     pub(super) async fn check_removed(&mut self, client: &Client) -> Result<()> {
         let Request { since, user, .. } = &self.request;

@@ -6,6 +6,7 @@
 
 mod apply;
 mod change;
+mod files;
 mod later;
 mod missing;
 mod report;
@@ -18,11 +19,14 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use change::{Change, State};
+use files::{Files, Step};
 pub use report::Report;
 use table::Table;
 
 /// The events that one undo reverts at most.
 pub const CHANGES_MAX: i64 = 100_000;
+/// A change of one file has several events.
+const FILE_EVENTS_MAX: i64 = 3 * CHANGES_MAX;
 
 /// A change of leader or a deadlock aborts the reverting transaction.
 const ATTEMPTS_MAX: usize = 5;
@@ -62,6 +66,12 @@ impl From<tokio_postgres::Error> for Error {
     }
 }
 
+impl From<dbos_client::Error> for Error {
+    fn from(error: dbos_client::Error) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
+
 type Result<T> = std::result::Result<T, Error>;
 
 /// What to do with a row that has changed again since the actor changed it.
@@ -87,6 +97,8 @@ pub struct Request {
     pub on_conflict: OnConflict,
     /// Revert the other tables if some cannot be restored or events are missing.
     pub partial: bool,
+    /// With a client of the same database, files are reverted too.
+    pub files: Option<dbos_client::Client>,
 }
 
 /// An actor's changes.
@@ -98,6 +110,7 @@ pub struct Undo {
     wanted: Vec<u32>,
     tables: Vec<Table>,
     changes: Vec<Change>,
+    files: Option<Files>,
     /// What is known before any row is compared.
     base: Report,
 }
@@ -121,12 +134,14 @@ impl Undo {
             wanted: Vec::new(),
             tables: Vec::new(),
             changes: Vec::new(),
+            files: None,
             base: Report::default(),
         };
         undo.find_tables(client, until).await?;
         if !undo.tables.is_empty() {
             undo.read_changes(client, until).await?;
         }
+        undo.read_files(client, until).await?;
         undo.check_removed(client).await?;
         undo.check_captures(client, until).await?;
         Ok(undo)
@@ -192,25 +207,81 @@ impl Undo {
         }
     }
 
-    async fn read_changes(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+    async fn events(
+        &self,
+        client: &Client,
+        until: SystemTime,
+        oids: &[u32],
+    ) -> Result<Vec<tokio_postgres::Row>> {
         let Request {
-            since, user, job, ..
+            since,
+            user,
+            job,
+            workflow,
+            ..
         } = &self.request;
-        let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
-        let events = client
+        Ok(client
             .query(
                 CHANGES,
-                &[
-                    since,
-                    &until,
-                    user,
-                    job,
-                    &self.task_prefix,
-                    &self.request.workflow,
-                    &oids,
-                ],
+                &[since, &until, user, job, &self.task_prefix, workflow, &oids],
             )
-            .await?;
+            .await?)
+    }
+
+    /// Files are reverted together or not at all, because a new file may hold what is left of an old one.
+    async fn read_files(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+        let changed = self
+            .base
+            .services
+            .iter()
+            .find(|(name, _)| name == files::TABLE);
+        let (Some((_, count)), Some(own)) = (changed, self.request.files.clone()) else {
+            return Ok(());
+        };
+        let oid: u32 = client
+            .query_one("SELECT $1::text::regclass::oid", &[&files::TABLE])
+            .await?
+            .get(0);
+        let why = if *count > FILE_EVENTS_MAX {
+            format!("there are more than {FILE_EVENTS_MAX} events of files; divide the period")
+        } else if let Some(mut files) =
+            Files::reduce(&self.events(client, until, &[oid]).await?, own)
+        {
+            let lost = files.locate().await?;
+            let is_complete = !self.has_lost_events(client, oid).await?;
+            if lost.is_empty() && is_complete || self.request.partial {
+                self.base.services.retain(|(name, _)| {
+                    name != files::TABLE && !files::BLOCK_TABLES.contains(&&**name)
+                });
+                self.files = Some(files);
+            }
+            match lost.first() {
+                Some(path) => format!(
+                    "the history no longer has {} of them, such as {path}; --partial reverts the others",
+                    lost.len()
+                ),
+                None if is_complete => return Ok(()),
+                None => {
+                    "their events may have expired; --partial reverts those that remain".to_owned()
+                }
+            }
+        } else {
+            "the events of the table directory lack values".to_owned()
+        };
+        let which = if self.files.is_some() {
+            "some files"
+        } else {
+            "files"
+        };
+        self.base
+            .notes
+            .push(format!("{which} are not reverted: {why}"));
+        Ok(())
+    }
+
+    async fn read_changes(&mut self, client: &Client, until: SystemTime) -> Result<()> {
+        let oids: Vec<u32> = self.tables.iter().map(|table| table.oid).collect();
+        let events = self.events(client, until, &oids).await?;
         for mut table in std::mem::take(&mut self.tables) {
             let oid = table.oid;
             let own = events.iter().filter(|row| row.get::<_, u32>(0) == oid);
@@ -230,12 +301,23 @@ impl Undo {
 
     /// What [`Undo::revert`] would do now, and who has depended on the changes.
     pub async fn preview(&self, client: &Client) -> Result<Report> {
-        let (_, report) = self.compare(client, true).await?;
+        let (.., report) = self.compare(client, true).await?;
         Ok(report)
     }
 
     /// Reverts the changes in one transaction, unless the report has an obstacle.
-    pub async fn revert(&self, client: &Client) -> Result<Report> {
+    pub async fn revert(mut self, client: &Client) -> Result<Report> {
+        let report = self.stage_and_revert(client).await;
+        if let Some(files) = &mut self.files {
+            files.sources.clean_up().await;
+        }
+        report
+    }
+
+    async fn stage_and_revert(&mut self, client: &Client) -> Result<Report> {
+        if let Some(files) = &mut self.files {
+            files.sources.stage().await?;
+        }
         let mut attempts = 1;
         loop {
             match self.revert_once(client).await {
@@ -273,16 +355,26 @@ impl Undo {
                 )));
             }
         }
-        let (mut states, mut report) = self.compare(client, false).await?;
+        if let Some(files) = &self.files {
+            files.lock(client).await?;
+        }
+        let (mut states, steps, mut report) = self.compare(client, false).await?;
         if report.obstacle.is_none() {
             self.apply(client, &mut states, &mut report).await?;
+            if let Some(files) = &self.files {
+                files.apply(client, &steps).await?;
+            }
             report.count(self, &states);
             report.committed = true;
         }
         Ok(report)
     }
 
-    async fn compare(&self, client: &Client, with_reads: bool) -> Result<(Vec<State>, Report)> {
+    async fn compare(
+        &self,
+        client: &Client,
+        with_reads: bool,
+    ) -> Result<(Vec<State>, Vec<Step>, Report)> {
         let mut report = self.base.clone();
         let writers = self.follow(client, with_reads, &mut report).await?;
         let all: Vec<usize> = (0..self.changes.len()).collect();
@@ -293,6 +385,13 @@ impl Undo {
             states.push(change.state(table, found, writer, self.request.on_conflict));
         }
         report.count(self, &states);
+        let mut steps = Vec::new();
+        if let Some(files) = &self.files {
+            steps = files.plan(client, self.request.on_conflict).await?;
+            report.file_reverts = steps.iter().filter(|step| step.reverts).count();
+            report.file_conflicts = steps.iter().filter(|step| step.conflict.is_some()).count();
+            report.files = files.describe(&steps);
+        }
         let stops = self.request.on_conflict == OnConflict::Stop;
         if !report.refusals.is_empty() && !self.request.partial {
             report.obstacle = Some(format!(
@@ -304,8 +403,13 @@ impl Undo {
                 "{} of the rows have changed again since; pass --on-conflict skip or overwrite",
                 report.conflicts
             ));
+        } else if report.file_conflicts > 0 && stops {
+            report.obstacle = Some(format!(
+                "{} of the files have changed again since; pass --on-conflict skip or overwrite, or --no-files",
+                report.file_conflicts
+            ));
         }
-        Ok((states, report))
+        Ok((states, steps, report))
     }
 }
 

@@ -8,7 +8,7 @@ use super::Undo;
 use super::change::{Image, State};
 
 /// How many rows a report shows, and how many transactions of each dependent.
-const SAMPLES_MAX: usize = 20;
+pub(super) const SAMPLES_MAX: usize = 20;
 
 /// The number of events, and their transactions.
 type Uses = (i64, BTreeSet<i64>);
@@ -21,6 +21,10 @@ pub struct Report {
     /// The rows that are written.
     pub reverts: usize,
     pub conflicts: usize,
+    /// The same two numbers for paths.
+    pub file_reverts: usize,
+    pub file_conflicts: usize,
+    pub(super) files: Vec<Value>,
     pub(super) refusals: Vec<String>,
     pub(super) notes: Vec<String>,
     /// The services' tables, with the numbers of their changes.
@@ -130,6 +134,9 @@ impl Report {
             "conflicts": self.conflicts,
             "tables": self.tables,
             "rows": self.rows,
+            "file_reverts": self.file_reverts,
+            "file_conflicts": self.file_conflicts,
+            "files": self.files,
             "dependents": dependents.collect::<Value>(),
             "not_reverted": services.collect::<Value>(),
             "refusals": self.refusals,

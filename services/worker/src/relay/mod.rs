@@ -1,8 +1,9 @@
 //! Connects sandboxed tasks to the database.
 //!
 //! A task connects to a Unix socket without a password. The relay reads its startup message, logs
-//! in as the task's owner, and then copies bytes in both directions. It adds `dbos.login_job`, which
-//! the task cannot change, so provenance has the true job.
+//! in as the task's owner, and then copies bytes in both directions. It adds `dbos.login_job` and
+//! `dbos.branch`, which the task cannot change. So provenance has the true job, and the task stays in
+//! its branch.
 
 mod upstream;
 
@@ -32,7 +33,6 @@ use upstream::{Credentials, Upstream};
 const CONNECTIONS_MAX: usize = 128;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-const LOGIN_JOB: &str = "dbos.login_job";
 
 /// The worker's side of its sandboxes.
 #[derive(Clone)]
@@ -81,14 +81,12 @@ impl Host for SandboxHost {
         &self,
         listener: UnixListener,
         login: Option<TaskLogin>,
-        job: String,
-        is_mount: bool,
+        options: String,
     ) -> BoxFuture<'static, ()> {
-        let origin = if is_mount { "mount" } else { "task" };
         let attempt = Arc::new(Attempt {
             host: self.clone(),
             login,
-            options: format!("-c {LOGIN_JOB}={job} -c dbos.relay={origin}"),
+            options,
             servers: Mutex::default(),
         });
         Box::pin(async move {

@@ -1,11 +1,12 @@
 //! The mounts of owners' files: one `dbos fs mount` for each job, which its tasks on a worker share.
 //!
-//! A mount reaches the database through a relay of its own, so provenance names its job.
+//! A mount reaches the database through a relay of its own, so provenance names its job. An attempt of
+//! an atomic job has a mount to itself.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Error};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,12 +14,12 @@ use std::time::Duration;
 use dbos_client::{RELAY_DIRECTORY, url_encode};
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
-use super::socket::{self, Relay};
+use super::socket::{self, Identity, Relay};
 use crate::runner::{self, Account, Host, SOCKET_NAME};
 
 /// A mount stays for so many polls after its last task, for the job's next one.
@@ -29,11 +30,12 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const MOUNT_POINT: &str = "files";
 
 type Slot = Arc<OnceCell<Arc<Mount>>>;
-type OpenRelay<'a> = &'a (dyn Fn(PathBuf) -> io::Result<Relay> + Sync);
+/// A job, and its named branch.
+type Key = (i64, Option<String>);
 
 /// The mounts of one registration of a worker, by job.
 #[derive(Clone, Default)]
-pub struct Sandboxes(Arc<Mutex<HashMap<i64, Slot>>>);
+pub struct Sandboxes(Arc<Mutex<HashMap<Key, Slot>>>);
 
 /// What the sandboxes of one job share.
 pub struct Mount {
@@ -46,13 +48,27 @@ pub struct Mount {
 }
 
 impl Mount {
+    pub(super) fn new(host: &dyn Host, server: Result<&Server, &Error>) -> Self {
+        let secrets = host.secrets().into_iter().chain([socket::directory()]);
+        Self {
+            home: server
+                .map(|server| server.endpoint.home.0.clone())
+                .map_err(Error::to_string),
+            secrets: secrets
+                .map(|path| path.canonicalize().unwrap_or(path))
+                .collect(),
+            program: host.program().and_then(|path| path.canonicalize().ok()),
+            default_memory: dbos_operation::machine::memory() / 2,
+        }
+    }
+
     pub fn directory(&self) -> Result<PathBuf, &String> {
         self.home.as_ref().map(|home| home.join(MOUNT_POINT))
     }
 }
 
 impl Sandboxes {
-    fn jobs(&self) -> MutexGuard<'_, HashMap<i64, Slot>> {
+    fn jobs(&self) -> MutexGuard<'_, HashMap<Key, Slot>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -60,33 +76,22 @@ impl Sandboxes {
     pub(super) async fn mount(
         &self,
         job_id: i64,
-        host: &Arc<dyn Host>,
+        identity: &Identity,
         account: Option<&Account>,
-        open: OpenRelay<'_>,
     ) -> Arc<Mount> {
-        let slot = self.jobs().entry(job_id).or_default().clone();
+        let key = (job_id, identity.branch.clone());
+        let slot = self.jobs().entry(key.clone()).or_default().clone();
         let start = async || {
-            let server = Server::start(&**host, account, open).await;
-            let home = server
-                .as_ref()
-                .map(|server| server.home.0.clone())
-                .map_err(Error::to_string);
-            tokio::spawn(self.clone().stop_when_idle(job_id, server.ok()));
-            let secrets = host.secrets().into_iter().chain([socket::directory()]);
-            Arc::new(Mount {
-                home,
-                secrets: secrets
-                    .map(|path| path.canonicalize().unwrap_or(path))
-                    .collect(),
-                program: host.program().and_then(|path| path.canonicalize().ok()),
-                default_memory: dbos_operation::machine::memory() / 2,
-            })
+            let server = Server::start(identity, account, false).await;
+            let mount = Mount::new(&*identity.host, server.as_ref());
+            tokio::spawn(self.clone().stop_when_idle(key, server.ok()));
+            Arc::new(mount)
         };
         slot.get_or_init(start).await.clone()
     }
 
     /// Also forgets a server that has ended or never started, so that a later task tries again.
-    async fn stop_when_idle(self, job_id: i64, mut server: Option<Server>) {
+    async fn stop_when_idle(self, key: Key, mut server: Option<Server>) {
         let is_used = |slot: &Slot| {
             Arc::strong_count(slot) > 1
                 || slot.get().is_some_and(|mount| Arc::strong_count(mount) > 1)
@@ -98,49 +103,74 @@ impl Sandboxes {
                 .as_mut()
                 .is_some_and(|own| matches!(own.process.try_wait(), Ok(None)));
             let mut jobs = self.jobs();
-            idle_polls = if runs && jobs.get(&job_id).is_some_and(is_used) {
+            idle_polls = if runs && jobs.get(&key).is_some_and(is_used) {
                 0
             } else {
                 idle_polls + 1
             };
             if idle_polls == IDLE_POLLS {
-                jobs.remove(&job_id);
+                jobs.remove(&key);
             }
         }
         if let Some(server) = server {
-            server.stop().await;
+            let _ = server.stop().await;
         }
     }
 }
 
-/// The process of a mount. It gets SIGTERM if the worker dies.
-struct Server {
-    process: Child,
+/// A relay for a client on the worker's side, in a directory of its own.
+pub struct Endpoint {
+    pub url: String,
     _relay: Relay,
     home: Home,
 }
 
-impl Server {
-    async fn start(
-        host: &dyn Host,
-        account: Option<&Account>,
-        open: OpenRelay<'_>,
-    ) -> io::Result<Self> {
+impl Endpoint {
+    pub fn open(identity: &Identity) -> io::Result<Self> {
         let home = Home(socket::new_path()?);
+        let sockets = home.0.join(RELAY_DIRECTORY);
+        fs::create_dir_all(&sockets)?;
+        let (host, database) = (
+            url_encode(sockets.as_os_str().as_encoded_bytes()),
+            url_encode(identity.host.database()),
+        );
+        Ok(Self {
+            url: format!("postgresql://{}@{host}/{database}", super::USER),
+            _relay: Relay::open(identity, sockets.join(SOCKET_NAME), false)?,
+            home,
+        })
+    }
+}
+
+/// The process of a mount. It gets SIGTERM if the worker dies.
+pub(super) struct Server {
+    process: Child,
+    output: BufReader<ChildStdout>,
+    endpoint: Endpoint,
+}
+
+impl Server {
+    /// A private server is killed when it is dropped, and reports the paths that were used.
+    pub async fn start(
+        identity: &Identity,
+        account: Option<&Account>,
+        is_private: bool,
+    ) -> io::Result<Self> {
+        let endpoint = Endpoint::open(identity)?;
         socket::abandoned_paths().for_each(|path| drop(Home(path)));
         let device = File::options().read(true).write(true).open("/dev/fuse");
         device
             .map_err(|error| Error::other(format!("the worker cannot open /dev/fuse: {error}")))?;
-        let (sockets, directory) = (home.0.join(RELAY_DIRECTORY), home.0.join(MOUNT_POINT));
-        [&sockets, &directory]
-            .into_iter()
-            .try_for_each(fs::create_dir_all)?;
-        let relay = open(sockets.join(SOCKET_NAME))?;
-        let mut process = command(host, account, &sockets)?.arg(directory).spawn()?;
+        let directory = endpoint.home.0.join(MOUNT_POINT);
+        fs::create_dir_all(&directory)?;
+        let mut command = command(&*identity.host, account, &endpoint.url)?;
+        command
+            .args(is_private.then_some("--print-inputs"))
+            .kill_on_drop(is_private);
+        let mut process = command.arg(directory).spawn()?;
+        let mut output = BufReader::new(process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
         let mut ready = String::new();
-        if let Some(output) = process.stdout.take() {
-            let _ = timeout(START_TIMEOUT, BufReader::new(output).read_line(&mut ready)).await;
-        }
+        let _ = timeout(START_TIMEOUT, output.read_line(&mut ready)).await;
         if ready.is_empty() {
             let _ = process.start_kill();
             let output = process.wait_with_output().await?.stderr;
@@ -158,22 +188,32 @@ impl Server {
         }
         Ok(Self {
             process,
-            _relay: relay,
-            home,
+            output,
+            endpoint,
         })
     }
 
-    async fn stop(mut self) {
+    /// Returns what the process prints at its end. It fails unless all writes are stored.
+    pub async fn stop(mut self) -> io::Result<String> {
         if let Some(pid) = self.process.id().and_then(|pid| Pid::from_raw(pid as i32)) {
             let _ = kill_process(pid, Signal::TERM);
         }
-        if timeout(STOP_TIMEOUT, self.process.wait()).await.is_err() {
-            let _ = self.process.kill().await;
+        let mut printed = String::new();
+        let ended = async {
+            self.output.read_to_string(&mut printed).await?;
+            self.process.wait().await
+        };
+        if matches!(timeout(STOP_TIMEOUT, ended).await, Ok(Ok(status)) if status.success()) {
+            return Ok(printed);
         }
+        let _ = self.process.kill().await;
+        Err(Error::other(
+            "the mount of $DBOS_FILES has failed, and may have lost writes",
+        ))
     }
 }
 
-fn command(host: &dyn Host, account: Option<&Account>, sockets: &Path) -> io::Result<Command> {
+fn command(host: &dyn Host, account: Option<&Account>, url: &str) -> io::Result<Command> {
     let program = host
         .program()
         .ok_or_else(|| Error::other("the worker cannot find its program"))?;
@@ -182,19 +222,12 @@ fn command(host: &dyn Host, account: Option<&Account>, sockets: &Path) -> io::Re
         rustix::process::getegid().as_raw(),
     );
     let (uid, gid) = account.map_or(own, |account| (account.uid, account.gid));
-    let (sockets, database) = (
-        url_encode(sockets.as_os_str().as_encoded_bytes()),
-        url_encode(host.database()),
-    );
     let mut command = Command::new(program);
     command
         .args(["fs", "mount", &format!("--owner={uid}:{gid}")])
         .arg(format!("--stop-timeout-s={}", STOP_TIMEOUT.as_secs()))
         .args(account.map(|_| "--allow-other"));
-    command.arg(format!(
-        "--target=postgresql://{}@{sockets}/{database}",
-        super::USER
-    ));
+    command.arg(format!("--target={url}"));
     for (name, _) in
         std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG"))
     {

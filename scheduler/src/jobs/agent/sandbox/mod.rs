@@ -4,6 +4,7 @@
 //! The socket and its connections end with the attempt.
 
 mod files;
+pub mod local;
 mod socket;
 
 use std::collections::BTreeMap;
@@ -13,14 +14,13 @@ use std::sync::Arc;
 use dbos_client::url_encode;
 
 use super::ReplicaDefaults;
-use super::attempt::Context;
 use super::health::Check;
 use super::order::{Launch, Order};
-use super::output::Log;
 use super::owner::Owner;
-use crate::runner::{Account, FILES, PROGRAMS, RUNTIME, Sandbox, Service, Start};
-use files::Mount;
-pub use files::Sandboxes;
+use crate::runner::{Account, FILES, PROGRAMS, RUNTIME, Runners, Sandbox, Service, Start};
+pub use files::{Endpoint, Sandboxes};
+use files::{Mount, Server};
+pub use socket::Identity;
 use socket::Relay;
 
 /// The relay ignores the user that a client names.
@@ -41,8 +41,10 @@ const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// What lasts for one attempt.
 pub struct Access {
-    _relay: Relay,
-    _files: Arc<Mount>,
+    relay: Relay,
+    files: Arc<Mount>,
+    /// The mount, if no other attempt shares it.
+    server: Option<Server>,
 }
 
 /// The sandbox that the job asks for, or that a rule requires.
@@ -93,66 +95,99 @@ pub fn relayed(defaults: ReplicaDefaults) -> ReplicaDefaults {
     })
 }
 
-/// Opens the attempt's socket and files, and puts `start` into the sandbox.
-pub async fn provide(
-    context: &Context,
-    (order, owner, check): (&Order, Option<&Owner>, Option<&Check>),
-    mut sandbox: Sandbox,
-    start: &mut Start,
-    log: &mut Log<'_>,
-) -> io::Result<Access> {
-    let host = context
-        .runners
-        .host
-        .as_ref()
-        .ok_or_else(|| Error::other("this worker's program has no sandbox"))?;
-    if start.account.is_none() && rustix::process::geteuid().is_root() {
-        start.account = Some(Account::nobody());
-    }
-    let job = format!("{}/{}", context.jobs.pool(), order.id.job_id);
-    let open = |path, is_mount| {
-        Relay::open(
-            &**host,
-            path,
-            owner.map(|owner| owner.login().clone()),
-            job.clone(),
-            is_mount,
-        )
-    };
-    let files = context
-        .sandboxes
-        .mount(order.id.job_id, host, start.account.as_ref(), &|path| {
-            open(path, true)
+impl Identity {
+    /// The host's own login, on the trunk.
+    pub fn of(runners: &Runners) -> io::Result<Self> {
+        let host = runners
+            .host
+            .clone()
+            .ok_or_else(|| Error::other("this worker's program has no sandbox"))?;
+        Ok(Self {
+            host,
+            login: None,
+            job: None,
+            branch: None,
         })
-        .await;
-    let relay = open(socket::new_path()?, false)?;
-    sandbox.socket = relay.path().into();
-    sandbox.secrets.clone_from(&files.secrets);
-    sandbox.program.clone_from(&files.program);
-    match files.directory() {
-        Ok(directory) => sandbox.files = Some(directory),
-        Err(reason) => log.notice(&format!("the task runs without $DBOS_FILES: {reason}")),
     }
-    sandbox.service = order
-        .port
-        .filter(|_| order.is_service())
-        .map(|port| Service {
-            host: context.host.clone(),
-            port: port as u16,
-            check_socket: relay.check_path(),
-            check_command: match check {
-                Some(Check::Command(command)) => Some(command.clone()),
-                _ => None,
-            },
-        });
-    set_variables(start, host.database(), sandbox.files.is_some())?;
-    if start.memory == 0 {
-        start.memory = files.default_memory;
+}
+
+impl Access {
+    /// Opens the attempt's socket and files, and puts `start` into the sandbox. Without `shared`, the
+    /// attempt gets a mount of its own, and cannot run without one.
+    pub async fn provide(
+        identity: &Identity,
+        shared: Option<&Sandboxes>,
+        mut sandbox: Sandbox,
+        start: &mut Start,
+    ) -> io::Result<Self> {
+        if start.account.is_none() && rustix::process::geteuid().is_root() {
+            start.account = Some(Account::nobody());
+        }
+        let account = start.account.as_ref();
+        let (files, server) = match shared {
+            Some(mounts) => (mounts.mount(sandbox.job_id, identity, account).await, None),
+            None => {
+                let server = Server::start(identity, account, true).await;
+                let server = server.map_err(|error| {
+                    Error::other(format!("--atomic needs a mount of the files: {error}"))
+                })?;
+                (
+                    Arc::new(Mount::new(&*identity.host, Ok(&server))),
+                    Some(server),
+                )
+            }
+        };
+        let relay = Relay::open(identity, socket::new_path()?, true)?;
+        sandbox.socket = relay.path().into();
+        sandbox.secrets.clone_from(&files.secrets);
+        sandbox.program.clone_from(&files.program);
+        sandbox.files = files.directory().ok();
+        if let Some(service) = &mut sandbox.service {
+            service.check_socket = relay.check_path();
+        }
+        set_variables(start, identity.host.database(), sandbox.files.is_some())?;
+        start.variables.extend(
+            identity
+                .branch
+                .clone()
+                .map(|name| ("DBOS_BRANCH".into(), name)),
+        );
+        if start.memory == 0 {
+            start.memory = files.default_memory;
+        }
+        start.sandbox = Some(sandbox);
+        Ok(Self {
+            relay,
+            files,
+            server,
+        })
     }
-    start.sandbox = Some(sandbox);
-    Ok(Access {
-        _relay: relay,
-        _files: files,
+
+    /// Why the attempt has no files.
+    pub fn missing_files(&self) -> Option<&String> {
+        self.files.directory().err()
+    }
+
+    /// Ends the connections and a mount of its own. Returns the paths that the mount has served.
+    pub async fn close(self) -> io::Result<String> {
+        drop(self.relay);
+        match self.server {
+            Some(server) => server.stop().await,
+            None => Ok(String::new()),
+        }
+    }
+}
+
+/// How the sandbox of a service's replica forwards its port and runs its health checks.
+pub fn service(order: &Order, host: &str, check: Option<&Check>) -> Option<Service> {
+    Some(Service {
+        host: host.to_owned(),
+        port: order.port.filter(|_| order.is_service())? as u16,
+        check_socket: Default::default(),
+        check_command: match check {
+            Some(Check::Command(command)) => Some(command.clone()),
+            _ => None,
+        },
     })
 }
 

@@ -7,6 +7,7 @@ use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, Error};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tokio::net::UnixListener;
 use tokio::task::JoinHandle;
@@ -63,6 +64,17 @@ pub fn abandoned_paths() -> impl Iterator<Item = PathBuf> {
         .map(|entry| entry.path())
 }
 
+/// As whom, and where, the connections of a sandbox log in.
+#[derive(Clone)]
+pub struct Identity {
+    pub host: Arc<dyn Host>,
+    /// None for the host's own.
+    pub login: Option<TaskLogin>,
+    /// As `POOL/ID`.
+    pub job: Option<String>,
+    pub branch: Option<String>,
+}
+
 /// A socket to the database. Dropping it closes all its connections.
 pub struct Relay {
     path: PathBuf,
@@ -70,15 +82,21 @@ pub struct Relay {
 }
 
 impl Relay {
-    pub fn open(
-        host: &dyn Host,
-        path: PathBuf,
-        login: Option<TaskLogin>,
-        job: String,
-        is_mount: bool,
-    ) -> io::Result<Self> {
-        let task = tokio::spawn(host.relay(UnixListener::bind(&path)?, login, job, is_mount));
-        let relay = Self { path, task };
+    /// `is_task`: the task's own programs connect here. The connections of its mount and its worker do
+    /// not count towards a quota.
+    pub fn open(identity: &Identity, path: PathBuf, is_task: bool) -> io::Result<Self> {
+        let mut options = format!("-c dbos.relay={}", if is_task { "task" } else { "mount" });
+        for (name, value) in [("login_job", &identity.job), ("branch", &identity.branch)] {
+            options.extend(value.iter().map(|value| format!(" -c dbos.{name}={value}")));
+        }
+        let serving =
+            identity
+                .host
+                .relay(UnixListener::bind(&path)?, identity.login.clone(), options);
+        let relay = Self {
+            path,
+            task: tokio::spawn(serving),
+        };
         // The task may be another Unix user. The directory keeps all others out.
         fs::set_permissions(&relay.path, Permissions::from_mode(0o666)).map(|()| relay)
     }

@@ -52,7 +52,7 @@ pub struct TaskArgs {
     #[arg(long)]
     pub sandbox: bool,
     #[command(flatten)]
-    pub grants: super::sandbox::GrantArgs,
+    pub grants: cli_console::GrantArgs,
     /// Take the sandbox's system directories from this directory of the worker
     #[arg(long, value_name = "DIR")]
     pub rootfs: Option<PathBuf>,
@@ -95,6 +95,16 @@ pub struct BatchArgs {
     /// For the locality policy, the partition to run near [default: that of your home directory]
     #[arg(long, value_name = "N")]
     pub shard: Option<i32>,
+    /// Commit each task's files, rows, messages and jobs together with its success, or not at all.
+    /// It implies --sandbox, as the next two options do
+    #[arg(long)]
+    pub atomic: bool,
+    /// As --atomic, but leave each task's changes in a branch for `dbos branch diff` and `merge`
+    #[arg(long)]
+    pub review: bool,
+    /// Run in this branch
+    #[arg(long, conflicts_with_all = ["atomic", "review"])]
+    pub branch: Option<String>,
     #[command(flatten)]
     pub task: TaskArgs,
 }
@@ -201,6 +211,15 @@ pub enum JobCommand {
     },
     /// Run the tasks of an ended job again that did not succeed
     Retry {
+        /// The job's id
+        id: i64,
+        /// Only if inputs of an atomic job have changed; then also the tasks that read them, and
+        /// all that follow those
+        #[arg(long)]
+        if_stale: bool,
+    },
+    /// List the tables and files that an atomic job has read, and that have changed since
+    Stale {
         /// The job's id
         id: i64,
     },

@@ -59,7 +59,9 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
         }
         JobCommand::Wait { ids, timeout } => wait(jobs, &ids, timeout, json).await,
         JobCommand::Cancel { ids } => cancel(jobs, &ids, json).await,
-        JobCommand::Retry { id } => {
+        JobCommand::Stale { id } => super::stale::list(jobs, id, json).await,
+        JobCommand::Retry { id, if_stale: true } => super::stale::retry(jobs, id, json).await,
+        JobCommand::Retry { id, .. } => {
             let tasks = jobs.retry(id).await.map_err(failure)?;
             let text = format!("job {id} runs {tasks} of its tasks again");
             report(json, json!({"job_id": id, "tasks": tasks}), text);
@@ -206,7 +208,9 @@ pub fn failure_text(task: &Value, names_task: bool) -> String {
         other => other.replace('_', " "),
     };
     let cause = match task["cause"].as_str().zip(task["detail"].as_str()) {
-        Some(("signal" | "out_of_memory", detail)) if !detail.is_empty() => {
+        Some(("signal" | "out_of_memory" | "conflict" | "not_merged", detail))
+            if !detail.is_empty() =>
+        {
             format!("{cause}: {}", table::cell("", &task["detail"]))
         }
         _ => cause,

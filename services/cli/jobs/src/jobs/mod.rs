@@ -11,6 +11,7 @@ mod sandbox;
 pub mod service;
 mod show;
 mod spec;
+mod stale;
 
 use dbos_operation::Result;
 use scheduler::jobs::{Jobs, failure};

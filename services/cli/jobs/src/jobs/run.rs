@@ -19,6 +19,10 @@ use super::{connect, failure};
 const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
 
 pub async fn run(args: RunArgs) -> Result<()> {
+    if std::env::var_os("DBOS_BRANCH").is_some() {
+        let hint = "use `dbos job submit`: the job starts after the merge";
+        return Err(Failure::new("cannot wait for a job in a branch (0A000)").hint(hint));
+    }
     let spec = args.job.spec()?;
     let has_warned = warn_of_input();
     let jobs = connect(&args.pool).await?;
@@ -55,10 +59,13 @@ pub async fn run(args: RunArgs) -> Result<()> {
     let outcome = outcome(&jobs, job_id).await?;
     if args.pool.json {
         let (state, code) = (&outcome.state, outcome.exit_code);
-        println!(
-            "{}",
-            json!({"job_id": job_id, "state": state, "exit_code": code})
-        );
+        let mut result = json!({"job_id": job_id, "state": state, "exit_code": code});
+        if args.job.batch.review {
+            let sql =
+                "SELECT ARRAY(SELECT branch FROM sched.success WHERE pool = $1 AND job_id = $2)";
+            result["branches"] = json!(jobs.call::<Vec<String>>(sql, &[&job_id]).await?);
+        }
+        println!("{result}");
     }
     match outcome.exit_code {
         0 if args.allow_inexact_output || is_device(std::io::stdout()) => Ok(()),

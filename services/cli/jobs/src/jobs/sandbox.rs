@@ -1,13 +1,11 @@
-//! The grants of a sandbox, and `dbos job sandbox`.
-
-use std::path::{Path, PathBuf};
+//! `dbos job sandbox`.
 
 use clap::Args;
-use cli_console::table;
+use cli_console::{GrantArgs, table};
 use dbos_client::field;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::Jobs;
-use scheduler::jobs::spec::{Grants, directory};
+use scheduler::jobs::spec::Grants;
 use serde_json::{Value, json};
 
 use super::access::require_rules;
@@ -17,19 +15,6 @@ const POOL_RULES: &str = "SELECT (sandbox || jsonb_build_object('pool', pool))::
     FROM sched.pool WHERE sandbox IS NOT NULL ORDER BY pool";
 const ROLE_RULES: &str = "SELECT (grants || jsonb_build_object('role_name', role_name))::text \
     FROM sched.sandbox_role ORDER BY role_name";
-
-#[derive(Args, Clone, Debug, Default)]
-pub struct GrantArgs {
-    /// Let the sandbox read this file or directory of the worker. May be repeated
-    #[arg(long, value_name = "PATH")]
-    allow_read: Vec<PathBuf>,
-    /// Let the sandbox change this file or directory of the worker. May be repeated
-    #[arg(long, value_name = "PATH")]
-    allow_write: Vec<PathBuf>,
-    /// Let the sandbox use the worker's network
-    #[arg(long)]
-    allow_network: bool,
-}
 
 #[derive(Args)]
 pub struct RuleArgs {
@@ -43,23 +28,6 @@ pub struct RuleArgs {
     remove: bool,
     #[command(flatten)]
     grants: GrantArgs,
-}
-
-impl GrantArgs {
-    pub fn with_root(&self, rootfs: Option<&Path>) -> Result<Grants> {
-        let absolute = |paths: &[PathBuf]| {
-            paths
-                .iter()
-                .map(|path| directory(Some(path)))
-                .collect::<Result<_>>()
-        };
-        Ok(Grants {
-            allow_read: absolute(&self.allow_read)?,
-            allow_write: absolute(&self.allow_write)?,
-            allow_network: self.allow_network,
-            rootfs: rootfs.map(|path| directory(Some(path))).transpose()?,
-        })
-    }
 }
 
 /// Makes the change that `args` asks for, and lists all rules.

@@ -5,7 +5,7 @@ use dbos_operation::Result;
 use dbos_text::escape;
 use serde_json::Value;
 
-const FIELDS: [&str; 21] = [
+const FIELDS: [&str; 24] = [
     "name",
     "state",
     "kind",
@@ -22,6 +22,9 @@ const FIELDS: [&str; 21] = [
     "throttle",
     "after",
     "not_before",
+    "atomic",
+    "review",
+    "branch",
     "cron",
     "submitted_at",
     "started_at",

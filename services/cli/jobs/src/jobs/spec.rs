@@ -2,7 +2,7 @@
 
 use dbos_operation::Result;
 use scheduler::jobs::spec::{
-    Environment, Grants, Health, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
+    Environment, Grants, Health, Isolation, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
 };
 
 use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
@@ -49,6 +49,12 @@ impl BatchArgs {
         };
         options.task.time_limit = self.time_limit;
         options.task.retries = self.retries;
+        options.task.isolation = (self.branch.clone().map(Isolation::Branch))
+            .or(self.review.then_some(Isolation::Review))
+            .or(self.atomic.then_some(Isolation::Atomic));
+        if options.task.isolation.is_some() {
+            options.task.sandbox.get_or_insert_default();
+        }
         options.task.requeue = self.no_requeue.then_some(false);
         Ok(Submission {
             options,

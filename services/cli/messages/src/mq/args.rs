@@ -262,6 +262,12 @@ pub struct ConsumeArgs {
     pub queue: String,
     #[command(flatten)]
     pub consumer: ConsumerArgs,
+    /// Run the command in a sandbox, and commit its files, rows, messages and jobs together with
+    /// the acknowledgement. The next three options need it
+    #[arg(long)]
+    pub atomic: bool,
+    #[command(flatten)]
+    pub grants: cli_console::GrantArgs,
     /// The program and its arguments. A single argument with spaces is a shell command line
     #[arg(last = true, required = true)]
     pub command: Vec<OsString>,

@@ -11,16 +11,21 @@ use dbos_operation::{Failure, Interrupts, Result};
 use futures::future::join_all;
 use ipc::mq::{Delivery, NO_LEASE, PAYLOAD_BYTES_MAX, Queue, Rejection, Reply};
 use rustix::process::Signal;
+use scheduler::jobs::agent::Finished;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::args::ConsumerArgs;
+use super::atomic::{Atomic, Outcome};
 use super::handler::Handler;
 use super::receive::{Until, next};
 
 /// How much later than its command a consumer may notice a signal that was sent to both.
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
+
+/// How long a merge may take to report its commit, after the lease has ended.
+const COMMIT_LAG: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
@@ -33,6 +38,7 @@ enum Phase {
 struct Consumer<'a> {
     queue: &'a Queue,
     command: &'a [OsString],
+    atomic: Option<Atomic>,
     until: Until,
     lease: Duration,
     as_json: bool,
@@ -44,13 +50,14 @@ struct Consumer<'a> {
 pub async fn run(
     queue: &Queue,
     args: &ConsumerArgs,
-    command: &[OsString],
+    (command, atomic): (&[OsString], Option<Atomic>),
     as_json: bool,
     interrupts: &mut Interrupts,
 ) -> Result<()> {
     let consumer = Consumer {
         queue,
         command,
+        atomic,
         until: if args.drain {
             Until::Drained
         } else {
@@ -121,31 +128,69 @@ impl Consumer<'_> {
         Ok(())
     }
 
+    async fn execute(
+        &self,
+        delivery: &Delivery,
+        is_committing: &Cell<bool>,
+    ) -> std::io::Result<Outcome> {
+        let queue = self.queue.name();
+        if let Some(atomic) = &self.atomic {
+            return atomic.handle(queue, delivery, is_committing).await;
+        }
+        let (status, output) = Handler::start(self.command, queue, delivery)?
+            .finish()
+            .await?;
+        Ok(Outcome::Ended(Finished { status, output }))
+    }
+
     async fn handle(&self, delivery: &Delivery) -> Result<()> {
-        let mut handler = match Handler::start(self.command, self.queue.name(), delivery) {
-            Ok(handler) => handler,
+        let is_committing = Cell::new(false);
+        let lease = async {
+            self.keep_lease(&delivery.receipt).await;
+            if is_committing.get() {
+                sleep(COMMIT_LAG).await;
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = self.execute(delivery, &is_committing) => outcome,
+            () = lease => {
+                self.report(delivery, "lost", "the lease has ended, so the command was killed");
+                return Ok(());
+            }
+            () = self.reached(Phase::Killing) => return Ok(self.queue.release(&delivery.receipt).await?),
+        };
+        let (problem, output) = match outcome {
             Err(error) => {
                 // The message is not at fault. If this fails, the lease expires.
                 let _ = self.queue.release(&delivery.receipt).await;
                 let program = self.command[0].to_string_lossy();
                 return Err(Failure::new(format!("cannot run {program}: {error}")));
             }
-        };
-        let (status, output) = tokio::select! {
-            finished = handler.finish() => finished?,
-            () = self.keep_lease(&delivery.receipt) => {
-                self.report(delivery, "lost", "the lease has ended, so the command was killed");
+            Ok(Outcome::Committed { has_replied }) => {
+                self.report(
+                    delivery,
+                    if has_replied {
+                        "replied"
+                    } else {
+                        "acknowledged"
+                    },
+                    "",
+                );
                 return Ok(());
             }
-            () = self.reached(Phase::Killing) => {
-                drop(handler);
+            Ok(Outcome::NotMerged(why)) => (
+                Some(format!("the changes were not merged: {}", why.message)),
+                Vec::new(),
+            ),
+            Ok(Outcome::Ended(Finished { status, .. })) if self.was_stopped_too(status).await => {
                 return Ok(self.queue.release(&delivery.receipt).await?);
             }
+            Ok(Outcome::Ended(Finished { status, output })) => (
+                (!status.success()).then(|| format!("the command ended with {status}")),
+                output,
+            ),
         };
-        if self.was_stopped_too(status).await {
-            return Ok(self.queue.release(&delivery.receipt).await?);
-        }
-        match self.settle(delivery, status, output).await {
+        match self.settle(delivery, problem, output).await {
             Ok(()) => {}
             Err(error) if error.sqlstate() == Some(NO_LEASE) => self.report_late(delivery),
             Err(error) => self.report(delivery, "lost", &format!("{error}; it may come again")),
@@ -187,10 +232,9 @@ impl Consumer<'_> {
     async fn settle(
         &self,
         delivery: &Delivery,
-        status: ExitStatus,
+        problem: Option<String>,
         output: Vec<u8>,
     ) -> dbos_client::Result<()> {
-        let problem = (!status.success()).then(|| format!("the command ended with {status}"));
         let mut outcome = "acknowledged";
         if let Some(token) = delivery.reply_to() {
             let reply = match output.len() > PAYLOAD_BYTES_MAX {

@@ -1,5 +1,6 @@
 //! The command that a consumer runs for one message.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Seek, Write};
@@ -19,20 +20,12 @@ pub struct Handler(Child);
 
 impl Handler {
     pub fn start(words: &[OsString], queue: &str, delivery: &Delivery) -> io::Result<Self> {
-        let mut command = command_of(words)?;
+        let words = words_of(words);
+        let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        let mut command = Command::new(program);
         command
-            .env("DBOS_QUEUE", queue)
-            .env("DBOS_MESSAGE_ID", delivery.id.to_string())
-            .env(
-                "DBOS_MESSAGE_KEY",
-                delivery.key.as_deref().unwrap_or_default(),
-            )
-            .env(
-                "DBOS_MESSAGE_HEADERS",
-                serde_json::to_string(&delivery.headers)?,
-            )
-            .env("DBOS_DELIVERY", delivery.deliveries.to_string())
-            .env("DBOS_TOPIC", delivery.topic.as_deref().unwrap_or_default())
+            .args(arguments)
+            .envs(variables(queue, delivery)?)
             .stdin(input(&delivery.payload)?)
             // Ctrl-C must reach only the consumer, which lets the command finish.
             .process_group(0);
@@ -66,23 +59,32 @@ impl Drop for Handler {
     }
 }
 
-fn command_of(words: &[OsString]) -> io::Result<Command> {
-    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let has_spaces = program
-        .as_encoded_bytes()
-        .iter()
-        .any(u8::is_ascii_whitespace);
-    let is_line = arguments.is_empty() && has_spaces && !Path::new(program).is_file();
-    let mut command = Command::new(if is_line {
-        "sh".as_ref()
-    } else {
-        program.as_os_str()
-    });
-    match is_line {
-        true => command.arg("-c").arg(program),
-        false => command.args(arguments),
-    };
-    Ok(command)
+/// A single word with spaces is a line for the shell, unless it names a file.
+pub fn words_of(words: &[OsString]) -> Vec<OsString> {
+    match words {
+        [line]
+            if line.as_encoded_bytes().iter().any(u8::is_ascii_whitespace)
+                && !Path::new(line).is_file() =>
+        {
+            vec!["sh".into(), "-c".into(), line.clone()]
+        }
+        _ => words.to_vec(),
+    }
+}
+
+pub fn variables(queue: &str, delivery: &Delivery) -> io::Result<BTreeMap<String, String>> {
+    let all = [
+        ("DBOS_QUEUE", queue.to_owned()),
+        ("DBOS_MESSAGE_ID", delivery.id.to_string()),
+        ("DBOS_MESSAGE_KEY", delivery.key.clone().unwrap_or_default()),
+        (
+            "DBOS_MESSAGE_HEADERS",
+            serde_json::to_string(&delivery.headers)?,
+        ),
+        ("DBOS_DELIVERY", delivery.deliveries.to_string()),
+        ("DBOS_TOPIC", delivery.topic.clone().unwrap_or_default()),
+    ];
+    Ok(all.map(|(name, value)| (name.to_owned(), value)).into())
 }
 
 /// A file in memory. Unlike a pipe, it is whole even if the consumer is killed.

@@ -2,6 +2,7 @@
 
 mod access;
 pub mod args;
+mod atomic;
 mod consume;
 mod handler;
 mod missed;

@@ -69,7 +69,14 @@ pub async fn run(command: QueueCommand, common: &Common) -> Result<()> {
         C::Redrive { queue, id } => redrive(&broker.open(&queue).await?, id, as_json).await,
         C::Consume(args) => {
             let (queue, interrupts) = (broker.open(&args.queue).await?, &mut Interrupts::listen()?);
-            let work = consume::run(&queue, &args.consumer, &args.command, as_json, interrupts);
+            let atomic = super::atomic::Atomic::of(&args, &broker, &common.target).await?;
+            let work = consume::run(
+                &queue,
+                &args.consumer,
+                (&args.command, atomic),
+                as_json,
+                interrupts,
+            );
             missed::warning_during(&queue, work).await
         }
         C::Access(command) => access::run(&broker, access::Kind::Queue, command, as_json).await,

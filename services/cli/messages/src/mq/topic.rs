@@ -174,7 +174,7 @@ async fn follow(
     let queue = &broker.open(&format!("sub:{name}")).await?;
     let consumer = &args.consumer;
     if !args.command.is_empty() {
-        let consuming = consume::run(queue, consumer, &args.command, as_json, interrupts);
+        let consuming = consume::run(queue, consumer, (&args.command, None), as_json, interrupts);
         return missed::warning_during(queue, consuming).await;
     }
     let printer = Printer {

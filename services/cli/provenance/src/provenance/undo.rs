@@ -15,7 +15,7 @@ use tokio_postgres::Client;
 
 const SUBMITTED: &str = "SELECT submitted_at FROM sched.job WHERE pool = $1 AND job_id = $2";
 /// The parts of a report that are printed as tables: field, heading and columns.
-const SECTIONS: [(&str, &str, &str); 4] = [
+const SECTIONS: [(&str, &str, &str); 5] = [
     (
         "tables",
         "Changed rows:",
@@ -27,13 +27,18 @@ const SECTIONS: [(&str, &str, &str); 4] = [
         "table key before after conflict",
     ),
     (
+        "files",
+        "The first of the changed files:",
+        "user path change conflict",
+    ),
+    (
         "dependents",
         "What depended on them, and is not reverted:",
         "actor did table events transactions",
     ),
     (
         "not_reverted",
-        "Changes of jobs, files and queues, which are not reverted:",
+        "Changes of the services' tables, which are not reverted:",
         "table changes",
     ),
 ];
@@ -59,10 +64,13 @@ pub struct UndoArgs {
     /// Only in this table. May be repeated
     #[arg(long)]
     table: Vec<String>,
+    /// Leave the files as they are; --table implies it
+    #[arg(long)]
+    no_files: bool,
     /// A captured column has been renamed, or without NEW dropped. May be repeated
     #[arg(long, value_name = "OLD=[NEW]", value_parser = column)]
     column: Vec<(String, Option<String>)>,
-    /// What to do with a row that has changed again since
+    /// What to do with a row or a file that has changed again since
     #[arg(long, value_enum, default_value = "stop")]
     on_conflict: Conflicts,
     /// Revert the rest if a table cannot be restored, or if events are missing
@@ -104,7 +112,11 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
         return Err(Failure::usage(message));
     }
     let client = db::connect_to(target).await?;
-    let request = request(&client, args).await?;
+    let with_files = !args.no_files && args.table.is_empty();
+    let mut request = request(&client, args).await?;
+    if with_files {
+        request.files = Some(dbos_operation::service::client(target).await?);
+    }
     let until = request.until.map_or_else(|| "now".into(), times::shown);
     tell(format!(
         "the period is from {} until {until}",
@@ -118,8 +130,9 @@ pub async fn run(args: UndoArgs, target: &TargetArgs, as_json: bool) -> Result<(
     if !as_json {
         print(&shown)?;
     }
-    let question = format!("revert {} rows?", report.reverts);
-    let can_revert = !dry_run && report.obstacle.is_none() && report.reverts > 0;
+    let question = format!("revert {}?", counted(report.reverts, report.file_reverts));
+    let can_revert =
+        !dry_run && report.obstacle.is_none() && report.reverts + report.file_reverts > 0;
     if can_revert && (!asks || confirmed(&question)?) {
         let _progress = late_spinner("reverting");
         let reverted = undo.revert(&client).await.map_err(failure)?;
@@ -149,6 +162,7 @@ async fn request(client: &Client, args: UndoArgs) -> Result<Request> {
             Conflicts::Overwrite => OnConflict::Overwrite,
         },
         partial: args.partial,
+        files: None,
     })
 }
 
@@ -175,8 +189,19 @@ fn print_note(note: &Value) {
     println!("note: {}", escape::line(note.as_str().unwrap_or_default()));
 }
 
+fn counted(rows: usize, files: usize) -> String {
+    match files {
+        0 => format!("{rows} rows"),
+        _ => format!("{rows} rows and {files} files"),
+    }
+}
+
 fn conclude(report: &Report, shown: &Value, as_json: bool) -> Result<()> {
-    let (json, reverts, conflicts) = (report.to_json(), report.reverts, report.conflicts);
+    let (json, reverts, conflicts) = (
+        report.to_json(),
+        counted(report.reverts, report.file_reverts),
+        counted(report.conflicts, report.file_conflicts),
+    );
     if as_json {
         println!("{json}");
     }
@@ -186,10 +211,10 @@ fn conclude(report: &Report, shown: &Value, as_json: bool) -> Result<()> {
     if !as_json {
         let notes = list(&json, "notes").iter();
         notes.skip(list(shown, "notes").len()).for_each(print_note);
-        match (report.committed, reverts) {
-            (true, _) => println!("reverted {reverts} rows; {conflicts} rows had conflicts"),
+        match (report.committed, report.reverts + report.file_reverts) {
+            (true, _) => println!("reverted {reverts}; {conflicts} had conflicts"),
             (false, 0) => println!("there is no captured change to revert"),
-            (false, _) => println!("nothing was changed; {reverts} rows would be reverted"),
+            (false, _) => println!("nothing was changed; {reverts} would be reverted"),
         }
     }
     Ok(())

@@ -49,7 +49,19 @@ pub struct SqlArgs {
     pub exact: bool,
     /// Connect to this database of the local cluster instead of dbos
     #[arg(short = 'd', long, value_name = "NAME", conflicts_with = "target")]
-    pub database: Option<String>,
+    database: Option<String>,
+}
+
+impl SqlArgs {
+    /// The name that replaces the target's database.
+    pub fn database(&self) -> Option<String> {
+        let branch = self
+            .target
+            .branch
+            .as_ref()
+            .map(|branch| format!("@{branch}"));
+        Some(self.database.clone()? + &branch.unwrap_or_default())
+    }
 }
 
 /// SQL may start with a `--` comment. In `-c --json`, however, the SQL is missing.

@@ -1,0 +1,57 @@
+//! The paths that programs have asked this mount for: the inputs of an atomic job.
+//!
+//! The database sees the reads of blocks. It cannot tell a listing or a failed lookup from the mount's
+//! own caching of a directory, so the mount reports those.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use dbfs::posix::ROOT;
+
+use crate::lock;
+use crate::state::State;
+
+const PATHS_MAX: usize = 50_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Use {
+    LookedUp,
+    Read,
+    Listed,
+}
+
+/// Clones share the paths.
+#[derive(Clone, Default)]
+pub struct Observed(Arc<Mutex<BTreeMap<String, Use>>>);
+
+impl Observed {
+    /// Each path with its strongest use. None if there were too many.
+    pub fn paths(&self) -> Option<BTreeMap<String, Use>> {
+        Some(lock(&self.0).clone()).filter(|paths| paths.len() <= PATHS_MAX)
+    }
+}
+
+impl State {
+    /// Notes a use of an inode, or with `name` of an entry in it.
+    pub fn observe(&self, number: i64, name: Option<&str>, how: Use) {
+        let Some(observed) = &self.observed else {
+            return;
+        };
+        let Some(inode) = self.last_seen(number) else {
+            return;
+        };
+        let own = if number == ROOT {
+            "/".to_owned()
+        } else {
+            inode.path()
+        };
+        let path = name.map_or(own.clone(), |name| {
+            format!("{}/{name}", own.trim_end_matches('/'))
+        });
+        let mut paths = lock(&observed.0);
+        if paths.len() <= PATHS_MAX && path.starts_with('/') {
+            let known = paths.entry(path).or_insert(how);
+            *known = how.max(*known);
+        }
+    }
+}

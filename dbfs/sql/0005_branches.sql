@@ -1,0 +1,1 @@
+-- Changes only procedures: deleted files in a branch (fs.predates_branch), and undo (revert.sql).

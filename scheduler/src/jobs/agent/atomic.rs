@@ -1,0 +1,151 @@
+//! The branch of an atomic attempt. `sql/jobs/atomic.sql` explains why its effects appear exactly once.
+//!
+//! The worker creates and merges the branch through a relay, so it acts with the owner's rights, and
+//! provenance names the job.
+
+use std::io::{self, Error};
+use std::time::Duration;
+
+use branches::{PrivateBranch, Refusal, Session};
+use dbos_client::{Login, Params};
+
+use super::attempt::Context;
+use super::order::AttemptId;
+use super::output::Log;
+use super::sandbox::{Access, Endpoint, Identity};
+use crate::runner::{Cause, Ended};
+
+/// The branch lasts so much longer than the task's time limit.
+const LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+const RECORD_INPUTS: &str = "SELECT sched.record_inputs($1, $2, $3, $4, $5::text::jsonb)";
+const COMMIT: &str = "SELECT sched.commit_attempt($1, $2, $3, $4, $5, $6)";
+
+pub struct Atomic {
+    id: AttemptId,
+    is_reviewed: bool,
+    branch: PrivateBranch,
+    /// In the branch.
+    pub identity: Identity,
+    _trunk: Endpoint,
+}
+
+fn session(context: &Context, endpoint: &Endpoint) -> io::Result<Session> {
+    let login = Login::parse_with(&endpoint.url, |_| None).map_err(Error::other)?;
+    let lease = context.lease.clone();
+    Ok(Session::new(vec![login], move || {
+        !lease.borrow().left().is_zero()
+    }))
+}
+
+impl Atomic {
+    pub async fn begin(
+        context: &Context,
+        id: AttemptId,
+        mut identity: Identity,
+        time_limit: Option<Duration>,
+        is_reviewed: bool,
+    ) -> io::Result<Self> {
+        // `dbos_branch.drop_abandoned` finds the attempt by this name.
+        let prefix = format!(
+            "job-{}-{}-{}-{}-",
+            context.jobs.pool(),
+            id.job_id,
+            id.task_index,
+            id.attempt
+        );
+        let (trunk, lifetime) = (
+            Endpoint::open(&identity)?,
+            LIFETIME + time_limit.unwrap_or_default(),
+        );
+        let branch = PrivateBranch::create(session(context, &trunk)?, &prefix, lifetime).await?;
+        identity.branch = Some(branch.name.clone());
+        Ok(Self {
+            id,
+            is_reviewed,
+            branch,
+            identity,
+            _trunk: trunk,
+        })
+    }
+
+    pub async fn discard(mut self) {
+        self.branch.discard().await;
+    }
+
+    /// Commits the branch if the command has succeeded, and drops it otherwise.
+    pub async fn end(
+        mut self,
+        context: &Context,
+        access: Access,
+        mut ended: Ended,
+        log: &mut Log<'_>,
+    ) -> Ended {
+        let observed = access.close().await;
+        if (ended.cause, ended.exit_code) != (Cause::Exit, Some(0)) {
+            self.discard().await;
+            return ended;
+        }
+        let Err(refusal) = self.commit(context, observed).await else {
+            if self.is_reviewed {
+                let name = &self.branch.name;
+                log.notice(&format!(
+                    "the changes wait for your review: dbos branch diff {name}"
+                ));
+                ended.detail = Some(format!("branch {name}"));
+            }
+            return ended;
+        };
+        // The last try may have committed. The pool knows, and a sweep then drops the branch if need be.
+        if context.lease.borrow().left().is_zero() {
+            return Ended::because(Cause::WorkerLost);
+        }
+        self.discard().await;
+        log.notice(&format!("the changes were not merged: {}", refusal.message));
+        let cause = if refusal.is_conflict() {
+            Cause::Conflict
+        } else {
+            Cause::NotMerged
+        };
+        Ended {
+            cause,
+            detail: Some(refusal.message),
+            ..ended
+        }
+    }
+
+    async fn commit(
+        &mut self,
+        context: &Context,
+        observed: io::Result<String>,
+    ) -> Result<(), Refusal> {
+        let (
+            pool,
+            AttemptId {
+                job_id,
+                task_index,
+                attempt,
+            },
+        ) = (context.jobs.pool(), self.id);
+        let (observed, inside) = (observed?, Endpoint::open(&self.identity)?);
+        let params: Params<'_> = &[&pool, &job_id, &task_index, &attempt, &observed];
+        session(context, &inside)?
+            .run(RECORD_INPUTS, params)
+            .await?;
+        let PrivateBranch { name, trunk } = &mut self.branch;
+        let params: Params<'_> = &[
+            &pool,
+            &job_id,
+            &task_index,
+            &attempt,
+            name,
+            &self.is_reviewed,
+        ];
+        match trunk.run(COMMIT, params).await {
+            // A try whose response was lost may have committed while this one waited for its locks.
+            Err(refusal) if refusal.sqlstate == sqlstate::UNDEFINED_OBJECT => {
+                trunk.run(COMMIT, params).await.map(drop)
+            }
+            result => result.map(drop),
+        }
+    }
+}

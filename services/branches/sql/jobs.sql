@@ -1,0 +1,56 @@
+-- Jobs in a branch. The scheduler treats a branch as it treats an explicit transaction: it writes
+-- only new rows and a request, which a worker applies after the merge.
+
+CREATE OR REPLACE FUNCTION dbos_branch.defers_jobs() RETURNS bool LANGUAGE sql STABLE AS $$
+    SELECT true
+$$;
+
+CREATE OR REPLACE FUNCTION dbos_branch.tick(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN;  -- The trunk's workers do this work.
+END
+$$;
+
+CREATE OR REPLACE FUNCTION dbos_branch.wait(in_pool int4, in_job_id int8, in_wait_s float8)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE EXCEPTION 'cannot wait for a job in a branch' USING ERRCODE = '0A000',
+        HINT = 'a job that a branch submits starts after the merge';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION dbos_branch.finish_job(in_old jsonb, in_new jsonb) RETURNS text
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
+BEGIN
+    IF in_old IS NULL THEN
+        PERFORM sched.check_quota((in_new ->> 'pool')::int4, (in_new ->> 'job_id')::int8,
+                                  in_new ->> 'user_name');
+    END IF;
+    RETURN NULL;
+END
+$$;
+REVOKE EXECUTE ON FUNCTION dbos_branch.finish_job FROM PUBLIC;
+
+-- Drops the branch of one attempt that has ended without a merge, as when its worker died. True:
+-- call it again.
+CREATE OR REPLACE FUNCTION dbos_branch.drop_abandoned() RETURNS bool
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
+DECLARE
+    b record;
+BEGIN
+    FOR b IN SELECT x.name, p[1]::int4 AS pool, p[2]::int8 AS job_id, p[3]::int8 AS task_index,
+                    p[4]::int4 AS attempt
+             FROM dbos.branches x, regexp_match(x.name,
+                 '^job-(-?[0-9]{1,9})-([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,9})-[0-9a-f]{6}$') p
+             WHERE p IS NOT NULL
+    LOOP
+        PERFORM 1 FROM sched.attempt a WHERE a.pool = b.pool AND a.job_id = b.job_id
+            AND a.task_index = b.task_index AND a.attempt = b.attempt
+            AND NOT (a.cause = 'exit' AND a.exit_code = 0);
+        CONTINUE WHEN NOT FOUND;
+        PERFORM dbos_drop_branch(b.name);
+        RETURN true;
+    END LOOP;
+    RETURN false;
+END
+$$;

@@ -1,0 +1,56 @@
+//! The conflicts of a merge, with files named by their paths.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+/// The conflict of such a row repeats that of its file.
+const BLOCK_TABLES: [&str; 2] = ["public.localized_file", "public.parallel_file"];
+
+/// A JSON object with `database`, `table`, `key` and `reason`, and for a file with `user` and `path`.
+pub struct Conflict(pub Value);
+
+impl Conflict {
+    /// The conflicts that an error lists. Any other error has none.
+    pub fn all_of(error: &tokio_postgres::Error) -> Vec<Self> {
+        let cause = error
+            .as_db_error()
+            .filter(|cause| cause.code().code() == sqlstate::MERGE_CONFLICT);
+        let listed: Option<Vec<Value>> =
+            cause.and_then(|cause| serde_json::from_str(cause.detail()?).ok());
+        let mut all: Vec<Self> = listed.into_iter().flatten().map(Self::new).collect();
+        if all.iter().any(|one| one.text("path").starts_with('/')) {
+            all.retain(|one| {
+                !BLOCK_TABLES.contains(&one.text("table")) && !one.text("path").starts_with('~')
+            });
+        }
+        all
+    }
+
+    fn new(mut row: Value) -> Self {
+        let key = row["key"].clone();
+        if let Some((parent, name)) = key["parent"].as_str().zip(key["name"].as_str())
+            && row["table"] == "public.directory"
+        {
+            row["user"] = key["user_name"].clone();
+            row["path"] = json!(format!("{}/{name}", parent.trim_end_matches('/')));
+        }
+        Self(row)
+    }
+
+    fn text(&self, field: &str) -> &str {
+        self.0[field].as_str().unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [table, path, user, reason] =
+            ["table", "path", "user", "reason"].map(|field| self.text(field));
+        match &self.0["key"] {
+            Value::Null => write!(f, "{table}: {reason}"),
+            key if path.is_empty() => write!(f, "{table} {key}: {reason}"),
+            _ => write!(f, "{path} of {user}: {reason}"),
+        }
+    }
+}

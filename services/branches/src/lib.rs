@@ -1,0 +1,154 @@
+//! Branches of the whole system: files, messages and jobs on top of the kernel's branches of rows.
+//!
+//! The kernel knows no service. The schema `dbos_branch` tells it how each service's tables merge, and
+//! supplies the procedures that record messages in a branch (`sql/rules.sql`). This crate installs that
+//! schema, and has what the command line, the dashboard and the workers share.
+
+mod conflicts;
+mod private;
+pub mod text;
+
+use std::time::Duration;
+
+use dbos_client::{ServerKind, Service, first_field};
+use dbos_operation::{Failure, Result};
+use serde_json::json;
+use tokio_postgres::Client;
+
+pub use conflicts::Conflict;
+pub use private::{CONFLICTS_MAX, PrivateBranch, Refusal, Session};
+
+macro_rules! sql {
+    ($name:literal) => {
+        (
+            concat!("services/branches/sql/", $name),
+            include_str!(concat!("../sql/", $name)),
+        )
+    };
+}
+
+/// The service's migrations and procedures. Only a superuser installs them, and only on the kernel.
+pub const SERVICE: Service = Service {
+    name: "branches",
+    tables: &["dbos_branch.effect", "dbos_branch.uncollected"],
+    migrations: &[sql!("0001_tables.sql")],
+    procedures: &[
+        sql!("messages.sql"),
+        sql!("jobs.sql"),
+        sql!("files.sql"),
+        sql!("diff.sql"),
+        sql!("rules.sql"),
+    ],
+    replaceable: &[],
+};
+
+pub const LIFETIME_MAX: Duration = Duration::from_secs(90 * 86_400);
+
+/// For a session that merges. A merge takes as long as its changes need.
+pub const MERGE_SETTINGS: &str =
+    "SET statement_timeout = 0; SET default_transaction_isolation = 'read committed'";
+const HAS_BRANCHES: &str = "SELECT to_regclass('dbos.branches') IS NOT NULL";
+
+/// Installs [`SERVICE`] if the server has branches. Returns true if it has changed something.
+pub async fn install(client: &dbos_client::Client) -> dbos_client::Result<bool> {
+    let sql = format!("{HAS_BRANCHES} AND current_setting('is_superuser') = 'on'");
+    let may_install =
+        client.kind() == ServerKind::KernelDb && first_field(&client.read_all(&sql, &[]).await?)?;
+    Ok(may_install && SERVICE.migrate(client).await?)
+}
+
+/// Fails unless the server has branches. Returns true if the database has [`SERVICE`].
+pub async fn require_kernel(client: &Client) -> Result<bool> {
+    let sql = format!("{HAS_BRANCHES}, to_regclass('dbos_branch.effect') IS NOT NULL");
+    let row = client.query_one(&sql, &[]).await?;
+    if row.get(0) {
+        return Ok(row.get(1));
+    }
+    Err(Failure::new("branches need the kernel (0A000)")
+        .hint("this server is PostgreSQL, or a node of an earlier release"))
+}
+
+/// Returns the stamp of the new branch's base.
+pub async fn create(
+    client: &Client,
+    name: &str,
+    snapshot: Option<&str>,
+    lifetime: Option<Duration>,
+) -> Result<i64> {
+    let options = json!({"snapshot": snapshot, "expires_s": lifetime.map(|time| time.as_secs())});
+    let sql = "SELECT dbos_create_branch($1, $2::text::jsonb)";
+    Ok(client
+        .query_one(sql, &[&name, &options.to_string()])
+        .await
+        .map_err(failure)?
+        .get(0))
+}
+
+/// Returns the number of merged rows, those of files included.
+pub async fn merge(
+    client: &Client,
+    name: &str,
+    is_serializable: bool,
+) -> Result<i64, tokio_postgres::Error> {
+    let row = client
+        .query_one(
+            "SELECT dbos_merge_branch($1, $2)",
+            &[&name, &is_serializable],
+        )
+        .await?;
+    Ok(row.get(0))
+}
+
+pub async fn discard(client: &Client, name: &str) -> Result<(), tokio_postgres::Error> {
+    client
+        .execute("SELECT dbos_drop_branch($1)", &[&name])
+        .await
+        .map(drop)
+}
+
+/// Fails unless the branch `$1` exists, and the role may use it.
+pub const REQUIRE: &str = "SELECT count(*) FROM dbos_branch_schema_changes($1)";
+
+pub async fn require(client: &Client, name: &str) -> Result<(), tokio_postgres::Error> {
+    client.execute(REQUIRE, &[&name]).await.map(drop)
+}
+
+/// The stamp of a branch's base, and the name under which a connection selects the branch.
+pub async fn locate(client: &Client, name: &str) -> Result<(i64, String), tokio_postgres::Error> {
+    require(client, name).await?;
+    let sql = "SELECT stamp, current_database() || '@' || name FROM dbos.branches WHERE name = $1";
+    let row = client.query_one(sql, &[&name]).await?;
+    Ok((row.get(0), row.get(1)))
+}
+
+/// As the conversion by `?`, with the exit codes of a missing branch and of an invalid argument.
+pub fn failure(error: tokio_postgres::Error) -> Failure {
+    let text = dbos_operation::db::describe(&error);
+    match error.code().map(|code| code.code()) {
+        Some(sqlstate::UNDEFINED_OBJECT) => Failure::not_found(text),
+        Some(sqlstate::INVALID_PARAMETER_VALUE) => Failure::usage(text),
+        _ => error.into(),
+    }
+}
+
+/// Drops the branches of dead attempts, and frees the files that merges have deleted. Any worker runs it.
+pub async fn sweep(client: &dbos_client::Client) -> dbos_client::Result<()> {
+    let is_installed = "SELECT to_regclass('dbos_branch.effect') IS NOT NULL";
+    if client.kind() != ServerKind::KernelDb
+        || !first_field::<bool>(&client.read_all(is_installed, &[]).await?)?
+    {
+        return Ok(());
+    }
+    for sql in [
+        "SELECT dbos_branch.free_files()",
+        "SELECT dbos_branch.drop_abandoned()",
+    ] {
+        // These may wait for a lock, so they get a connection of their own.
+        while first_field(
+            &client
+                .call_waiting(0, sql, &[], Duration::from_secs(1))
+                .await?,
+        )? {}
+    }
+    Ok(())
+}

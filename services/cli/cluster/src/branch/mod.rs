@@ -1,0 +1,183 @@
+//! `dbos branch`, and the flag `--branch`.
+
+mod diff;
+
+use std::time::Duration;
+
+use branches::{Conflict, failure};
+use clap::{Args, Subcommand};
+use cli_console::exit::tell;
+use cli_console::output::{report, waiting};
+use cli_console::{TargetArgs, block_on, table};
+use dbos_operation::{Failure, Result, UNKNOWN, db, service};
+use dbos_text::{escape, times};
+use indicatif::HumanBytes;
+use serde_json::{Value, json};
+use tokio_postgres::Client;
+
+#[derive(Args)]
+pub struct BranchArgs {
+    #[command(subcommand)]
+    command: Command,
+    /// Print JSON lines
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Create a private copy of all tables and files; nothing is copied
+    Create {
+        /// Up to 63 letters, digits, '.', '_' and '-'
+        branch: String,
+        /// Begin at this snapshot [default: now]
+        #[arg(long, value_name = "SNAPSHOT")]
+        from: Option<String>,
+        /// Drop it after this time, at most 90d [default: 7d]
+        #[arg(long, value_name = "DURATION", value_parser = lifetime)]
+        expires: Option<Duration>,
+    },
+    /// List the branches, with their owners and sizes
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show the rows and files that a branch has changed, and what waits for its merge
+    Diff(diff::DiffArgs),
+    /// Apply a branch to the trunk in one transaction, or list the conflicts and change nothing
+    Merge {
+        /// Its name
+        branch: String,
+        /// Also refuse if the trunk has changed something that the branch has read
+        #[arg(long)]
+        serializable: bool,
+    },
+    /// Remove a branch with all its changes
+    #[command(visible_alias = "rm")]
+    Drop {
+        /// Its name
+        branch: String,
+    },
+}
+
+#[derive(Args)]
+pub struct BranchFlag {
+    /// Work in this branch; see `dbos branch`
+    #[arg(long, global = true, value_name = "BRANCH")]
+    branch: Option<String>,
+}
+
+impl BranchFlag {
+    /// Makes `target` connect to the branch, which must exist.
+    pub fn enter(self, target: &mut TargetArgs) -> Result<()> {
+        if let Some(name) = &self.branch {
+            block_on(async {
+                let client = db::connect_to(target).await?;
+                branches::require_kernel(&client).await?;
+                branches::require(&client, name).await.map_err(failure)
+            })?;
+        }
+        target.branch = self.branch;
+        Ok(())
+    }
+}
+
+fn lifetime(text: &str) -> Result<Duration, String> {
+    times::lifetime(text, branches::LIFETIME_MAX)
+}
+
+pub async fn run(args: BranchArgs) -> Result<()> {
+    let (client, as_json) = (&db::connect_to(&args.target).await?, args.json);
+    let is_installed = branches::require_kernel(client).await?;
+    if !is_installed && matches!(args.command, Command::Create { .. } | Command::Diff(_)) {
+        branches::install(&service::client(&args.target).await?).await?;
+    }
+    client.batch_execute(branches::MERGE_SETTINGS).await?;
+    match args.command {
+        Command::Create {
+            branch,
+            from,
+            expires,
+        } => {
+            let stamp = branches::create(client, &branch, from.as_deref(), expires).await?;
+            let text = format!(
+                "branch {branch} begins at {}",
+                times::shown_stamp(stamp.unsigned_abs())
+            );
+            report(as_json, json!({"name": branch, "stamp": stamp}), text);
+        }
+        Command::List => {
+            let mut all = rows(client, "SELECT * FROM dbos.branches ORDER BY name", &[]).await?;
+            for row in all.iter_mut().filter(|_| !as_json) {
+                row["size"] = json!(HumanBytes(row["bytes"].as_u64().unwrap_or(0)).to_string());
+            }
+            table::print(
+                &all,
+                &["name", "owner", "created_at", "expires_at", "size"],
+                as_json,
+            )?;
+        }
+        Command::Diff(wanted) => diff::run(client, &wanted, &args.target, as_json).await?,
+        Command::Merge {
+            branch,
+            serializable,
+        } => {
+            let merged = waiting("merging", branches::merge(client, &branch, serializable)).await;
+            let rows = merged.map_err(|error| not_merged(&branch, error, as_json))?;
+            report(
+                as_json,
+                json!({"merged": branch, "rows": rows}),
+                format!("branch {branch} is merged"),
+            );
+        }
+        Command::Drop { branch } => {
+            let text = "waiting for the branch's open transactions";
+            waiting(text, branches::discard(client, &branch))
+                .await
+                .map_err(failure)?;
+            report(
+                as_json,
+                json!({"dropped": branch}),
+                format!("branch {branch} is dropped"),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Prints the conflicts.
+fn not_merged(branch: &str, error: tokio_postgres::Error, as_json: bool) -> Failure {
+    let conflicts = Conflict::all_of(&error);
+    if error.code().is_none() {
+        return Failure::with_code(
+            UNKNOWN,
+            format!("outcome unknown: {}", db::describe(&error)),
+        )
+        .hint("run the command again: if the branch no longer exists, it was merged");
+    } else if conflicts.is_empty() {
+        return failure(error);
+    }
+    for conflict in &conflicts {
+        if as_json {
+            println!("{}", json!({"conflict": conflict.0}));
+        } else {
+            tell(format!("conflict: {}", escape::line(&conflict.to_string())));
+        }
+    }
+    Failure::new(format!(
+        "branch {branch} conflicts with the trunk, so nothing was merged (DB013)"
+    ))
+    .hint("at most 100 conflicts are listed; drop the branch, and repeat its work in a new one")
+}
+
+/// The rows of a query as JSON objects.
+async fn rows(client: &Client, query: &str, params: dbos_client::Params<'_>) -> Result<Vec<Value>> {
+    let sql = format!("SELECT row_to_json(r)::text FROM ({query}) r");
+    let found = waiting("reading", client.query(&sql, params))
+        .await
+        .map_err(failure)?;
+    found
+        .iter()
+        .map(|row| serde_json::from_str(row.get(0)).map_err(Failure::new))
+        .collect()
+}

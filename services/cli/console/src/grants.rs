@@ -1,0 +1,37 @@
+//! The flags that give a sandbox its grants.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dbos_operation::Result;
+use scheduler::jobs::spec::{Grants, directory};
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct GrantArgs {
+    /// Let the sandbox read this file or directory of the worker. May be repeated
+    #[arg(long, value_name = "PATH")]
+    allow_read: Vec<PathBuf>,
+    /// Let the sandbox change this file or directory of the worker. May be repeated
+    #[arg(long, value_name = "PATH")]
+    allow_write: Vec<PathBuf>,
+    /// Let the sandbox use the worker's network
+    #[arg(long)]
+    allow_network: bool,
+}
+
+impl GrantArgs {
+    pub fn with_root(&self, rootfs: Option<&Path>) -> Result<Grants> {
+        let absolute = |paths: &[PathBuf]| {
+            paths
+                .iter()
+                .map(|path| directory(Some(path)))
+                .collect::<Result<_>>()
+        };
+        Ok(Grants {
+            allow_read: absolute(&self.allow_read)?,
+            allow_write: absolute(&self.allow_write)?,
+            allow_network: self.allow_network,
+            rootfs: rootfs.map(|path| directory(Some(path))).transpose()?,
+        })
+    }
+}
