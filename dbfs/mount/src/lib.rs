@@ -174,7 +174,9 @@ impl Mount {
         let stored = stored && !self.state.has_lost_entries();
         self.tasks.abort_all();
         // If this fails, the leases end by themselves.
-        let _ = tokio::time::timeout(FLUSH, self.state.close_all()).await;
+        let rows = self.state.volume.tree().client().evict_all();
+        let _ =
+            tokio::time::timeout(FLUSH, futures::future::join(self.state.close_all(), rows)).await;
         self.state.leave().await.map_err(io::Error::other)?;
         match stored {
             true => ended,

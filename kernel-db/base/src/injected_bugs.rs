@@ -98,6 +98,8 @@ pub enum InjectedBug {
     SegmentNotSynced,
     /// A leader says that it has renewed a read lease, and lets it end as before.
     RenewalForgotten,
+    /// A branch reads the present rows of the trunk in place of its base.
+    BaseFollowsTrunk,
 }
 
 /// The bug injected in a replica, if any.
@@ -129,7 +131,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 45] = [
+    pub const ALL: [(&'static str, InjectedBug); 46] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -181,6 +183,7 @@ impl InjectedBug {
         ("forwarded-without-writes", Self::ForwardedWithoutWrites),
         ("segment-not-synced", Self::SegmentNotSynced),
         ("renewal-forgotten", Self::RenewalForgotten),
+        ("base-follows-trunk", Self::BaseFollowsTrunk),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

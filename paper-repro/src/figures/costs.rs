@@ -78,6 +78,13 @@ pub const COLUMN_CACHE: Figure = Figure {
     ..COST
 };
 
+pub const IDLE_BRANCHES: Figure = Figure {
+    name: "branch-cost",
+    title: "1,000 idle branches",
+    plan: plan_idle_branches,
+    ..COST
+};
+
 pub const AGE: Figure = Figure {
     name: "aged",
     title: "A node that has been under load",
@@ -312,6 +319,25 @@ fn plan_old_versions(scale: Scale) -> Plan {
     let ours = "`dbos bench` on a durable node that keeps overwritten rows for five minutes, and \
                 on one with `history_window_s = 0`.";
     Plan::new(ours, points, 10)
+}
+
+fn plan_idle_branches(scale: Scale) -> Plan {
+    let sides = [
+        (WITHOUT, "unbranched", 0),
+        (WITH, "branched", scale.one_of(1, 10)),
+    ];
+    let points = sides.map(|(series, name, hundreds)| {
+        side(series, scale, move |systems| {
+            let cluster = systems.prepared(&System::own(name, 1), |_, new| {
+                warm_up(new)?;
+                let create = |n| format!("SELECT count(dbos_create_branch('b{n}-' || g)) FROM generate_series(1, 100) g");
+                (0..hundreds).try_for_each(|n| new.sql(&create(n)).map(drop))
+            })?;
+            fifo(&cluster, scale, "")
+        })
+    });
+    let ours = "`dbos bench sched` on the trunk of a durable node without branches, and of one with 1,000.";
+    Plan::new(ours, points.into(), 30)
 }
 
 fn plan_age(scale: Scale) -> Plan {

@@ -12,6 +12,7 @@
 
 mod analytics;
 mod archive;
+mod branches;
 mod chart;
 mod code_size;
 mod cores;
@@ -140,7 +141,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 59] = [
+pub const ALL: [&Figure; 63] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -198,6 +199,10 @@ pub const ALL: [&Figure; 59] = [
     &costs::COLUMN_CACHE,
     &tenants::FAIRNESS,
     &tenants::SANDBOX,
+    &branches::STATEMENT_COST,
+    &branches::SIZE_COST,
+    &branches::ATOMIC_COST,
+    &costs::IDLE_BRANCHES,
     &costs::AGE,
     &dashboard::OPEN_PAGE,
 ];

@@ -292,6 +292,20 @@ impl Cache {
         Some(old.lease)
     }
 
+    /// Drops all entries. Returns their leases, each with a question for its partition.
+    pub fn evict_all(&self) -> Vec<(Grantor, i64, Question)> {
+        let (mut entries, mut leases) = (lock(&self.entries), Vec::new());
+        while let Some((_, old)) = entries.entries.pop_lru() {
+            entries.dropped(&old);
+            let listening = entries
+                .listening
+                .get(&old.lease.0)
+                .filter(|_| Instant::now() < old.until);
+            leases.extend(listening.map(|own| (old.lease.0, old.lease.1, own.question.clone())));
+        }
+        leases
+    }
+
     /// What to ask a partition with, whose recalls are listened to. None: there is nothing to listen for any more.
     pub fn question(&self, partition: Grantor) -> Option<Question> {
         let mut entries = lock(&self.entries);

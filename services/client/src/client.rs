@@ -296,9 +296,32 @@ impl Client {
         let Some(cache) = &self.inner.cache else {
             return;
         };
-        let (Some(key), Some((grantor, lease))) = (params.first(), cache.evict(sql, params)) else {
+        if let Some(lease) = cache.evict(sql, params) {
+            self.give_back(cache, lease, sql, params).await;
+        }
+    }
+
+    /// As [`Client::evict`], for all reads. Writers then do not wait for a client that has exited.
+    pub async fn evict_all(&self) {
+        let Some(cache) = &self.inner.cache else {
             return;
         };
+        let one = async |(grantor, lease, question): (Grantor, i64, Question)| {
+            let keys = Vec::from_iter(question.params.iter().map(OwnedKey::borrowed));
+            self.give_back(cache, (grantor, lease), &question.sql, &keys)
+                .await;
+        };
+        futures::future::join_all(cache.evict_all().into_iter().map(one)).await;
+    }
+
+    async fn give_back(
+        &self,
+        cache: &Cache,
+        (grantor, lease): (Grantor, i64),
+        sql: &str,
+        params: &[PartitionKey<'_>],
+    ) {
+        let Some(key) = params.first() else { return };
         let mut all = of_keys(params);
         let holder = cache.holder(grantor.partitions);
         all.extend_from_slice(&[&holder, &lease, &0_f64]);

@@ -281,7 +281,7 @@ async fn enter(client: &Client, scope: &Scope) -> Result<()> {
     // The kernel falls back to the database `dbos` for a name that it does not know.
     if let Some(name) = &scope.database {
         let row = client
-            .query_one("SELECT current_database()::text", &[])
+            .query_one("SELECT concat_ws('@', current_database(), nullif(current_setting('dbos.branch', true), ''))", &[])
             .await?;
         if row.try_get::<_, &str>(0)? != name {
             return Err(Error::refused(format!("there is no database {name}")));

@@ -42,6 +42,9 @@ const PAGES = [
   ["workflow", { ...workflows, id: text }, [text, "charge", "ValueError"]],
   ["provenance", {}, ["sched.job", "payload, headers"]],
   ["provenance", { node: `file:dbos:/${text}/${text}` }, [text, "user"]],
+  ["branches", {}, ["trial", "rehearsal"]],
+  ["branch", { name: "trial", user: "dbos", path: "/docs/a.txt" }, [text, "-abc", "queue orders"]],
+  ["branch", { name: "rehearsal" }, ["cannot be merged"]],
   ["sql", {}, [text, "Who used the processors"]],
 ];
 

@@ -43,4 +43,10 @@ dbos queue reject orders "$receipt" --dead --reason "$text"
 dbos topic subscribe news --group reader --limit 0
 dbos topic publish news --key "$text" "$text"
 dbos sql -c "CREATE TABLE \"${text//\"/\"\"}\" (\"${text//\"/\"\"}\" text PRIMARY KEY)"
+dbos branch create trial
+dbos branch create rehearsal
+dbos sql --branch rehearsal -c 'CREATE TABLE fresh (id int)'
+dbos sql --branch trial -c "INSERT INTO \"${text//\"/\"\"}\" VALUES ('new')"
+echo "$text" | dbos fs put --branch trial --force - /docs/a.txt
+dbos queue send --branch trial orders "$text"
 wait $application

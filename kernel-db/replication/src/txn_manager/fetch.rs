@@ -174,10 +174,11 @@ impl TxnManager {
                 ts,
                 range,
                 limit,
-            } => Got::Rows(
-                self.snapshot_range((*far, *ts), range, *limit, false)
-                    .await?,
-            ),
+            } => {
+                let ts = self.base_stamp(*ts, range.group, bounds.end()).await?;
+                let rows = self.snapshot_range((*far, ts), range, *limit, false);
+                Got::Rows(rows.await?)
+            }
             Need::Counter(request) => Got::Counted(self.count(holds, request, bounds).await?),
         })
     }

@@ -196,6 +196,23 @@ impl TxnManager {
         }
     }
 
+    /// Returns `stamp`, unless a bug is injected.
+    pub(super) async fn base_stamp(
+        &self,
+        stamp: u64,
+        group: u32,
+        deadline: Instant,
+    ) -> Result<u64> {
+        if self
+            .config
+            .injected
+            .is(kernel_base::injected_bugs::InjectedBug::BaseFollowsTrunk)
+        {
+            return self.fresh_ts(&[group], deadline).await;
+        }
+        Ok(stamp)
+    }
+
     /// The replicas on this node that have the base, and else the leader of `wanted`.
     pub(super) async fn base_sources(
         &self,

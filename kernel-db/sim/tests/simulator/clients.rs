@@ -194,6 +194,7 @@ pub struct Clients {
     changes_schema: bool,
     moves_slots: bool,
     notifies: bool,
+    has_branches: bool,
     /// They send messages, and wait for them.
     waits: bool,
     counting: usize,
@@ -258,6 +259,7 @@ impl Clients {
             changes_schema: plan.changes_schema(),
             moves_slots: plan.moves_slots(),
             notifies: plan.notifies(),
+            has_branches: plan.has_branches(),
             waits: plan.waits,
             counting: plan.counting(),
             rollbacks: plan.rollbacks,

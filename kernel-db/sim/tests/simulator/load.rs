@@ -136,6 +136,7 @@ pub enum Job {
     Schema(SchemaJob),
     Slots(SlotJob),
     Notify(NotifyJob),
+    Branch(crate::branches::BranchJob),
     /// Replies with the balances of these accounts.
     Audit(Vec<u64>),
     /// These rows of all groups as of one time; asked of the groups' leaders, no transaction.
@@ -223,7 +224,7 @@ impl Job {
             Job::Slots(job) => matches!(job, SlotJob::Local(_)),
             Job::Lists(steps) => steps.iter().any(|s| matches!(s, Step::Append(..))),
             Job::Get { .. } | Job::Audit(_) | Job::LockInOrder(_) => false,
-            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Notify(_) => false,
+            Job::Snapshot { .. } | Job::Rollback { .. } | Job::Notify(_) | Job::Branch(_) => false,
         }
     }
 
@@ -283,9 +284,11 @@ impl Job {
             Job::Schema(SchemaJob::Update(row)) => vec![((schema::VERSIONED, *row), true)],
             Job::Slots(SlotJob::Local(tally)) => vec![((slots::TALLY, *tally), true)],
             Job::Slots(_) => Vec::new(),
-            Job::Rollback { .. } | Job::LockInOrder(_) | Job::Schema(_) | Job::Notify(_) => {
-                Vec::new()
-            }
+            Job::Rollback { .. }
+            | Job::LockInOrder(_)
+            | Job::Schema(_)
+            | Job::Notify(_)
+            | Job::Branch(_) => Vec::new(),
             Job::Audit(accounts) => accounts.iter().map(|a| ((ACCOUNT, *a), false)).collect(),
             Job::Snapshot { rows, .. } => rows.iter().map(|row| (*row, false)).collect(),
         }
@@ -355,7 +358,8 @@ impl Job {
             | Job::Snapshot { .. }
             | Job::Rollback { .. }
             | Job::Schema(_)
-            | Job::Notify(_) => Err(Error::internal("no transaction of rows")),
+            | Job::Notify(_)
+            | Job::Branch(_) => Err(Error::internal("no transaction of rows")),
         }
     }
 }

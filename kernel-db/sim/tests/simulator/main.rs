@@ -19,6 +19,7 @@
 //!   transactions. * `verdict`, `check`: the end. * `watch`: invariants.
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
 //! * `slots`: slot moves beside writers. `standing`: standing calls and their clients.
+//! * `branches`: branches and merges beside writers.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -26,6 +27,7 @@
 //!
 //! Left out: the SQL layer, and the row that holds the topology.
 
+mod branches;
 mod check;
 mod clients;
 mod faults;

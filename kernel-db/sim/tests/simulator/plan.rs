@@ -274,6 +274,12 @@ impl Plan {
             )
     }
 
+    pub fn has_branches(&self) -> bool {
+        self.sought.map_or(self.fault_seed % 16 == 10, |bug| {
+            bug == InjectedBug::BaseFollowsTrunk
+        })
+    }
+
     /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
     pub fn gateway_locks_max(&self) -> usize {
         match self.fault_seed % 16 {

@@ -113,6 +113,11 @@ impl World {
                     self.totals.add("schema changes", 1);
                 }
                 (Job::Slots(SlotJob::Move), Known::Done(_)) => self.totals.add("slot moves", 1),
+                (Job::Branch(job), Known::Done(_))
+                    if job.action == crate::branches::Action::Merge =>
+                {
+                    self.totals.add("merges", 1)
+                }
                 (Job::Notify(_), Known::Done(_)) => self.totals.add("notifications and locks", 1),
                 _ => {}
             }

@@ -102,6 +102,9 @@ impl Clients {
         if self.moves_slots && rng.range(0, 2) == 0 {
             return Some(Job::Slots(SlotJob::draw(rng)));
         }
+        if self.has_branches && rng.range(0, 3) == 0 {
+            return Some(Job::Branch(crate::branches::BranchJob::draw(op, rng)));
+        }
         if self.notifies && rng.range(0, 3) == 0 {
             return Some(Job::Notify(NotifyJob::draw(op, rng)));
         }

@@ -129,6 +129,11 @@ impl Operation {
                 let ran = crate::slots::run(*job, manager, self.groups, &bounds, think);
                 ran.await.map(|()| Bytes::new())
             }
+            (Job::Branch(job), _) => {
+                let (bounds, think) = (bounds(env, FOR_EVER), || env.think(THINK_US_MAX));
+                let ran = crate::branches::run(*job, manager, self.groups, &bounds, think);
+                ran.await.map(|()| Bytes::new())
+            }
             (Job::Notify(job), _) => {
                 let (bounds, think) = (bounds(env, FOR_EVER), || env.think(ORDERED_US_MAX));
                 let ran = notify::run(*job, manager, self.groups, &bounds, think);

@@ -1,10 +1,49 @@
-//! Deletes all sales by mistake, and rolls the cluster back.
+//! Deletes all sales by mistake: in a branch, which is dropped, and on the trunk, which is rolled back.
 
 use dbos_cluster::ClusterSpec;
-use dbos_operation::Result;
+use dbos_operation::{Failure, Result, program};
 use tokio_postgres::Client;
 
 use super::questions::show;
+
+pub async fn make_in_branch(spec: &ClusterSpec, sql: &Client) -> Result<()> {
+    let state = async || -> Result<_> {
+        let files = "SELECT count(*) FROM fs.files WHERE parent = '/orders'";
+        Ok((
+            checksum(sql).await?,
+            sql.query_one(files, &[]).await?.get::<_, i64>(0),
+        ))
+    };
+    let before = state().await?;
+    println!("A careless script deletes files and rows. It runs in a branch of the whole system.");
+    for line in include_str!("scripts/careless.sh").lines() {
+        println!("    {line}");
+        let mut shell = tokio::process::Command::new("sh");
+        shell
+            .arg("-c")
+            .arg(include_str!("scripts/prelude.sh").to_owned() + line);
+        let ended = shell
+            .env("BINARY", program::path()?)
+            .env("CLUSTER", &spec.name)
+            .output()
+            .await?;
+        if !ended.status.success() {
+            return Err(Failure::new(String::from_utf8_lossy(&ended.stderr)));
+        }
+        print!("{}", String::from_utf8_lossy(&ended.stdout));
+    }
+    if state().await? != before {
+        return Err(Failure::with_code(
+            super::CHECK_FAILED,
+            "the branch has changed the trunk",
+        ));
+    }
+    println!(
+        "the trunk still has its {} sales and {} files of orders\n",
+        before.0.0, before.1
+    );
+    Ok(())
+}
 
 /// Returns the number of restored rows, or none if they differ from those that were deleted.
 pub async fn make_and_undo(spec: &ClusterSpec, sql: &Client) -> Result<Option<i64>> {

@@ -124,6 +124,7 @@ async fn show(name: &str) -> Result<Outcome> {
     questions::ask_all(&sql).await?;
 
     heading("6. Undo a mistake");
+    mistake::make_in_branch(&spec, &sql).await?;
     let restored = mistake::make_and_undo(&spec, &sql).await?;
 
     heading("7. Measure it beside PostgreSQL");

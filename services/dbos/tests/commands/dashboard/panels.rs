@@ -16,7 +16,7 @@ const HOSTILE_LINE: &str = "PGltZyBzcmM9eCBvbmVycm9yPWFsZXJ0KDEpPiciOyAtLSAkKGlk
 type Case = (&'static str, Value, Value);
 
 #[rustfmt::skip]
-fn present_cases() -> Vec<Case> {
+fn present_cases(table_oid: &str) -> Vec<Case> {
     let hostile_file = format!("file:dbos:/{HOSTILE}/{HOSTILE}");
     vec![
         ("cluster/nodes", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
@@ -36,6 +36,13 @@ fn present_cases() -> Vec<Case> {
         ("provenance/upstream", json!([format!("/{HOSTILE}/{HOSTILE}"), null]), json!({"target": hostile_file})),
         ("provenance/consumers", json!([]), json!({"consumer": "peek", "held_percent": 0, "is_full": false})),
         ("provenance/downstream", json!(["user:dbos", "1 minute"]), json!({"target": hostile_file})),
+        ("branches/list", json!(["0"]), json!({"name": "trial", "owner": "dbos"})),
+        ("branches/schema", json!(["rehearsal"]), json!({"object": "table fresh"})),
+        ("branches/tables", json!(["trial", "0"]), json!({"inserted": 1, "deleted": 0})),
+        ("branches/rows", json!(["trial", table_oid, "0"]), json!({"action": "insert"})),
+        ("branches/files", json!(["trial", "0"]), json!({"path": "/docs/a.txt", "action": "modified"})),
+        ("branches/file_diff", json!(["trial", "dbos", "/docs/a.txt", "/docs/a.txt"]), json!({"line": "-abc"})),
+        ("branches/effects", json!(["trial", "0"]), json!({"action": "send", "target": "queue orders"})),
         ("workflows/schemas", json!([]), json!({"name": "dbos"})),
     ]
 }
@@ -112,7 +119,9 @@ fn every_panel_shows_its_data_and_every_button_works() {
     home.dbos(&["snapshot", "create", "populated"]);
     let files_home = &dashboard.panel("files/home", json!({"params": ["dbos"]}))[0]["home"];
     let with_history = cases_with_history(files_home.to_string().trim_matches('"'));
-    let all = [present_cases(), with_history.clone()].concat();
+    let table_oid =
+        &dashboard.panel("branches/tables", json!({"params": ["trial", "0"]}))[0]["table_oid"];
+    let all = [present_cases(&table_oid.to_string()), with_history.clone()].concat();
     let covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
     assert_eq!(covered, dashboard::panel_names().collect());
     for case in &all {
@@ -172,4 +181,26 @@ fn use_the_buttons(dashboard: &Dashboard) {
     assert_eq!(fork["message"], "workflow forked; steps copied: 1");
     assert_eq!(show(&fork["id"])["forked_from"], HOSTILE);
     workflow("cancel_workflow", HOSTILE, "paid").fails(422, "has no workflows");
+}
+
+#[test]
+fn the_buttons_merge_and_drop_a_branch() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    for branch in ["first", "second"] {
+        home.dbos(&["branch", "create", branch]);
+        home.dbos(&["fs", "mkdir", "--branch", branch, "/made"]);
+    }
+    let press = |action: &str, branch: &str| {
+        dashboard.post("actions", json!({"action": action, "branch": branch}))
+    };
+    press("merge_branch", "first").ok();
+    assert!(home.dbos(&["fs", "ls", "/"]).contains("made"));
+    assert!(
+        press("merge_branch", "second")
+            .body
+            .contains("/made of dbos: the trunk has created it")
+    );
+    press("drop_branch", "second").ok();
+    assert_eq!(home.dbos(&["branch", "list", "--json"]), "");
 }

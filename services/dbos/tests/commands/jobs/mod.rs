@@ -1,7 +1,9 @@
 //! Jobs, services and schedules with real workers and processes.
 
 mod access;
+mod atomic;
 mod batch;
+mod branches;
 mod faults;
 mod liveness;
 mod output;
@@ -14,6 +16,7 @@ mod services;
 mod slurm;
 mod standby;
 mod times;
+mod transcript;
 mod versions;
 mod workers;
 

@@ -19,12 +19,12 @@ fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
-fn has_fuse() -> bool {
+pub fn has_fuse() -> bool {
     is_root() && fs::File::open("/dev/fuse").is_ok()
 }
 
 /// A secure cluster with the user ann. Returns her `--target`.
-fn secure(start: &str) -> (Site, String) {
+pub fn secure(start: &str) -> (Site, String) {
     let site = Site { home: Home::new() };
     fs::create_dir(site.path("")).unwrap();
     site.ok(&format!(

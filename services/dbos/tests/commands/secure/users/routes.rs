@@ -130,7 +130,9 @@ impl<'a> Reader<'a> {
         let console = dashboard.post("console", json!({"sql": QUERIES[0]}));
         check("the console", &console.ok().to_string());
         let mut showing = Vec::new();
-        for panel in dashboard::panel_names().filter(|name| !name.starts_with("workflows/")) {
+        let has_data =
+            |name: &&str| !name.starts_with("workflows/") && !name.starts_with("branches/");
+        for panel in dashboard::panel_names().filter(has_data) {
             let request = json!({"params": data.parameters(panel)});
             let response = dashboard.post(&format!("panels/{panel}"), request);
             showing.extend(data.is_in(&response.body).then_some(panel));

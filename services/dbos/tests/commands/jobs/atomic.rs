@@ -1,0 +1,125 @@
+//! Atomic jobs and consumers.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::branches::generator;
+use super::sandbox::{has_fuse, secure};
+use super::{Process, Site};
+
+const EFFECTS: &str = r#"#!/bin/sh -e
+mkdir "${DBOS_FILES?}/$DBOS_JOB_ID"
+echo once >> "$DBOS_FILES/$DBOS_JOB_ID/small"
+psql -qc "INSERT INTO effect VALUES ($DBOS_JOB_ID)" -c 'UPDATE total SET n = n + 1'
+head -c 300000 /dev/zero >> "$DBOS_FILES/$DBOS_JOB_ID/large"
+psql -qc "SELECT mq.send('q', '$DBOS_JOB_ID')"
+"#;
+
+#[test]
+fn effects_commit_with_the_success() {
+    if has_fuse() {
+        Site::up("").play("atomic");
+    }
+}
+
+#[test]
+fn only_the_tasks_that_a_change_reaches_run_again() {
+    if has_fuse() {
+        secure("up --no-dashboard").0.play("stale");
+    }
+}
+
+#[test]
+fn a_consumer_commits_with_its_acknowledgement() {
+    if has_fuse() {
+        Site::up("--nodes 1").play("atomic_consumer");
+    }
+}
+
+/// The runners, tasks and mounts of a worker.
+fn descendants(pid: &str) -> Vec<String> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let children: String = threads
+        .filter_map(|own| std::fs::read_to_string(own.path().join("children")).ok())
+        .collect();
+    children
+        .split_whitespace()
+        .flat_map(|child| [vec![child.to_owned()], descendants(child)].concat())
+        .collect()
+}
+
+/// Each round submits a job, and kills something at a random moment of its run.
+fn kill_at_random_moments(rounds: u32) {
+    let (site, mut random) = (Site::new(3), generator(rounds.into()));
+    site.ok("install");
+    site.ok("queue create q");
+    site.ok("sql -c 'CREATE TABLE effect (job int8); CREATE TABLE total AS SELECT 0 AS n'");
+    site.ok(
+        "sql -c 'SELECT sched.lock_pool(0); UPDATE sched.pool SET lease_s = 3, losses_max = 1000'",
+    );
+    site.write_program("effects", EFFECTS);
+    let mut worker: Process = site.worker("--cpus 2");
+    site.ok("run --atomic -- ./effects");
+    let began = std::time::Instant::now();
+    site.ok("run --atomic -- ./effects");
+    let run_ms = began.elapsed().as_millis() as u64;
+    for round in 0..rounds {
+        let flags = ["--retries 100", "--no-requeue"][random(2) as usize];
+        let job = site.submit(&format!("--atomic {flags} -- ./effects"));
+        sleep(Duration::from_millis(random(run_ms)));
+        match round % 10 {
+            0 => {
+                let node = &site.rows(&format!(
+                    "sql -c 'SELECT leader FROM dbos.partitions WHERE partition_id = {}'",
+                    random(2)
+                ))[0]["leader"];
+                site.ok(&format!("cluster kill {node}"));
+                site.ok("cluster up");
+            }
+            1 | 5 => {
+                drop(worker);
+                worker = site.worker("--cpus 2");
+            }
+            2 => drop(site.ok(&format!("job cancel {job}"))),
+            _ => {
+                let all = descendants(&worker.0.id().to_string());
+                if let Some(victim) = all.get(random(all.len().max(1) as u64) as usize) {
+                    // It may have ended by itself.
+                    let _ = kill_process(
+                        Pid::from_raw(victim.parse().unwrap()).unwrap(),
+                        Signal::KILL,
+                    );
+                }
+            }
+        }
+        assert_ne!(
+            site.run(&format!("job wait {job} --timeout 2m")).code,
+            Some(6),
+            "{}",
+            site.show(job)
+        );
+    }
+    println!(
+        "{}",
+        site.ok("sql -c 'SELECT cause, exit_code, count(*) FROM sched.attempt GROUP BY 1, 2'")
+    );
+    site.play("atomic_audit");
+}
+
+#[test]
+fn kills_leave_each_effect_once_or_none() {
+    if has_fuse() {
+        kill_at_random_moments(15);
+    }
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_three_hundred_kills_leave_each_effect_once_or_none() {
+    kill_at_random_moments(300);
+}

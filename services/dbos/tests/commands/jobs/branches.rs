@@ -1,0 +1,80 @@
+//! Branches, where they meet each other feature.
+
+use super::Site;
+use super::sandbox::has_fuse;
+
+const SMALL: &str = "--nodes 1 --partitions 2 --durability memory";
+
+#[test]
+fn rows_merge_under_the_constraints_of_today() {
+    Site::up("").play("branch_rows");
+}
+
+#[test]
+fn files_messages_and_jobs_take_effect_at_the_merge() {
+    Site::up(SMALL).play("branch_services");
+}
+
+#[test]
+fn a_branch_gives_nobody_more_rights() {
+    Site::up(&format!("--secure {SMALL}")).play("branch_rights");
+}
+
+#[test]
+fn branches_survive_restarts_and_follow_erasures() {
+    Site::up("--partitions 2").play("branch_life");
+}
+
+#[test]
+fn a_mount_of_the_trunk_sees_a_merge_and_keeps_its_open_files() {
+    if has_fuse() {
+        Site::up(SMALL).play("branch_mounts");
+    }
+}
+
+#[test]
+fn undo_restores_files_together_with_rows() {
+    Site::up(SMALL).play("undo_files");
+}
+
+/// Returns a number below its argument.
+pub fn generator(mut state: u64) -> impl FnMut(u64) -> u64 {
+    move |bound| {
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) % bound
+    }
+}
+
+fn statements(seed: u64, count: usize) -> String {
+    let (mut random, forms) = (
+        generator(seed),
+        Vec::from_iter(include_str!("transcripts/seeded.sql").lines()),
+    );
+    let mut one = |_| {
+        let mut parts = forms[random(forms.len() as u64) as usize].split('#');
+        let first = parts.next().unwrap().to_owned();
+        parts.fold(first, |text, part| format!("{text}{}{part}", random(60))) + "\n"
+    };
+    (0..count).map(&mut one).collect::<String>() + "COMMIT;\n"
+}
+
+fn compare_with_copy(seed: u64, count: usize) {
+    let site = Site::up("");
+    for (offset, name) in (0..).zip(["before.sql", "first.sql", "trunk.sql", "second.sql"]) {
+        site.write(name, &statements(4 * seed + offset, count));
+    }
+    site.play("branch_copy");
+}
+
+#[test]
+fn a_branch_behaves_as_a_restored_copy_does() {
+    compare_with_copy(0, 400);
+}
+
+#[test]
+#[ignore = "make test-long"]
+fn long_branches_behave_as_restored_copies_do() {
+    (1..=5).for_each(|seed| compare_with_copy(seed, 2000));
+}

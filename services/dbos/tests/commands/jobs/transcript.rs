@@ -1,0 +1,56 @@
+//! Runs the files in `transcripts/`. A line after `$ ` is a command of one shell, and the next lines are
+//! its whole output, where `*` stands for any text. `[N]` is an exit code other than 0.
+
+use std::fs;
+use std::path::Path;
+
+use testkit::Home;
+
+use super::Site;
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else {
+        return pattern == text;
+    };
+    let Some(text) = text.strip_prefix(first) else {
+        return false;
+    };
+    (0..=text.len())
+        .filter_map(|at| text.get(at..))
+        .any(|end| matches(rest, end))
+}
+
+impl Site {
+    /// A cluster with all services and workers.
+    pub(super) fn up(flags: &str) -> Self {
+        let site = Self { home: Home::new() };
+        fs::create_dir(site.path("")).unwrap();
+        site.ok(&format!("up --no-dashboard {flags}"));
+        site
+    }
+
+    pub(super) fn play(&self, name: &str) {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/jobs/transcripts");
+        let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+        let (mut script, mut steps) = (read("prelude.sh"), Vec::<(String, String)>::new());
+        for line in read(&format!("{name}.txt"))
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with("# "))
+        {
+            if let Some(command) = line.strip_prefix("$ ") {
+                script += &format!("{{ {command}\n}} || echo \"[$?]\"; printf '\\1'\n");
+                steps.push((command.into(), String::new()));
+            } else {
+                steps.last_mut().unwrap().1 += &format!("{line}\n");
+            }
+        }
+        let (printed, mut wrong) = (self.sh(&script), String::new());
+        assert_eq!(printed.matches('\u{1}').count(), steps.len(), "{printed}");
+        for ((command, expected), found) in steps.iter().zip(printed.split('\u{1}')) {
+            if !matches(expected.trim_end(), found.trim_end()) {
+                wrong += &format!("\n$ {command}\n{found}-- expected:\n{expected}");
+            }
+        }
+        assert!(wrong.is_empty(), "{name}:{wrong}");
+    }
+}

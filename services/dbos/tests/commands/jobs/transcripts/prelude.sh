@@ -1,0 +1,23 @@
+# The functions of all transcripts.
+set +e
+field() { sed -n "s/.*\"$1\":\"\{0,1\}\([^\",}]*\).*/\1/p"; }
+address() { echo "postgres://dbos@$(dbos cluster status --json "$@" | field sql_address)/dbos"; }
+login() { dbos cluster cert issue "$1" --out "certificate-$1" --json | field url; }
+URL=$(login dbos 2>/dev/null)
+URL=${URL:-$(address)}
+# SQL on the trunk, and in a branch. An error prints its SQLSTATE.
+q() { psql "$URL" -XAtq -v VERBOSITY=sqlstate -c "$1" || true; }
+b() { PGOPTIONS="-c dbos.branch=$1" q "$2"; }
+quiet() { "$@" >/dev/null; }
+new() { for name; do quiet dbos branch create "$name" --target "$URL"; done; }
+drop() { for name; do quiet dbos branch drop "$name"; done; }
+put() { echo "$2" | dbos fs put --force "${@:3}" - "$1"; }
+paths() { q "SELECT string_agg(path, ' ' ORDER BY path) FROM fs.files"; }
+last_job() { q 'SELECT max(job_id) FROM sched.job'; }
+eventually() {
+    for _ in $(seq 600); do
+        [ "$(q "SELECT $1")" = t ] && return
+        sleep 0.1
+    done
+    return 1
+}
