@@ -60,6 +60,10 @@ BEGIN
         VALUES (in_pool, in_job_id, in_task_index, in_attempt, 0, 'unknown', problem)
         ON CONFLICT DO NOTHING;
     END IF;
+    -- Tells a merged review without inputs from one that is not merged.
+    INSERT INTO sched.input (pool, job_id, task_index, attempt, position, kind, name)
+    SELECT in_pool, in_job_id, in_task_index, in_attempt, 0, 'merged', '' FROM sched.step s
+    WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0 AND s.review ON CONFLICT DO NOTHING;
 END
 $$;
 
@@ -150,7 +154,7 @@ BEGIN
         JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = i.task_index
             AND t.attempts = i.attempt AND t.state = 'succeeded'
         JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step
-        WHERE i.pool = in_pool AND i.job_id = in_job_id
+        WHERE i.pool = in_pool AND i.job_id = in_job_id AND i.kind <> 'merged'
     ), current AS (
         SELECT x.table_oid, x.spans, dbos_read_digest(x.table_oid::oid, x.spans)::text AS digest
         FROM (SELECT DISTINCT i.table_oid, i.spans FROM input i WHERE i.spans IS NOT NULL) x
@@ -158,7 +162,13 @@ BEGIN
     SELECT i.task_index, i.step_name, i.kind, i.name, i.user_name,
            CASE WHEN i.spans IS NULL THEN i.fingerprint END
     FROM input i LEFT JOIN current c ON c.table_oid = i.table_oid AND c.spans = i.spans
-    WHERE (c.digest = i.fingerprint) IS NOT TRUE;
+    WHERE (c.digest = i.fingerprint) IS NOT TRUE
+    UNION ALL
+    SELECT t.task_index, s.name, 'unknown', 'its branch is not merged', NULL, NULL FROM sched.step s
+    JOIN sched.task t ON t.pool = in_pool AND t.job_id = in_job_id AND t.step = s.step AND t.state = 'succeeded'
+    WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.review AND NOT EXISTS (
+        SELECT 1 FROM sched.input i WHERE i.pool = in_pool AND i.job_id = in_job_id
+            AND i.task_index = t.task_index AND i.attempt = t.attempts);
 END
 $$;
 

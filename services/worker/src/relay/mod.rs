@@ -24,6 +24,7 @@ use scheduler::jobs::agent::TaskLogin;
 use scheduler::runner::Host;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -175,10 +176,21 @@ impl Attempt {
         };
         task.write_all(&upstream.greeting).await?;
         upstream.stream.write_all(&input).await?;
-        self.servers().insert(upstream.pid, server);
-        let copied = tokio::io::copy_bidirectional(&mut task, &mut upstream.stream).await;
-        self.servers().remove(&upstream.pid);
-        copied.map(drop)
+        self.servers().insert(upstream.pid, server.clone());
+        // The end of the attempt drops this future, and with it the receiver.
+        let (mut done, finished) = oneshot::channel();
+        tokio::spawn(async move {
+            let is_closed = tokio::select! {
+                copied = tokio::io::copy_bidirectional(&mut task, &mut upstream.stream) => copied.is_ok(),
+                () = done.closed() => false,
+            };
+            self.servers().remove(&upstream.pid);
+            drop((task, done.send(())));
+            if !is_closed {
+                let _ = timeout(CONNECT_TIMEOUT, upstream.close(server, &self)).await;
+            }
+        });
+        finished.await.map_err(Error::other)
     }
 
     fn credentials(&self) -> io::Result<Credentials> {

@@ -2,6 +2,7 @@
 
 use std::io::{self, Error, ErrorKind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use dbos_client::Login;
@@ -15,6 +16,9 @@ use tokio_rustls::TlsConnector;
 
 /// Of a message before the first query.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// A server takes longer to close a connection only while it runs a statement.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -50,6 +54,7 @@ pub struct Upstream {
     /// The server's messages for the task, up to ReadyForQuery or an error.
     pub greeting: Vec<u8>,
     pub pid: i32,
+    secret: i32,
 }
 
 impl Upstream {
@@ -59,6 +64,7 @@ impl Upstream {
             stream,
             greeting: Vec::new(),
             pid: 0,
+            secret: 0,
         };
         let port = server.config.get_ports().first().copied().unwrap_or(5432);
         let host = match server.config.get_hosts().first() {
@@ -113,7 +119,7 @@ impl Upstream {
                 }
                 Message::AuthenticationSaslFinal(body) => scram.finish(body.data())?,
                 Message::BackendKeyData(key) => {
-                    self.pid = key.process_id();
+                    (self.pid, self.secret) = (key.process_id(), key.secret_key());
                     self.greeting.extend(frame);
                 }
                 Message::AuthenticationOk
@@ -143,6 +149,23 @@ impl Upstream {
         );
         self.send(&request).await?;
         self.stream.read(&mut [0]).await.map(drop)
+    }
+
+    /// Cancels the statement that the task has left running, because it may hold locks.
+    pub(super) async fn close(mut self, server: Login, attempt: &super::Attempt) -> io::Result<()> {
+        let closed = async {
+            self.stream.shutdown().await?;
+            tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await
+        };
+        match tokio::time::timeout(CLOSE_TIMEOUT, closed).await {
+            Ok(result) => result.map(drop),
+            Err(_) => {
+                Self::connect(&server, &attempt.credentials()?)
+                    .await?
+                    .cancel(self.pid, &self.secret.to_be_bytes())
+                    .await
+            }
+        }
     }
 
     async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {

@@ -10,10 +10,16 @@ use kernel_base::error::Result;
 
 /// The rules for the rows of one writer. `conflicting` has the policies on the old rows, and
 /// `updated` those on the new ones. 42501 if the writer has lost its privilege.
+///
+/// `earlier` is a command that must have come before the writer's: the INSERT of a row that it has
+/// updated, or the DELETE of one that it has inserted again. `are_rights_old`: the writer's privileges
+/// and policies are those under which the branch has checked each statement. Then only a policy that
+/// reads tables can have another result.
 pub fn merged_rules(
     catalog: &Arc<Catalog>,
     table: &Arc<Table>,
-    writer: Writer,
+    (writer, earlier): (Writer, Option<Command>),
+    are_rights_old: bool,
 ) -> Result<RowRules> {
     let mut rules = table_rules(catalog, table)?;
     rules.parents = Link::outgoing(catalog, table)?;
@@ -39,6 +45,16 @@ pub fn merged_rules(
         catalog.require_visible(&table.meta)?;
     }
     catalog.require_of(writer.role, table.secured(), privilege)?;
+    let earlier = earlier.filter(|_| !are_rights_old);
+    match earlier {
+        Some(Command::Insert) => {
+            catalog.require_of(writer.role, table.secured(), Privileges::INSERT)?
+        }
+        Some(_) if !catalog.allows(writer.role, table.secured(), Privileges::TRUNCATE) => {
+            catalog.require_of(writer.role, table.secured(), Privileges::DELETE)?;
+        }
+        _ => {}
+    }
     if let Some(command) = command.filter(|_| catalog.is_restricted(writer.role, table)) {
         // An INSERT replaces a row only after a DELETE.
         let removal = if command == PolicyCommand::Insert {
@@ -47,9 +63,22 @@ pub fn merged_rules(
             command
         };
         rules.policies = Some(Arc::new(alone(catalog, |binder| {
+            let mut conflicting = binder.existing_row_checks(writer.role, table, &[removal])?;
+            let mut updated = binder.new_row_checks(writer.role, table, command, false)?;
+            if earlier == Some(Command::Insert) {
+                updated.extend(binder.new_row_checks(
+                    writer.role,
+                    table,
+                    PolicyCommand::Insert,
+                    false,
+                )?);
+            }
+            for checks in [&mut conflicting, &mut updated] {
+                checks.retain(|check| !are_rights_old || check.condition.reads_tables());
+            }
             Ok(RowPolicies {
-                conflicting: binder.existing_row_checks(writer.role, table, &[removal])?,
-                updated: binder.new_row_checks(writer.role, table, command, false)?,
+                conflicting,
+                updated,
                 inserted: Vec::new(),
             })
         })?));

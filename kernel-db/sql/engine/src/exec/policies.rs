@@ -30,16 +30,18 @@ pub(super) fn is_visible(
     }
     // A policy may look up rights in other tables. A right that was revoked since must not open the
     // past, and one that was granted since may be for a new object with the same key.
-    if ctx.store.is_past() && reads_tables(guard) {
+    if ctx.store.is_past() && guard.reads_tables() {
         return holds_now(guard, &row, ctx);
     }
     Ok(true)
 }
 
-fn reads_tables(guard: &Expr) -> bool {
-    let mut found = false;
-    guard.walk(&mut |e| found |= matches!(e, Expr::Subquery { .. } | Expr::Routine(_)));
-    found
+impl Expr {
+    pub(crate) fn reads_tables(&self) -> bool {
+        let mut found = false;
+        self.walk(&mut |e| found |= matches!(e, Expr::Subquery { .. } | Expr::Routine(_)));
+        found
+    }
 }
 
 /// What a statement that reads the past has cached while its guards read the present.

@@ -6,7 +6,7 @@
 
 mod sources;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -104,6 +104,8 @@ pub struct Step {
 pub struct Files {
     /// A directory comes before its entries.
     changes: Vec<Change>,
+    /// The inodes that the actor has not created.
+    older: HashSet<i64>,
     pub sources: Sources,
 }
 
@@ -136,9 +138,14 @@ impl Files {
                 change.after = after;
             }
         }
+        let older = changes
+            .values()
+            .filter_map(|own| Some(own.before.as_ref()?.file_id))
+            .collect();
         changes.retain(|_, change| !is_same(change.before.as_ref(), change.after.as_ref()));
         Some(Self {
             changes: changes.into_values().collect(),
+            older,
             sources,
         })
     }
@@ -166,8 +173,12 @@ impl Files {
             texts(|key| &key.parent),
             texts(|key| &key.name),
         );
+        let created = Vec::from_iter(self.changes.iter().map(|change| {
+            Some(change.after.as_ref()?.file_id)
+                .filter(|inode| *inode != 0 && !self.older.contains(inode))
+        }));
         let rows = client
-            .query(ENTRIES, &[&homes, &users, &parents, &names])
+            .query(ENTRIES, &[&homes, &users, &parents, &names, &created])
             .await?;
         let mut steps = Vec::new();
         for (change, row) in self.changes.iter().zip(&rows) {
@@ -177,7 +188,8 @@ impl Files {
             let is_back = !is_untouched
                 && present.as_ref().map(Entry::look) == change.before.as_ref().map(Entry::look);
             let conflict = (!is_back && (!is_untouched || change.is_interleaved))
-                .then_some("somebody else has changed it too");
+                .then_some("somebody else has changed it too")
+                .or((is_back && row.get(3)).then_some("somebody else has moved it"));
             let reverts = !is_back && (conflict.is_none() || on_conflict == OnConflict::Overwrite);
             steps.push(Step {
                 present,

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Rules;
+use super::names::with_names_of;
 use crate::catalog::{Acl, Catalog, Key, Object};
 use kernel_base::branch::Branch;
 use kernel_base::branch::registry::Kind;
@@ -108,13 +109,22 @@ impl Base {
                     object.set_name(then.name().to_owned());
                     object.meta_mut().parent = then.meta().parent;
                 }
+                if let (Object::View(view), Some(Object::View(then))) = (&mut object, then) {
+                    let view = Arc::make_mut(view);
+                    view.query = with_names_of(&self.then, today, &view.query);
+                    for (column, old) in view.columns.iter_mut().zip(&then.columns) {
+                        column.name.clone_from(&old.name);
+                    }
+                }
                 return Some(object);
             }
             _ => then?.clone(),
         };
         match current {
             Some(current) if current.meta().version > object.meta().version => {
-                take_rights(&mut object, current);
+                take_rights(&mut object, current, |text| {
+                    with_names_of(&self.then, today, text)
+                });
             }
             // Nobody can revoke a privilege on a dropped object, so only its owner keeps it.
             None if then.is_some() && lends_or_holds_rows(&object) => {
@@ -168,13 +178,16 @@ fn follows_trunk(object: &Object, is_in_base: bool, today: &Catalog) -> bool {
     }
 }
 
-fn take_rights(object: &mut Object, current: &Object) {
+fn take_rights(object: &mut Object, current: &Object, in_base: impl Fn(&str) -> String) {
     let meta = object.meta_mut();
     (meta.owner, meta.acl) = (current.meta().owner, current.meta().acl.clone());
     match (object, current) {
         (Object::Table(table), Object::Table(current)) => {
             let table = Arc::make_mut(table);
             table.row_security = current.row_security.clone();
+            for policy in &mut table.row_security.policies {
+                policy.texts_mut().for_each(|text| *text = in_base(text));
+            }
             table.personal.clone_from(&current.personal);
             table.capture.clone_from(&current.capture);
         }

@@ -8,6 +8,7 @@ mod catalogue;
 mod diff;
 mod erased;
 mod merge;
+mod names;
 mod reads;
 mod rules;
 

@@ -62,6 +62,11 @@ impl Merge {
 
     /// Runs the checks that may read other merged rows.
     pub(super) fn finish(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let denied = take(&mut self.denied);
+        self.each_run((denied, false), ctx, |_, target, pairs, ctx| {
+            let mut rows = pairs.iter().filter_map(|(old, _)| old.as_deref());
+            rows.try_for_each(|old| policies::check(&target.rules, Checked::Conflicting, old, ctx))
+        })?;
         for spool in take(&mut self.checks) {
             self.each_run((spool, true), ctx, |merge, target, pairs, ctx| {
                 pairs

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::Merge;
-use super::target::Target;
+use super::target::{Target, writes_of};
 use crate::Value;
 use crate::cast::{CastContext, cast};
 use crate::exec::branch::reads::{has_indexes, slot_of};
@@ -25,13 +25,13 @@ impl Merge {
         page.retain(|change| change.base != change.row);
         let mut keys = Vec::new();
         for change in &page {
-            let target = self.target(table_of(&change.key), change.writer)?;
+            let target = self.target(table_of(&change.key), writes_of(change))?;
             if target.is_some_and(|target| target.is_merged) {
                 keys.push((change.key.clone(), change.slot));
             }
         }
         ctx.store.expect(&keys)?;
-        let kind = |change: &Change| (table_of(&change.key), change.writer);
+        let kind = |change: &Change| (table_of(&change.key), writes_of(change));
         for run in page.chunk_by(|a, b| kind(a) == kind(b)) {
             let (id, writer) = kind(&run[0]);
             if let Some(target) = self.target(id, writer)? {
@@ -75,11 +75,16 @@ impl Merge {
             return Ok(());
         }
         let has_policies = target.rules.policies.is_some();
-        if let Some(old) = target.decode(old.as_ref().filter(|_| has_policies))? {
-            policies::check(&target.rules, Checked::Conflicting, &old, ctx)?;
-        }
         let value = |row: &Option<Bytes>| row.clone().map_or(Value::Null, Value::Bytea);
         let queued = || vec![Value::Int8(target.number as i64), value(&old), value(&new)];
+        if let Some(old) = target.decode(old.as_ref().filter(|_| has_policies))? {
+            match policies::check(&target.rules, Checked::Conflicting, &old, ctx) {
+                Err(error) if error.sqlstate() == sqlstate::INSUFFICIENT_PRIVILEGE => {
+                    self.denied.push(queued(), ctx)?
+                }
+                result => result?,
+            }
+        }
         if has_policies && new.is_some() || target.finisher.is_some() {
             self.checks[usize::from(new.is_some())].push(queued(), ctx)?;
         }
@@ -100,7 +105,7 @@ impl Merge {
     pub(super) fn compare_reads(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let unstored = crate::cluster::cluster(ctx)?.unstored_reads(self.record.branch)?;
         for mut reads in reads_of(&self.record, unstored, ctx.store)? {
-            let Some(target) = self.target(reads.table, Writer::default())? else {
+            let Some(target) = self.target(reads.table, (Writer::default(), None))? else {
                 continue;
             };
             if !has_indexes(&target.rules.table, &reads) {

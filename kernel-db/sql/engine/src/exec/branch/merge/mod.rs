@@ -43,6 +43,8 @@ struct Merge {
     writes: Spool,
     /// The deleted rows, and then the others, that have a policy or a finisher.
     checks: [Spool; 2],
+    /// The rows that a policy hides on the trunk. Other merged rows may give the right to change them.
+    denied: Spool,
     rows: i64,
     conflicts: Conflicts,
 }
@@ -94,6 +96,7 @@ pub fn merge(name: &str, is_serializable: bool, ctx: &mut ExecCtx<'_>) -> Result
             removals: Spool::default(),
             writes: Spool::default(),
             checks: Default::default(),
+            denied: Spool::default(),
             rows: 0,
             conflicts: Conflicts::default(),
         };

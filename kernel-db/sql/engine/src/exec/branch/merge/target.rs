@@ -12,8 +12,20 @@ use crate::exec::branch::{handle_for, row_json};
 use crate::exec::{ExecCtx, eval};
 use crate::plan::RowRules;
 use crate::{Value, bind};
-use kernel_base::branch::Writer;
+use kernel_base::branch::{Change, Command, Writer};
 use kernel_base::error::{Error, Result};
+
+/// A row's last writer, and the command that must have come before.
+type Writes = (Writer, Option<Command>);
+
+pub(super) fn writes_of(change: &Change) -> Writes {
+    let earlier = match (change.writer.command, &change.base) {
+        (Command::Update, None) => Some(Command::Insert),
+        (Command::Insert, Some(_)) => Some(Command::Delete),
+        _ => None,
+    };
+    (change.writer, earlier)
+}
 
 pub(super) struct Target {
     /// Its place in [`Targets::all`].
@@ -33,11 +45,11 @@ pub(super) struct Target {
 pub(super) struct Targets {
     pub all: Vec<Rc<Target>>,
     /// By storage id. None if the merge applies no row of the table.
-    known: HashMap<(u32, Writer), Option<Rc<Target>>>,
+    known: HashMap<(u32, Writes), Option<Rc<Target>>>,
 }
 
 impl Merge {
-    pub(super) fn target(&mut self, id: u32, writer: Writer) -> Result<Option<Rc<Target>>> {
+    pub(super) fn target(&mut self, id: u32, writer: Writes) -> Result<Option<Rc<Target>>> {
         if let Some(known) = self.targets.known.get(&(id, writer)) {
             return Ok(known.clone());
         }
@@ -61,10 +73,46 @@ impl Merge {
             Some(table) if !has_columns_of(table, &then) => {
                 "the trunk has dropped or changed a column of the table"
             }
+            Some(_) if !self.has_labels_of(&then) => {
+                "the trunk has renamed a label of an enum in the table"
+            }
             Some(table) => return Ok(Some(Arc::clone(table))),
         };
         self.add_conflict(&then, (None, false), reason)
             .map(|()| None)
+    }
+
+    /// A stored value of an enum has its label.
+    fn has_labels_of(&self, table: &Table) -> bool {
+        let types = table
+            .visible_columns()
+            .iter()
+            .map(|column| column.data_type.scalar());
+        let mut enums = types.filter(|own| matches!(own, crate::DataType::Enum(_)));
+        enums.all(
+            |own| match (self.base.then.enum_of(own), self.today.enum_of(own)) {
+                (Ok(old), Ok(new)) => old.labels.iter().all(|label| new.labels.contains(label)),
+                _ => false,
+            },
+        )
+    }
+
+    /// True if nothing that gives the role its rights on the table has changed since the base.
+    fn are_rights_old(&self, table: &Table, role: u32) -> bool {
+        let both = [&self.base.then, &self.today];
+        let groups = both.into_iter().flat_map(|catalog| {
+            catalog
+                .roles()
+                .map(|group| group.meta.oid)
+                .filter(move |group| catalog.is_member(role, *group))
+        });
+        let mut sources = groups
+            .chain(table.meta.depends.iter().copied())
+            .chain([table.meta.oid]);
+        sources.all(|oid| {
+            let [old, new] = both.map(|catalog| catalog.object(oid).map(|own| own.meta().version));
+            old == new
+        })
     }
 
     /// A role gains no rights by merging what another has written with its own.
@@ -82,7 +130,7 @@ impl Merge {
         }
     }
 
-    fn bind(&self, table: &Arc<Table>, writer: Writer) -> Result<Target> {
+    fn bind(&self, table: &Arc<Table>, (writer, earlier): Writes) -> Result<Target> {
         let (role, rules) = (self.checked_role(writer), &self.base.rules);
         let catalog = handle_for(
             &self.today,
@@ -95,9 +143,15 @@ impl Merge {
             let missing = || Error::new(sqlstate::UNDEFINED_FUNCTION, message);
             def.map(|def| catalog.callable(def)).ok_or_else(missing)
         };
+        let are_rights_old = role == writer.role && self.are_rights_old(table, role);
         Ok(Target {
             number: self.targets.all.len(),
-            rules: bind::merged_rules(&catalog, table, Writer { role, ..writer })?,
+            rules: bind::merged_rules(
+                &catalog,
+                table,
+                (Writer { role, ..writer }, earlier),
+                are_rights_old,
+            )?,
             is_merged: rules.modes.of(table.id).is_merged(),
             is_own: role != 0 && !writer.is_lent,
             resolver: rules.resolvers.get(&table.id).map(function).transpose()?,
