@@ -99,15 +99,16 @@ impl Replica for InBranch {
         batch.shorten = stored.shorten.take();
         let is_covered = |(key, _): &(&[u8], &[u8])| resume.as_deref().is_none_or(|end| *key < end);
         let mut stored = stored.rows().take_while(is_covered).peekable();
+        let prefix = start.len() - from.len();
         for (key, value) in own.rows() {
-            let key = trunk_key(&Bytes::copy_from_slice(key));
-            while let Some((old, row)) = stored.next_if(|(old, _)| *old <= &key[..]) {
+            let key = &key[prefix..];
+            while let Some((old, row)) = stored.next_if(|(old, _)| *old <= key) {
                 if old != key {
                     batch.push(old, row);
                 }
             }
             if let Some(row) = row_of(Bytes::copy_from_slice(value)) {
-                batch.push(&key, &row);
+                batch.push(key, &row);
             }
         }
         stored.for_each(|(key, row)| batch.push(key, row));
@@ -125,13 +126,12 @@ impl Replica for InBranch {
         let is_unchanged = self
             .written(self.lane.bounds(Space::Rows, Some(table)), 1)?
             .is_empty();
-        let shared = self.base.cache(table)?;
-        if is_unchanged {
-            return Ok(shared);
-        }
-        Ok(shared.map(|shared| {
+        let both = self.base.cache(table)?.zip(self.delta.cache(self.lane.0)?);
+        Ok(both.map(|(shared, own)| {
             Box::new(Cache {
                 shared,
+                own,
+                is_unchanged,
                 replica: self.clone(),
             }) as _
         }))
@@ -146,22 +146,34 @@ impl Replica for InBranch {
     }
 }
 
-/// The trunk's column cache, for a table that the branch has changed. No row of the branch enters it.
+/// The column cache of a table in a branch. It shares the trunk's row groups where both sides are still
+/// close to the base. It keeps all others under the keys of its delta, whose changes the store notes.
 struct Cache {
     shared: Box<dyn TableCache>,
+    own: Box<dyn TableCache>,
+    /// The branch has written no row of the table.
+    is_unchanged: bool,
     replica: InBranch,
+}
+
+/// The columns of a row group in [`Cache::own`].
+struct OwnGroup {
+    /// A later branch may get the same lane.
+    base_ts: u64,
+    group: Arc<RowGroup>,
 }
 
 impl Cache {
     /// None if they are more than `most`, or cannot be read.
     fn written(&self, group: &RowGroup, most: usize) -> Option<Vec<Bytes>> {
+        if self.is_unchanged {
+            return Some(Vec::new());
+        }
         let range = self.replica.lane.range(&group.from, &group.to);
         (self.replica.written(range, most + 1).ok()).filter(|keys| keys.len() <= most)
     }
-}
 
-impl TableCache for Cache {
-    fn find(&self, key: &[u8]) -> Found {
+    fn find_shared(&self, key: &[u8]) -> Found {
         let (group, mut changed) = match self.shared.find(key) {
             Found::Group { group, changed } => (group, changed),
             gap @ Found::Gap { .. } => return gap,
@@ -177,10 +189,69 @@ impl TableCache for Cache {
         Found::Group { group, changed }
     }
 
-    fn keep(&self, group: RowGroup) {
-        if self.written(&group, 0).is_some() {
-            self.shared.keep(group);
+    /// True if the trunk's cache has taken the group.
+    fn share(&self, group: &RowGroup) -> bool {
+        let (from, to, columns) = (
+            group.from.clone(),
+            group.to.clone(),
+            Arc::clone(&group.columns),
+        );
+        self.shared.keep(RowGroup {
+            from,
+            to,
+            columns,
+            ..*group
+        });
+        matches!(self.shared.find(&group.from),
+            Found::Group { group: kept, changed } if changed.is_empty() && Arc::ptr_eq(&kept.columns, &group.columns))
+    }
+
+    fn place(&self, key: &[u8]) -> Bytes {
+        self.replica.lane.key_in(Space::Rows, key).into()
+    }
+}
+
+impl TableCache for Cache {
+    fn find(&self, key: &[u8]) -> Found {
+        let next = match self.own.find(&self.place(key)) {
+            Found::Group { group, changed } => match group.columns.downcast_ref::<OwnGroup>() {
+                Some(own) if own.base_ts == self.replica.base.ts => {
+                    let changed = changed.iter().map(trunk_key).collect();
+                    return Found::Group {
+                        group: Arc::clone(&own.group),
+                        changed,
+                    };
+                }
+                _ => Some(group.to.clone()),
+            },
+            Found::Gap { to } => to,
+        };
+        match self.find_shared(key) {
+            Found::Gap { to } => Found::Gap {
+                to: next.iter().map(trunk_key).chain(to).min(),
+            },
+            found @ Found::Group { .. } => found,
         }
+    }
+
+    fn keep(&self, group: RowGroup) {
+        let (from, to) = (self.place(&group.from), self.place(&group.to));
+        let is_new = matches!(self.own.find(&from), Found::Gap { .. });
+        if is_new && self.written(&group, 0).is_some() && self.share(&group) {
+            return;
+        }
+        let (rows, bytes) = (group.rows, group.bytes);
+        let columns = Arc::new(OwnGroup {
+            base_ts: self.replica.base.ts,
+            group: Arc::new(group),
+        });
+        self.own.keep(RowGroup {
+            from,
+            to,
+            rows,
+            bytes,
+            columns,
+        });
     }
 
     fn version(&self) -> TableVersion {
@@ -191,5 +262,9 @@ impl TableCache for Cache {
         self.shared.statistics()
     }
 
-    fn keep_statistics(&self, _: Opaque) {}
+    fn keep_statistics(&self, statistics: Opaque) {
+        if self.is_unchanged {
+            self.shared.keep_statistics(statistics);
+        }
+    }
 }
