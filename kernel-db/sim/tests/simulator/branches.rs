@@ -12,6 +12,7 @@ use super::rng::Rng;
 use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::branch::{Branch, BranchStore, Changes, Modes};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::RowStore;
 use kernel_replication::partition::{Budget, Scan, Store};
 use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
