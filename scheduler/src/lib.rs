@@ -16,6 +16,7 @@ use dbos_client::{Client, Error, FromSql, Params, Result, Row, field, first_fiel
 pub mod jobs;
 pub mod runner;
 mod schema;
+pub mod steps;
 pub mod worker;
 
 pub use schema::{

@@ -35,6 +35,9 @@ pub const SERVICE: Service = Service {
         "sched.quota",
         "sched.success",
         "sched.input",
+        "sched.gang_key",
+        "sched.notice",
+        "sched.finisher",
     ],
     migrations: &[
         FILES[1],
@@ -45,6 +48,7 @@ pub const SERVICE: Service = Service {
         sql!("0006_capacity_index.sql"),
         sql!("0007_quotas.sql"),
         sql!("0008_atomic.sql"),
+        sql!("0009_controls.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -72,6 +76,12 @@ pub const SERVICE: Service = Service {
         sql!("jobs/reports.sql"),
         sql!("jobs/services.sql"),
         sql!("jobs/cron.sql"),
+        sql!("jobs/controls.sql"),
+        sql!("jobs/task_controls.sql"),
+        sql!("jobs/placement.sql"),
+        sql!("jobs/preemption.sql"),
+        sql!("jobs/duties.sql"),
+        sql!("jobs/old_versions.sql"),
         sql!("jobs/entry_points.sql"),
         sql!("policies/builtin.sql"),
         sql!("policies/learned.sql"),
@@ -104,6 +114,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0003_role_ids.sql"),
         sql!("access/0004_sandbox.sql"),
         sql!("access/0005_atomic.sql"),
+        sql!("access/0006_controls.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

@@ -147,6 +147,7 @@ BEGIN
         WHEN 'update' THEN RETURN sched.add_version(in_pool, in_name, in_spec - 'user');
         WHEN 'roll back' THEN RETURN sched.restore_version(in_pool, in_name, in_number);
         WHEN 'scale' THEN PERFORM sched.set_replicas(in_pool, in_name, in_number);
+        WHEN 'autoscale' THEN PERFORM sched.set_scaling(in_pool, in_name, in_spec);
         WHEN 'remove' THEN PERFORM sched.retire_service(in_pool, in_name);
     END CASE;
     RETURN NULL;

@@ -19,11 +19,11 @@ $$;
 -- None of these depends on who calls it.
 SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
-                                 'advance_reserved_ids']);
+                                 'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions']);
 
 -- Each of these begins with sched.authorize.
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
-                                 'stored_inputs', 'rerun_tasks']);
+                                 'stored_inputs', 'rerun_tasks', 'control', 'allocation']);
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
 
@@ -33,7 +33,9 @@ GRANT EXECUTE ON FUNCTION
     sched.create_service, sched.update_service, sched.scale_service, sched.roll_back_service,
     sched.remove_service, sched.services, sched.add_schedule, sched.pause_schedule,
     sched.remove_schedule, sched.cron_next, sched.policies, sched.tick, sched.service_versions,
-    sched.service_replicas, sched.stale, sched.rerun, sched.commit_attempt, sched.record_inputs
+    sched.service_replicas, sched.stale, sched.rerun, sched.commit_attempt, sched.record_inputs,
+    sched.hold, sched.release, sched.modify, sched.cancel_tasks, sched.requeue, sched.signal,
+    sched.autoscale_service
 TO PUBLIC;
 
 -- What the procedures above, and the policies, call with the user's privileges.
@@ -45,12 +47,13 @@ GRANT EXECUTE ON FUNCTION
     sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of, sched.quota_slots,
     sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
-    sched.file_inputs
+    sched.file_inputs, sched.control, sched.allocation
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION
     sched.join, sched.leave, sched.sync, sched.await_orders, sched.set_shards, sched.append_output,
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
     sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
-    sched.advance_reserved_ids, sched.task_terms
+    sched.advance_reserved_ids, sched.task_terms, sched.duties, sched.report_duty,
+    sched.keep_versions, sched.open_duty_login
 TO dbos_worker;

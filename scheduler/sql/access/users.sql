@@ -123,6 +123,14 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION sched.autoscale_service(in_pool int4, in_name text, in_rule jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
+        'autoscale', in_name, NULL, in_rule);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
 RETURNS int4 LANGUAGE plpgsql AS $$
 BEGIN

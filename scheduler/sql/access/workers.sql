@@ -96,10 +96,8 @@ CREATE OR REPLACE FUNCTION sched.open_login(
 RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     holder text;
-    login  text;
 BEGIN
-    PERFORM sched.require(in_verifier ~ '^SCRAM-SHA-256[$][A-Za-z0-9+/=:$]{1,200}$',
-        'a login needs a SCRAM-SHA-256 verifier');
+    PERFORM sched.check_verifier(in_verifier);
     SELECT j.owner INTO holder FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
         AND EXISTS (SELECT 1 FROM sched.running r WHERE r.pool = in_pool AND r.job_id = in_job_id
                     AND r.worker_id = in_worker_id);
@@ -111,6 +109,51 @@ BEGIN
     IF sched.owner_of(in_pool, in_job_id) IS NULL THEN
         RAISE EXCEPTION 'the role % no longer exists', holder USING ERRCODE = 'P0002';
     END IF;
+    RETURN sched.issue_login(in_pool, in_worker_id, holder, in_verifier);
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.open_login FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION sched.check_verifier(in_verifier text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.require(in_verifier ~ '^SCRAM-SHA-256[$][A-Za-z0-9+/=:$]{1,200}$',
+        'a login needs a SCRAM-SHA-256 verifier');
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.check_verifier FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION sched.duty_owner(in_pool int4, in_job_id int8, in_service text)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN coalesce(CASE WHEN in_service IS NULL THEN sched.owner_of(in_pool, in_job_id) ELSE (
+        SELECT sched.same_role(v.spec ->> 'user', v.owner_id) FROM sched.service_version v
+        WHERE v.pool = in_pool AND v.name = in_service ORDER BY v.version DESC LIMIT 1) END, '');
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.duty_owner FROM PUBLIC;
+
+-- As sched.open_login, for a role that has one of sched.duties.
+CREATE OR REPLACE FUNCTION sched.open_duty_login(
+    in_pool int4, in_worker_id int4, in_role text, in_verifier text)
+RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM sched.check_verifier(in_verifier);
+    PERFORM 1 FROM sched.duties(in_pool) d WHERE d.owner = in_role AND in_role <> '';
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'the owner no longer exists, or has no duty' USING ERRCODE = 'P0002';
+    END IF;
+    RETURN sched.issue_login(in_pool, in_worker_id, in_role, in_verifier);
+END
+$$;
+REVOKE EXECUTE ON FUNCTION sched.open_duty_login FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION sched.issue_login(
+    in_pool int4, in_worker_id int4, in_role text, in_verifier text)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    holder text := in_role;
+    login  text;
+BEGIN
     PERFORM sched.require_login(holder);
     UPDATE sched.unix_user u SET had_login = true WHERE u.role_name = holder AND NOT u.had_login
         AND EXISTS (SELECT 1 FROM pg_roles r WHERE r.rolname::text = holder AND r.rolcanlogin);
@@ -145,7 +188,7 @@ BEGIN
     RETURN login;
 END
 $$;
-REVOKE EXECUTE ON FUNCTION sched.open_login FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION sched.issue_login FROM PUBLIC;
 
 -- Disables the logins of owners that are locked out or gone, and enables those of all others. It
 -- ends the sessions of the logins that an earlier call has disabled. True: call it again.

@@ -68,10 +68,12 @@ DECLARE
     outcome text;
     due     timestamptz;
 BEGIN
-    IF in_cause = 'exit' AND in_exit_code = 0 AND in_kind <> 'service' THEN
+    IF in_cause = 'exit' AND in_exit_code = 0 AND in_kind <> 'service' OR in_cause = 'released' THEN
         outcome := 'succeeded';
     ELSIF in_cancelled THEN
         outcome := 'cancelled';
+    ELSIF in_cause = 'requeued' THEN
+        outcome := 'pending';
     ELSIF in_cause = 'conflict' THEN
         due := sched.after_conflict(in_pool, in_now, in_job_id, in_task_index, in_run_s);
         outcome := CASE WHEN due IS NULL THEN 'failed' ELSE 'pending' END;
@@ -79,18 +81,22 @@ BEGIN
         UPDATE sched.task x SET losses = x.losses + (in_cause = 'worker_lost')::int4,
             -- A replica that has run for a minute begins its back-off anew.
             failures = CASE WHEN in_kind = 'service' AND in_run_s >= 60 THEN 0 ELSE x.failures END
-                + (in_cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang'))::int4
+                + (in_cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang', 'preempted'))::int4
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
         RETURNING x.step, x.failures, x.losses INTO t;
         SELECT CASE WHEN in_kind = 'service' OR in_cause IN ('returned', 'gang') THEN true
-                    WHEN in_cause = 'worker_stopped' THEN s.requeue
+                    WHEN in_cause IN ('worker_stopped', 'preempted') THEN s.requeue
                     WHEN in_cause = 'worker_lost' THEN s.requeue AND t.losses < p.losses_max
-                    ELSE t.failures <= s.retries END
-        INTO again FROM sched.step s, sched.pool p
+                    ELSE t.failures <= s.retries END,
+               CASE WHEN in_cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang', 'preempted')
+                    THEN in_now + make_interval(secs => (s.controls ->> 'retry_delay_s')::float8) END
+        INTO again, due FROM sched.step s, sched.pool p
         WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = t.step AND p.pool = in_pool;
         outcome := CASE WHEN again THEN 'pending' ELSE 'failed' END;
         IF in_kind = 'service' AND t.failures > 0 THEN
             due := in_now + make_interval(secs => least(1 << least(t.failures - 1, 6), 60));
+        ELSIF in_kind = 'gang' AND again AND due IS NOT NULL THEN
+            UPDATE sched.job j SET not_before = due WHERE j.pool = in_pool AND j.job_id = in_job_id;
         END IF;
     END IF;
     IF outcome = 'pending' AND in_kind <> 'gang' THEN
@@ -126,8 +132,9 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
-    reason := CASE in_cause WHEN 'stopped' THEN coalesce(r.stop, 'worker_stopped')
-                            ELSE in_cause END;
+    -- A task that has asked for its own requeue may exit before the order arrives.
+    reason := CASE WHEN in_cause = 'stopped' OR r.stop IN ('requeued', 'released')
+                   THEN coalesce(r.stop, 'worker_stopped') ELSE in_cause END;
     -- S5
     IF reason <> 'exit' THEN
         PERFORM 1 FROM sched.success s WHERE s.pool = in_pool AND s.job_id = in_job_id
@@ -142,7 +149,8 @@ BEGIN
         free_memory = w.free_memory + r.memory, tasks = w.tasks - 1,
         free_resources = sched.add_resources(w.free_resources, r.resources, 1)
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id RETURNING w.limits INTO enforced;
-    SELECT x.kind, x.user_name, x.cancelled_at IS NOT NULL AS cancelled INTO j FROM sched.job x
+    SELECT x.kind, x.user_name, x.max_failures - x.failed AS failures_left,
+           x.cancelled_at IS NOT NULL OR r.stop = 'cancelled' AS cancelled INTO j FROM sched.job x
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
     INSERT INTO sched.attempt (pool, job_id, task_index, attempt, user_name, worker_id, cpus,
         started_at, finished_at, cause, exit_code, signal, cpu_s, peak_memory, limits, detail)
@@ -169,7 +177,9 @@ BEGIN
         failed = x.failed + (outcome = 'failed')::int4,
         cancelled = x.cancelled + (outcome = 'cancelled')::int4
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    IF j.kind = 'graph' THEN
+    IF j.failures_left <= (outcome = 'failed')::int4 THEN
+        PERFORM sched.abort_queued(in_pool, in_job_id);
+    ELSIF j.kind = 'graph' THEN
         PERFORM sched.advance_graph(in_pool, in_now, in_job_id, in_task_index, outcome);
     ELSIF j.kind = 'gang' THEN
         PERFORM sched.advance_gang(in_pool, in_now, in_job_id,

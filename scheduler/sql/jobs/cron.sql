@@ -149,18 +149,24 @@ CREATE OR REPLACE FUNCTION sched.insert_schedule(
 RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := clock_timestamp();
-    job     jsonb := jsonb_build_object('name', in_name, 'user', current_user) || in_spec;
+    job     jsonb := jsonb_build_object('name', in_name, 'user', current_user)
+        || (in_spec - 'overlap' - 'missed');
     due     timestamptz;
 BEGIN
     PERFORM sched.check_name(in_name);
+    PERFORM sched.require(coalesce(in_spec ->> 'overlap', 'allow') IN ('allow', 'skip', 'queue', 'replace'),
+        'overlap is allow, skip, queue or replace');
+    PERFORM sched.require(coalesce(in_spec ->> 'missed', 'recent') IN ('recent', 'skip', 'once', 'all'),
+        'missed is recent, skip, once or all');
     -- PostgreSQL reads UTC+2 as two hours west of Greenwich, and CET as winter time all year.
     -- Few users expect either.
     PERFORM sched.require(in_time_zone ~ '^(UTC|utc|GMT|[A-Za-z]+/[A-Za-z0-9_+/-]+)$',
         format('"%s" is not the name of a time zone, such as Europe/Berlin or UTC', in_time_zone));
     due := sched.cron_next(in_schedule, in_time_zone, at_time);
     PERFORM sched.check_job(in_pool, at_time, job, false);
-    INSERT INTO sched.cron (pool, name, schedule, time_zone, spec, next_at)
-    VALUES (in_pool, in_name, in_schedule, in_time_zone, job, due) ON CONFLICT DO NOTHING;
+    INSERT INTO sched.cron (pool, name, schedule, time_zone, spec, next_at, overlap, missed)
+    VALUES (in_pool, in_name, in_schedule, in_time_zone, job, due, in_spec ->> 'overlap',
+            in_spec ->> 'missed') ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'the schedule % exists', in_name USING ERRCODE = '42710';
     END IF;
@@ -198,26 +204,44 @@ BEGIN
 END
 $$;
 
--- Submits a job for each due time, at most 20 per call. After an outage the first missed time
--- fires, and then those of the last hour. The caller holds the pool's lock.
+-- Submits a job for each due time, at most 20 per call. The caller holds the pool's lock.
+--
+-- Under the rule `queue`, and under `replace` once it has cancelled the last job, a schedule stays due
+-- until that job has ended. So runs neither overlap nor pile up in the queue.
 CREATE OR REPLACE FUNCTION sched.fire_schedules(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    c  record;
-    id int8;
+    c       record;
+    id      int8;
+    is_busy bool;
 BEGIN
     FOR i IN 1 .. 20 LOOP
         SELECT * INTO c FROM sched.cron x WHERE x.pool = in_pool AND x.next_at <= in_now
+            AND NOT EXISTS (SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = x.last_job_id
+                AND j.finished_at IS NULL
+                AND (x.overlap = 'queue' OR x.overlap = 'replace' AND j.cancelled_at IS NOT NULL))
         ORDER BY x.next_at LIMIT 1 FOR UPDATE SKIP LOCKED;
         EXIT WHEN NOT FOUND;
+        is_busy := EXISTS (SELECT 1 FROM sched.job j
+            WHERE j.pool = in_pool AND j.job_id = c.last_job_id AND j.finished_at IS NULL);
         BEGIN
+            IF is_busy AND c.overlap = 'skip' OR c.missed = 'skip' AND c.next_at < in_now - interval '1 minute' THEN
+                UPDATE sched.cron x SET next_at = sched.cron_next(c.schedule, c.time_zone,
+                    CASE WHEN is_busy AND c.overlap = 'skip' THEN in_now ELSE in_now - interval '1 minute' END)
+                WHERE x.pool = in_pool AND x.name = c.name;
+                CONTINUE;
+            ELSIF is_busy AND c.overlap = 'replace' THEN
+                PERFORM sched.cancel_job(in_pool, in_now, c.last_job_id);
+                CONTINUE;
+            END IF;
             id := sched.add_job(in_pool, in_now, c.spec || jsonb_build_object('env',
                 coalesce(c.spec -> 'env', '{}') || jsonb_build_object('DBOS_CRON_TIME',
                     to_char(c.next_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'))), false);
             UPDATE sched.job j SET cron = c.name, due_at = c.next_at
             WHERE j.pool = in_pool AND j.job_id = id;
             UPDATE sched.cron x SET last_job_id = id, error = NULL, next_at = sched.cron_next(
-                c.schedule, c.time_zone, greatest(c.next_at, in_now - interval '1 hour'))
+                c.schedule, c.time_zone, CASE c.missed WHEN 'all' THEN c.next_at WHEN 'once' THEN in_now
+                    ELSE greatest(c.next_at, in_now - interval '1 hour') END)
             WHERE x.pool = in_pool AND x.name = c.name;
         EXCEPTION WHEN SQLSTATE '53400' THEN
             -- A quota skips this run alone.

@@ -44,10 +44,11 @@ $$;
 
 -- Chooses a worker with room for one task, or NULL. in_alive excludes the workers whose lease ends
 -- earlier. If in_late, the task may still run when the reservation begins. in_gang_id is the job if
--- it is a gang.
+-- it is a gang. in_allowed are the only workers to choose from.
 CREATE OR REPLACE FUNCTION sched.choose_worker(
     in_pool int4, in_alive timestamptz, in_placement text, in_shard int4, in_late bool,
-    in_cpus int4, in_memory int8, in_resources jsonb, in_labels text[], in_gang_id int8)
+    in_cpus int4, in_memory int8, in_resources jsonb, in_labels text[], in_gang_id int8,
+    in_allowed int4[])
 RETURNS int4 LANGUAGE plpgsql AS $$
 BEGIN
     -- The three queries differ only in their order. The first two follow an index.
@@ -56,6 +57,7 @@ BEGIN
             WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= in_cpus
               AND w.free_memory >= in_memory AND w.lease_until >= in_alive
               AND (in_labels IS NULL OR w.labels @> in_labels)
+              AND (in_allowed IS NULL OR w.worker_id = ANY (in_allowed))
               AND (in_shard IS NULL OR in_shard = ANY (w.shards))
               AND (in_resources IS NULL
                    OR sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0)
@@ -69,6 +71,7 @@ BEGIN
             WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= in_cpus
               AND w.free_memory >= in_memory AND w.lease_until >= in_alive
               AND (in_labels IS NULL OR w.labels @> in_labels)
+              AND (in_allowed IS NULL OR w.worker_id = ANY (in_allowed))
               AND (in_shard IS NULL OR in_shard = ANY (w.shards))
               AND (in_resources IS NULL
                    OR sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0)
@@ -82,6 +85,7 @@ BEGIN
         WHERE w.pool = in_pool AND w.state = 'ready'
           AND w.free_memory >= in_memory AND w.lease_until >= in_alive
           AND (in_labels IS NULL OR w.labels @> in_labels)
+          AND (in_allowed IS NULL OR w.worker_id = ANY (in_allowed))
           AND (in_shard IS NULL OR in_shard = ANY (w.shards))
           AND sched.slots(0, 0, w.free_resources, 0, 0, in_resources) > 0
           AND (w.budget_id IS NULL
@@ -105,6 +109,7 @@ DECLARE
     wanted   int8;
     chosen   int4;
     features float8[];
+    usable   int4[];
 BEGIN
     started := 0;
     blocked := false;
@@ -119,6 +124,9 @@ BEGIN
         RETURN;
     END IF;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
+    IF q.is_restricted THEN
+        usable := sched.allowed_workers(in_pool, in_job_id, in_task_index);
+    END IF;
     IF q.members > 1 THEN
         SELECT coalesce(sum(least(m.slots,
             CASE WHEN m.budget_id IS NOT NULL THEN
@@ -132,14 +140,18 @@ BEGIN
             WHERE w.pool = in_pool AND w.state = 'ready' AND w.free_cpus >= q.cpus
               AND w.lease_until >= in_alive AND (q.labels IS NULL OR w.labels @> q.labels)
               AND (in_shard IS NULL OR in_shard = ANY (w.shards))
+              AND (usable IS NULL OR w.worker_id = ANY (usable))
             GROUP BY 1) m;
     END IF;
     WHILE started < wanted AND NOT blocked LOOP
         chosen := sched.choose_worker(in_pool, in_alive, in_placement, in_shard, in_late,
                                       q.cpus, q.memory, q.resources, q.labels,
-                                      CASE j.kind WHEN 'gang' THEN in_job_id END);
+                                      CASE j.kind WHEN 'gang' THEN in_job_id END, usable);
         blocked := chosen IS NULL;
         EXIT WHEN blocked;
+        IF q.resources ? '/spread' THEN
+            usable := array_remove(usable, chosen);
+        END IF;
         IF started = 0 THEN
             SELECT sched.features(a.last_s, a.previous_s, a.mean_log_s,
                                   a.last_request = q.request, q.cpus, q.time_limit_s)
@@ -167,7 +179,11 @@ BEGIN
         UPDATE sched.queue x SET tasks = x.tasks - started, queued_at = in_now
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
     END IF;
-    IF j.kind = 'gang' THEN
+    IF j.kind = 'service' THEN
+        UPDATE sched.pool p SET replica_starts = coalesce(p.replica_starts, 0) + 1 WHERE p.pool = in_pool;
+    ELSIF j.kind = 'gang' THEN
+        INSERT INTO sched.gang_key (pool, job_id, secret) VALUES (in_pool, in_job_id, gen_random_uuid()::text)
+        ON CONFLICT (pool, job_id) DO UPDATE SET secret = EXCLUDED.secret;
         UPDATE sched.running r SET peers = (
             SELECT string_agg(concat(w.host, ':', m.port), ',' ORDER BY m.task_index)
             FROM sched.running m JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = m.worker_id
@@ -208,7 +224,9 @@ DECLARE
     taken  int8;
     wait_s float8;
 BEGIN
-    SELECT x.members, x.cpus, x.memory, x.resources, x.labels, x.priority INTO q FROM sched.queue x
+    SELECT x.members, x.cpus, x.memory, x.resources, x.labels, x.priority,
+           CASE WHEN x.is_restricted THEN sched.allowed_workers(in_pool, in_job_id, in_task_index) END AS usable
+    INTO q FROM sched.queue x
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
     DELETE FROM sched.reservation v WHERE v.pool = in_pool;
     INSERT INTO sched.reservation (pool, worker_id, cpus, memory, resources)
@@ -219,6 +237,7 @@ BEGIN
     WHERE w.pool = in_pool AND w.state = 'ready' AND w.lease_until >= in_alive
       AND (q.labels IS NULL OR w.labels @> q.labels)
       AND (in_shard IS NULL OR in_shard = ANY (w.shards))
+      AND (q.usable IS NULL OR w.worker_id = ANY (q.usable))
       AND sched.slots(w.cpus, w.memory, w.resources, q.cpus, q.memory, q.resources) > 0
     ON CONFLICT DO NOTHING;
     SELECT sum(sched.slots(v.cpus, v.memory, v.resources, q.cpus, q.memory, q.resources))
@@ -245,7 +264,8 @@ BEGIN
         wait_s := r.left_s;
     END LOOP;
     -- An entry that exceeds a shared machine's budget starts once the machine is idle.
-    IF room IS NULL OR room < q.members AND NOT (
+    IF room IS NULL OR q.resources ? '/spread' AND cardinality(q.usable) < q.members
+    OR room < q.members AND NOT (
         EXISTS (SELECT 1 FROM sched.worker w JOIN sched.reservation v
                 ON v.pool = in_pool AND v.worker_id = w.budget_id WHERE w.pool = in_pool)
         AND sched.misfit(in_pool, in_alive, q.members, q.cpus, q.memory, q.resources, q.labels)

@@ -44,6 +44,13 @@ BEGIN
 END
 $$;
 
+CREATE OR REPLACE FUNCTION sched.autoscale_service(in_pool int4, in_name text, in_rule jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.set_scaling(in_pool, in_name, in_rule);
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
 RETURNS int4 LANGUAGE plpgsql AS $$
 BEGIN
@@ -104,6 +111,7 @@ BEGIN
     ALTER FUNCTION sched.leave SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.tick SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.stop_job SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.report_duty SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.deploy SET dbos_provenance.essential = 'on';
 EXCEPTION WHEN insufficient_privilege THEN
     NULL;

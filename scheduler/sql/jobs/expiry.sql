@@ -10,6 +10,7 @@ BEGIN
     SELECT cutoff - p.keep INTO cutoff FROM sched.pool p WHERE p.pool = in_pool;
     SELECT j.job_id INTO id FROM sched.job j
     WHERE j.pool = in_pool AND j.finished_at IS NOT NULL AND j.finished_at < cutoff
+      AND NOT EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = j.job_id)
     ORDER BY j.finished_at LIMIT 1;
     UPDATE sched.job j SET expired = true WHERE j.pool = in_pool AND j.job_id = id;
     RETURN id;
@@ -107,6 +108,7 @@ BEGIN
         WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index <= last;
         RETURN true;
     END IF;
+    DELETE FROM sched.gang_key k WHERE k.pool = in_pool AND k.job_id = in_job_id;
     DELETE FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id;
     DELETE FROM sched.launch l WHERE l.pool = in_pool AND l.job_id = in_job_id;
     DELETE FROM sched.environment v WHERE v.pool = in_pool AND v.job_id = in_job_id;

@@ -19,7 +19,9 @@ BEGIN
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
     RETURNING x.step, x.losses, (x.task_index - x.first_index) / x.stride + 1 AS tasks INTO t;
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    SELECT x.name, x.cpus, x.memory, x.resources, x.labels, x.time_limit_s INTO s FROM sched.step x
+    SELECT x.name, x.cpus, x.memory, x.resources, x.labels, x.time_limit_s, x.controls,
+           x.controls ?| ARRAY['workers', 'exclude', 'spread', 'placement'] AS is_restricted
+    INTO s FROM sched.step x
     WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.step = t.step;
     needs := s.resources;
     -- Each worker has one unit of "quarantine". It separates a task that kills its workers from the
@@ -27,45 +29,58 @@ BEGIN
     IF t.losses >= 2 AND j.kind NOT IN ('gang', 'service') THEN
         needs := coalesce(needs, '{}') || '{"quarantine": 1}';
     END IF;
+    IF j.kind = 'gang' AND s.controls ? 'spread' THEN
+        needs := coalesce(needs, '{}') || '{"/spread": 0}';
+    END IF;
     INSERT INTO sched.queue (pool, job_id, task_index, hold, lane, priority, user_name, request,
-        tasks, members, cpus, memory, resources, labels, shard, time_limit_s, queued_at)
+        tasks, members, cpus, memory, resources, labels, shard, time_limit_s, queued_at, is_restricted)
     VALUES (in_pool, in_job_id, in_task_index,
-        CASE WHEN in_at > in_now THEN 'time' ELSE '' END,
+        CASE WHEN j.held THEN 'user' WHEN in_at > in_now THEN 'time' ELSE '' END,
         -- The lanes of entries without cpus sort below '1'.
         ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || md5(concat_ws('/',
             ceil(ln(s.memory + 1::float8)), needs, s.labels, 's' || j.shard,
             CASE j.kind WHEN 'gang' THEN 'g' || ceil(ln(j.tasks::float8) / ln(2::float8)) END,
+            s.controls -> 'workers', s.controls -> 'exclude', s.controls -> 'placement',
             CASE WHEN j.throttle IS NOT NULL THEN j.job_id END, j.user_name)),
         j.priority, j.user_name,
         format('%s/%s/%s', s.cpus, s.time_limit_s, coalesce(s.name, j.name)),
         CASE j.kind WHEN 'gang' THEN j.tasks ELSE t.tasks END,
         CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END,
-        s.cpus, s.memory, needs, s.labels, j.shard, s.time_limit_s, greatest(in_at, in_now));
+        s.cpus, s.memory, needs, s.labels, j.shard, s.time_limit_s, greatest(in_at, in_now),
+        s.is_restricted);
     UPDATE sched.pool p SET reserved_job_id = NULL
     WHERE p.pool = in_pool AND p.reserved_job_id IS NOT NULL AND p.reserved_priority < j.priority;
 END
 $$;
 
--- Queues the waiting tasks of a job whose dependencies have succeeded, or aborts the job if one of
+-- Queues the waiting tasks of a job whose dependencies are met, or aborts the job if one of
 -- them has ended otherwise.
 CREATE OR REPLACE FUNCTION sched.release_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    j      record;
     doomed bool;
-    ready  int8;
 BEGIN
-    SELECT x.kind, x.not_before INTO j FROM sched.job x
-    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.finished_at IS NULL;
-    IF NOT FOUND THEN
-        RETURN;
-    END IF;
     SELECT bool_or(NOT EXISTS (SELECT 1 FROM sched.job b WHERE b.pool = in_pool
                                AND b.job_id = d.after_job_id AND b.finished_at IS NULL))
     INTO doomed FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = in_job_id;
     IF doomed THEN
         PERFORM sched.abort_jobs(in_pool, in_now, ARRAY[in_job_id]);
-    ELSIF doomed IS NOT NULL THEN
+    ELSIF doomed IS NULL THEN
+        PERFORM sched.queue_ready(in_pool, in_now, in_job_id);
+    END IF;
+END
+$$;
+
+-- As sched.release_job, for a job without dependencies.
+CREATE OR REPLACE FUNCTION sched.queue_ready(in_pool int4, in_now timestamptz, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    j     record;
+    ready int8;
+BEGIN
+    SELECT x.kind, x.not_before INTO j FROM sched.job x
+    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.finished_at IS NULL;
+    IF NOT FOUND THEN
         RETURN;
     ELSIF j.kind = 'gang' THEN
         UPDATE sched.task t SET state = 'pending' WHERE t.pool = in_pool AND t.job_id = in_job_id;
@@ -80,7 +95,33 @@ BEGIN
 END
 $$;
 
--- Aborts jobs that have not begun, and all jobs that follow them.
+-- True if a job that has ended in this state meets a dependency of this kind.
+CREATE OR REPLACE FUNCTION sched.meets(in_state text, in_kind text)
+RETURNS bool LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE in_kind WHEN 'end' THEN true WHEN 'failure' THEN in_state <> 'succeeded'
+                        ELSE in_state = 'succeeded' END
+$$;
+
+-- Removes the dependencies that some ended jobs meet, and queues the jobs that have no other.
+CREATE OR REPLACE FUNCTION sched.release_followers(
+    in_pool int4, in_now timestamptz, in_job_ids int8[], in_state text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    follower int8;
+BEGIN
+    FOR follower IN WITH met AS (
+        DELETE FROM sched.dependency d WHERE d.pool = in_pool AND d.after_job_id = ANY (in_job_ids)
+        AND sched.meets(in_state, d.kind) RETURNING d.job_id) SELECT DISTINCT m.job_id FROM met m
+    LOOP
+        PERFORM 1 FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = follower LIMIT 1;
+        IF NOT FOUND THEN
+            PERFORM sched.queue_ready(in_pool, in_now, follower);
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Aborts jobs that have not begun, and all jobs that need their success.
 CREATE OR REPLACE FUNCTION sched.abort_jobs(in_pool int4, in_now timestamptz, in_job_ids int8[])
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -88,7 +129,8 @@ DECLARE
 BEGIN
     WHILE ids IS NOT NULL LOOP
         WITH hit AS (
-            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks, finished_at = in_now,
+            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks - j.cancelled,
+                finished_at = in_now,
                 aborted_by = (
                     SELECT min(d.after_job_id) FROM sched.dependency d
                     WHERE d.pool = in_pool AND d.job_id = j.job_id AND NOT EXISTS (
@@ -98,7 +140,10 @@ BEGIN
             RETURNING j.job_id)
         SELECT array_agg(h.job_id) INTO ids FROM hit h;
         EXIT WHEN ids IS NULL;
-        UPDATE sched.task t SET state = 'aborted' WHERE t.pool = in_pool AND t.job_id = ANY (ids);
+        UPDATE sched.task t SET state = 'aborted'
+        WHERE t.pool = in_pool AND t.job_id = ANY (ids) AND t.state <> 'cancelled';
+        PERFORM sched.add_notice(in_pool, id) FROM unnest(ids) id;
+        PERFORM sched.release_followers(in_pool, in_now, ids, 'aborted');
         SELECT array_agg(DISTINCT d.job_id) INTO ids FROM sched.dependency d
         WHERE d.pool = in_pool AND d.after_job_id = ANY (ids);
     END LOOP;
@@ -109,8 +154,8 @@ $$;
 CREATE OR REPLACE FUNCTION sched.update_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    outcome  text;
-    follower int8;
+    outcome text;
+    topic   text;
 BEGIN
     UPDATE sched.job j SET
         state = CASE
@@ -122,14 +167,15 @@ BEGIN
             ELSE 'aborted' END,
         finished_at = CASE WHEN j.succeeded + j.failed + j.cancelled + j.aborted = j.tasks
                            THEN in_now END
-    WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.state INTO outcome;
-    IF outcome = 'succeeded' THEN
-        FOR follower IN DELETE FROM sched.dependency d
-                        WHERE d.pool = in_pool AND d.after_job_id = in_job_id RETURNING d.job_id
-        LOOP
-            PERFORM sched.release_job(in_pool, in_now, follower);
-        END LOOP;
-    ELSIF outcome NOT IN ('pending', 'running') THEN
+    WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.state, j.notify INTO outcome, topic;
+    IF outcome IN ('pending', 'running') THEN
+        RETURN;
+    ELSIF topic IS NOT NULL THEN
+        PERFORM sched.add_notice(in_pool, in_job_id);
+    END IF;
+    PERFORM 1 FROM sched.dependency d WHERE d.pool = in_pool AND d.after_job_id = in_job_id LIMIT 1;
+    IF FOUND THEN
+        PERFORM sched.release_followers(in_pool, in_now, ARRAY[in_job_id], outcome);
         PERFORM sched.abort_jobs(in_pool, in_now, (
             SELECT array_agg(d.job_id) FROM sched.dependency d
             WHERE d.pool = in_pool AND d.after_job_id = in_job_id));
@@ -159,7 +205,7 @@ BEGIN
             END IF;
         END LOOP;
     END IF;
-    IF in_state <> 'failed' OR NOT EXISTS (
+    IF in_state NOT IN ('failed', 'cancelled') OR NOT EXISTS (
         SELECT 1 FROM sched.edge e
         WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = in_task_index)
     THEN
@@ -197,6 +243,13 @@ DECLARE
 BEGIN
     IF in_stop_others THEN
         PERFORM sched.stop_attempts(in_pool, in_job_id, 'gang');
+    ELSIF EXISTS (SELECT 1 FROM sched.step s, sched.task t
+                  WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0 AND s.controls ? 'steps'
+                    AND t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = 0
+                    AND t.state = 'succeeded')
+    THEN
+        -- The other members only serve the steps of the first.
+        PERFORM sched.stop_attempts(in_pool, in_job_id, 'released');
     END IF;
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     rest := j.tasks - j.succeeded - j.failed - j.cancelled;
@@ -207,12 +260,13 @@ BEGIN
     SELECT bool_and(t.state = 'pending') INTO excused FROM sched.task t, sched.attempt a
     WHERE t.pool = in_pool AND t.job_id = in_job_id AND a.pool = in_pool AND a.job_id = in_job_id
       AND a.task_index = t.task_index AND a.attempt = t.attempts
-      AND a.cause IN ('worker_lost', 'worker_stopped');
+      AND a.cause IN ('worker_lost', 'worker_stopped', 'preempted', 'requeued');
     UPDATE sched.task t SET failures = t.failures - 1
     WHERE excused AND t.pool = in_pool AND t.job_id = in_job_id AND t.state <> 'succeeded'
       AND EXISTS (SELECT 1 FROM sched.attempt a WHERE a.pool = in_pool AND a.job_id = in_job_id
                   AND a.task_index = t.task_index AND a.attempt = t.attempts
-                  AND a.cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang'));
+                  AND a.cause NOT IN ('worker_lost', 'worker_stopped', 'returned', 'gang',
+                                      'preempted', 'requeued'));
     IF (j.failed = 0 OR excused) AND j.cancelled_at IS NULL THEN
         UPDATE sched.job x SET succeeded = 0, failed = 0
         WHERE x.pool = in_pool AND x.job_id = in_job_id;
@@ -228,16 +282,33 @@ $$;
 -- Orders the workers to stop a job's running attempts. They stay running until a worker reports.
 CREATE OR REPLACE FUNCTION sched.stop_attempts(in_pool int4, in_job_id int8, in_cause text)
 RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM sched.give_orders(in_pool, in_job_id, 0, 9223372036854775807, in_cause, NULL);
+END
+$$;
+
+-- Makes the workers read their orders for a range of running tasks again, perhaps with a cause to
+-- stop or with a further signal. A cancel replaces any other cause.
+CREATE OR REPLACE FUNCTION sched.give_orders(
+    in_pool int4, in_job_id int8, in_low int8, in_high int8, in_cause text, in_signal jsonb)
+RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     r      record;
     number int8;
 BEGIN
-    FOR r IN SELECT x.task_index, x.worker_id FROM sched.running x
-             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.stop IS NULL
+    FOR r IN SELECT x.task_index, x.worker_id, x.signals FROM sched.running x
+             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index BETWEEN in_low AND in_high
+               AND (x.stop IS NULL OR in_signal IS NOT NULL
+                    OR in_cause = 'cancelled' AND x.stop IN ('preempted', 'requeued'))
     LOOP
+        IF in_signal IS NOT NULL THEN
+            r.signals := coalesce(r.signals, '[]') || jsonb_build_array(in_signal);
+            PERFORM sched.require(jsonb_array_length(r.signals) <= 1000,
+                'an attempt takes at most 1000 signals');
+        END IF;
         UPDATE sched.worker w SET serial = w.serial + 1
         WHERE w.pool = in_pool AND w.worker_id = r.worker_id RETURNING w.serial INTO number;
-        UPDATE sched.running x SET stop = in_cause, serial = number
+        UPDATE sched.running x SET stop = coalesce(in_cause, x.stop), serial = number, signals = r.signals
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = r.task_index;
     END LOOP;
 END

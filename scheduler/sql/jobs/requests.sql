@@ -36,7 +36,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     r record;
 BEGIN
-    FOR r IN SELECT x.requested_at, x.job_id, x.action, x.after FROM sched.request x
+    FOR r IN SELECT x.requested_at, x.job_id, x.action, x.after, x.arguments FROM sched.request x
              WHERE x.pool = in_pool AND (in_job_id IS NULL OR x.job_id = in_job_id)
              ORDER BY x.requested_at, x.job_id, x.action LIMIT 64
     LOOP
@@ -50,6 +50,13 @@ BEGIN
             PERFORM sched.requeue_tasks(in_pool, in_now, r.job_id, r.after);
         ELSIF r.action = 'cancel' THEN
             PERFORM sched.cancel_job(in_pool, in_now, r.job_id);
+        ELSIF r.arguments IS NOT NULL THEN
+            BEGIN
+                PERFORM sched.check_control(in_pool, r.job_id, r.action, r.arguments);
+                PERFORM sched.apply_control(in_pool, in_now, r.job_id, r.action, r.arguments);
+            EXCEPTION WHEN SQLSTATE '55000' OR SQLSTATE '53400' OR SQLSTATE 'P0002' OR data_exception THEN
+                NULL;  -- The job has moved on since the request.
+            END;
         ELSE
             BEGIN
                 PERFORM sched.check_retry(in_pool, r.job_id);

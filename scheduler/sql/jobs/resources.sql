@@ -1,4 +1,5 @@
 -- Arithmetic on resources. Named resources are a JSON object of counts; a need of NULL is none.
+-- A need of 0 takes nothing, and limits a gang to one member for each worker.
 
 -- in_have plus in_factor times in_amounts.
 CREATE OR REPLACE FUNCTION sched.add_resources(in_have jsonb, in_amounts jsonb, in_factor int8)
@@ -7,10 +8,10 @@ BEGIN
     IF in_amounts IS NULL THEN
         RETURN in_have;
     END IF;
-    RETURN in_have || (
+    RETURN in_have || coalesce((
         SELECT jsonb_object_agg(
             a.key, coalesce((in_have ->> a.key)::int8, 0) + in_factor * a.value::int8)
-        FROM jsonb_each_text(in_amounts) a);
+        FROM jsonb_each_text(in_amounts) a WHERE a.value <> '0'), '{}');
 END
 $$;
 
@@ -23,8 +24,8 @@ DECLARE
     named int8;
 BEGIN
     IF in_need_resources IS NOT NULL THEN
-        SELECT min(coalesce((in_resources ->> n.key)::int8, 0) / n.value::int8) INTO named
-        FROM jsonb_each_text(in_need_resources) n;
+        SELECT min(coalesce(coalesce((in_resources ->> n.key)::int8, 0) / nullif(n.value::int8, 0), 1))
+        INTO named FROM jsonb_each_text(in_need_resources) n;
     END IF;
     RETURN greatest(0, least(
         in_cpus / nullif(in_need_cpus, 0), in_memory / nullif(in_need_memory, 0), named, 256));
@@ -87,7 +88,7 @@ BEGIN
     WHERE x.pool = in_pool AND x.state = 'ready' AND x.lease_until >= in_now;
     SELECT string_agg(n.key || '=' || n.value, ', ') INTO lacking
     FROM jsonb_each_text(in_resources) n
-    WHERE NOT EXISTS (
+    WHERE n.value <> '0' AND NOT EXISTS (
         SELECT 1 FROM sched.worker x
         WHERE x.pool = in_pool AND x.state = 'ready' AND x.lease_until >= in_now
           AND (x.resources ->> n.key)::int8 >= n.value::int8);

@@ -55,7 +55,9 @@ DECLARE
     missing int4;
     job     jsonb;
 BEGIN
+    PERFORM sched.revert_if_failing(in_pool, in_name);
     SELECT * INTO s FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name;
+    PERFORM sched.stop_finishers(in_pool, in_now, in_name, CASE WHEN s.removed THEN '{}'::int4[] END);
     UPDATE sched.replica p SET is_extra = false
     WHERE p.pool = in_pool AND p.name = in_name AND p.is_extra AND p.number < s.replicas;
     SELECT count(*) FILTER (WHERE x.version <> s.version) AS old,
@@ -87,6 +89,8 @@ BEGIN
                 OR NOT EXISTS (SELECT 1 FROM sched.service_version v WHERE v.pool = in_pool
                                AND v.name = in_name AND v.version = r.version AND v.rolled_out)))
         THEN
+            -- A replica from an earlier release lacks this.
+            UPDATE sched.job j SET service_version = r.version WHERE j.pool = in_pool AND j.job_id = r.job_id;
             PERFORM sched.cancel_job(in_pool, in_now, r.job_id);
             spare := spare - (r.healthy AND r.number < s.replicas)::int4;
         ELSIF date_part('epoch', in_now - r.unhealthy_since) > s.health_grace_s THEN
@@ -106,11 +110,13 @@ BEGIN
         WHERE v.pool = in_pool AND v.name = in_name AND v.version = s.version;
         EXIT WHEN NOT FOUND;
         INSERT INTO sched.replica (pool, name, number, version, job_id, is_extra)
-        VALUES (in_pool, in_name, missing, s.version, sched.add_job(in_pool, in_now, job, true),
+        VALUES (in_pool, in_name, missing, s.version, sched.add_replica(in_pool, in_now, job, s.version),
                 missing = s.replicas);
     END LOOP;
     IF s.removed AND NOT EXISTS (SELECT 1 FROM sched.replica p
-                                 WHERE p.pool = in_pool AND p.name = in_name) THEN
+                                 WHERE p.pool = in_pool AND p.name = in_name)
+        AND NOT EXISTS (SELECT 1 FROM sched.finisher f WHERE f.pool = in_pool AND f.name = in_name)
+    THEN
         PERFORM 1 FROM sched.service x WHERE x.pool = in_pool AND x.name = in_name
         FOR UPDATE SKIP LOCKED;
         IF FOUND THEN
@@ -156,7 +162,7 @@ BEGIN
     WHERE s.pool = in_pool AND s.name = in_name
       AND v.pool = in_pool AND v.name = in_name AND v.version = s.version;
     job := jsonb_strip_nulls(coalesce(job, jsonb_build_object('user', current_user))
-        || (in_spec - 'max_unavailable' - 'health_grace_s')
+        || (in_spec - 'max_unavailable' - 'health_grace_s' - 'revert' - 'scale')
         || jsonb_build_object(
             'env', coalesce(job -> 'env', '{}') || coalesce(in_spec -> 'env', '{}'),
             'resources',
@@ -166,13 +172,18 @@ BEGIN
     WHERE v.pool = in_pool AND v.name = in_name;
     INSERT INTO sched.service_version (pool, name, version, spec, replaces, created_at)
     VALUES (in_pool, in_name, number, job, current, at_time);
-    UPDATE sched.service s SET version = number,
+    UPDATE sched.service s SET version = number, reverted_from = NULL, placement_error = NULL,
+        reverts = coalesce((in_spec ->> 'revert')::bool, s.reverts),
         max_unavailable = coalesce((in_spec ->> 'max_unavailable')::int4, s.max_unavailable),
         health_grace_s = coalesce((in_spec ->> 'health_grace_s')::float8, s.health_grace_s)
     WHERE s.pool = in_pool AND s.name = in_name;
     DELETE FROM sched.service_version v
     WHERE v.pool = in_pool AND v.name = in_name AND v.version <= number - 100
-      AND v.version <> current;
+      AND v.version <> current AND NOT EXISTS (SELECT 1 FROM sched.finisher f
+          WHERE f.pool = in_pool AND f.name = in_name AND f.version = v.version);
+    IF in_spec ? 'scale' THEN
+        PERFORM sched.set_scaling(in_pool, in_name, in_spec -> 'scale');
+    END IF;
     PERFORM sched.deploy(in_pool, in_name);
     RETURN number;
 END
@@ -199,7 +210,8 @@ RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sched.lock_service(in_pool, in_name);
     PERFORM sched.require(in_replicas BETWEEN 0 AND 1000, 'a service has from 0 to 1000 replicas');
-    UPDATE sched.service s SET replicas = in_replicas WHERE s.pool = in_pool AND s.name = in_name;
+    UPDATE sched.service s SET replicas = in_replicas, scale_by = NULL, scale_error = NULL
+    WHERE s.pool = in_pool AND s.name = in_name;
     PERFORM sched.deploy(in_pool, in_name);
 END
 $$;
@@ -238,7 +250,10 @@ DECLARE
     number int4;
 BEGIN
     PERFORM sched.lock_service(in_pool, in_name);
-    number := coalesce(in_version, sched.rollback_target(in_pool, in_name));
+    -- The rollback of a failed update must not go back twice.
+    SELECT coalesce(in_version, CASE WHEN s.reverted_from IS NOT NULL THEN s.version END,
+                    sched.rollback_target(in_pool, in_name))
+    INTO number FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name;
     PERFORM 1 FROM sched.service_version v
     WHERE v.pool = in_pool AND v.name = in_name AND v.version = number;
     IF NOT FOUND THEN
@@ -246,7 +261,8 @@ BEGIN
             coalesce('version ' || in_version, 'earlier version')
             USING ERRCODE = 'P0002', HINT = format('`dbos service versions %s` lists them', in_name);
     END IF;
-    UPDATE sched.service s SET version = number WHERE s.pool = in_pool AND s.name = in_name;
+    UPDATE sched.service s SET version = number, reverted_from = NULL
+    WHERE s.pool = in_pool AND s.name = in_name;
     PERFORM sched.deploy(in_pool, in_name);
     RETURN number;
 END
@@ -333,6 +349,8 @@ BEGIN
                       AND a.task_index = 0 AND a.attempt = t.attempts)
                 WHEN q.job_id IS NOT NULL THEN coalesce(
                     sched.misfit(in_pool, now(), 1, q.cpus, q.memory, q.resources, q.labels),
+                    (SELECT s.placement_error FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name),
+                    CASE WHEN q.is_restricted THEN 'no worker with room meets its placement condition' END,
                     'other tasks hold the cpus, memory or resources that it needs') END
     FROM sched.replicas(in_pool, in_name) p
     JOIN sched.task t ON t.pool = in_pool AND t.job_id = p.job_id AND t.task_index = 0
@@ -340,5 +358,13 @@ BEGIN
     LEFT JOIN sched.running r ON r.pool = in_pool AND r.job_id = p.job_id AND r.task_index = 0
     LEFT JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = r.worker_id
     ORDER BY p.number;
+    RETURN QUERY
+    SELECT in_pool, in_name, in_name || '-' || (1000 + f.version), f.version, w.host, r.port,
+           r.healthy IS TRUE, f.job_id, r.worker_id, 'finishing', r.attempt - 1,
+           'workflows of the application version ' || f.application_version
+    FROM sched.finisher f
+    LEFT JOIN sched.running r ON r.pool = in_pool AND r.job_id = f.job_id AND r.task_index = 0
+    LEFT JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = r.worker_id
+    WHERE f.pool = in_pool AND f.name = in_name ORDER BY f.version;
 END
 $$;

@@ -1,5 +1,42 @@
 -- Submission: a JSON specification becomes a job, its steps and its tasks.
 
+-- Checks the less common keys of a step, and returns them with their proper types.
+CREATE OR REPLACE FUNCTION sched.check_controls(in_spec jsonb, in_is_service bool)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    c record;
+    s record;
+BEGIN
+    SELECT * INTO c FROM jsonb_to_record(in_spec) AS x (retry_delay_s float8, grace_s float8,
+        signal jsonb, stdin text, stdin_base64 text, workers text[], exclude text[], spread bool,
+        placement text, steps text, slurm jsonb);
+    SELECT * INTO s FROM jsonb_to_record(coalesce(c.signal, '{}'))
+        AS x (number int4, before_s float8, "to" text);
+    PERFORM sched.require(false, x.message) FROM (VALUES
+        (c.retry_delay_s BETWEEN 0 AND 604800, 'the pause between retries is at most 7 days'),
+        (c.grace_s BETWEEN 0 AND 3600, 'the grace period is at most an hour'),
+        (s.before_s BETWEEN 0 AND 65535, 'a signal comes at most 65535 seconds before the limit'),
+        (num_nonnulls(c.stdin, c.stdin_base64) < 2, 'a task has one standard input'),
+        (cardinality(c.workers || c.exclude) <= 1000, 'a job names at most 1000 workers'),
+        (c.placement IS NULL OR in_is_service, 'only a service has a placement condition'),
+        (length(c.placement) BETWEEN 1 AND 10000, 'a condition has 1 to 10000 characters'),
+        (c.steps IN ('leader', 'client'), 'steps is leader or client'),
+        (jsonb_typeof(c.slurm) = 'object', 'slurm must be an object')
+    ) AS x (holds, message) WHERE NOT x.holds;
+    IF c.signal IS NOT NULL THEN
+        PERFORM sched.check_keys(c.signal, ARRAY['number', 'before_s', 'to']);
+        c.signal := sched.check_signal(s.number, s."to")
+            || jsonb_build_object('before_s', coalesce(s.before_s, 60));
+    END IF;
+    c.stdin := replace(encode(coalesce(convert_to(c.stdin, 'UTF8'), decode(c.stdin_base64, 'base64')),
+                              'base64'), E'\n', '');
+    RETURN jsonb_strip_nulls(jsonb_build_object('retry_delay_s', c.retry_delay_s,
+        'grace_s', c.grace_s, 'signal', c.signal, 'stdin_base64', c.stdin, 'workers', c.workers,
+        'exclude', c.exclude, 'spread', nullif(c.spread, false), 'placement', c.placement,
+        'steps', c.steps, 'slurm', c.slurm));
+END
+$$;
+
 -- Checks and stores what the tasks of one step run and need.
 CREATE OR REPLACE FUNCTION sched.add_step(
     in_pool int4, in_job_id int8, in_step int4, in_name text, in_spec jsonb, in_is_service bool)
@@ -7,10 +44,16 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     s      record;
     grants jsonb := sched.check_grants(in_spec -> 'sandbox');
+    others text[] := '{retry_delay_s, grace_s, signal, stdin, stdin_base64, workers, exclude, spread,
+                       placement, steps, slurm}';
+    extra  jsonb;
 BEGIN
     PERFORM sched.check_keys(in_spec, ARRAY['command', 'script', 'cwd', 'env', 'stdout', 'stderr',
         'cpus', 'memory', 'resources', 'constraints', 'time_limit_s', 'retries', 'requeue',
-        'health', 'umask', 'sandbox', 'atomic', 'review', 'branch']);
+        'health', 'umask', 'sandbox', 'atomic', 'review', 'branch'] || others);
+    IF in_spec ?| others THEN
+        extra := sched.check_controls(in_spec, in_is_service);
+    END IF;
     PERFORM sched.require(jsonb_typeof(in_spec -> 'command') = 'array',
         'command must be a list of words, such as ["echo", "hello"]');
     SELECT x.command, x.script, x.cwd, x.env, x.stdout, x.stderr, x.resources, x.constraints,
@@ -42,15 +85,16 @@ BEGIN
         grants := coalesce(grants, '{}');
     END IF;
     INSERT INTO sched.step (pool, job_id, step, name, command, cwd, cpus, memory, resources, labels,
-                            time_limit_s, retries, requeue, atomic, review, branch)
+                            time_limit_s, retries, requeue, atomic, review, branch, controls)
     VALUES (in_pool, in_job_id, in_step, in_name, s.command, s.cwd, s.cpus, s.memory,
             sched.check_resources(s.resources), nullif(s.constraints, '{}'), s.time_limit_s,
-            s.retries, s.requeue, s.atomic, s.review, s.branch);
+            s.retries, s.requeue, s.atomic, s.review, s.branch, extra - 'stdin_base64');
     INSERT INTO sched.launch (pool, job_id, step, spec)
     VALUES (in_pool, in_job_id, in_step, jsonb_strip_nulls(jsonb_build_object(
         'command', s.command, 'script', s.script, 'cwd', s.cwd, 'env', s.env, 'stdout', s.stdout,
         'stderr', s.stderr, 'health', s.health, 'umask', s.umask, 'task_name', in_name,
-        'sandbox', grants, 'atomic', s.atomic, 'review', s.review, 'branch', s.branch))::text);
+        'sandbox', grants, 'atomic', s.atomic, 'review', s.review, 'branch', s.branch, 'controls',
+        nullif(extra - ARRAY['retry_delay_s', 'workers', 'exclude', 'spread', 'placement'], '{}')))::text);
 END
 $$;
 
@@ -141,6 +185,7 @@ DECLARE
     missing   int8;
     total     int8 := 1;
     step_spec jsonb;
+    kinds     jsonb;
 BEGIN
     PERFORM sched.require(jsonb_typeof(in_spec) = 'object', 'a job is a JSON object');
     PERFORM sched.require(octet_length(in_spec::text) <= 4194304,
@@ -148,9 +193,20 @@ BEGIN
     SELECT * INTO j FROM jsonb_to_record(in_spec) AS x (
         name text, "user" text, priority int4, throttle int4, shard int4, at timestamptz,
         after int8[], environment jsonb, "array" jsonb, gang int4, tasks jsonb, atomic bool,
-        review bool);
+        review bool, hold bool, after_failure int8[], after_any int8[], singleton bool,
+        max_failures int8, preemptible bool, notify text, comment text, steps text);
     step_spec := jsonb_strip_nulls(in_spec - ARRAY['name', 'user', 'priority', 'throttle', 'shard',
-        'at', 'after', 'environment', 'array', 'gang', 'tasks']);
+        'at', 'after', 'environment', 'array', 'gang', 'tasks', 'hold', 'after_failure', 'after_any',
+        'singleton', 'max_failures', 'preemptible', 'notify', 'comment']);
+    IF j.after_failure IS NOT NULL OR j.after_any IS NOT NULL OR j.singleton THEN
+        PERFORM sched.require((j.after && j.after_failure) IS NOT TRUE,
+            'a job cannot wait for both the success and the failure of another');
+        SELECT coalesce(jsonb_object_agg(a::text,
+                   CASE WHEN a = ANY (j.after_failure) THEN 'failure' ELSE 'end' END), '{}')
+               || jsonb_build_object('singleton', j.singleton IS TRUE)
+        INTO kinds FROM unnest(j.after_failure || j.after_any) a WHERE (a = ANY (j.after)) IS NOT TRUE;
+        j.after := coalesce(j.after, '{}') || j.after_failure || j.after_any;
+    END IF;
     PERFORM sched.require(false, c.message) FROM (VALUES
         (num_nonnulls(j."array", j.gang, j.tasks, nullif(in_is_service, false)) <= 1,
             'a job is only one of an array, a gang, a graph and a service'),
@@ -159,6 +215,13 @@ BEGIN
             'the throttle must be at least 1, and a gang has none'),
         (j.gang IS NULL OR NOT (j.atomic OR j.review),
             'a gang cannot be atomic; run it in a named branch'),
+        (j.max_failures IS NULL OR j.max_failures >= 1 AND j."array" IS NOT NULL,
+            'only an array has a limit on failures, which is at least 1'),
+        (j.steps IS NULL OR j.gang IS NOT NULL, 'only a gang serves steps'),
+        (NOT in_is_service OR num_nonnulls(j.hold, j.notify, kinds) = 0,
+            'a service has no hold, no dependency and no topic'),
+        (length(j.notify) BETWEEN 1 AND 255, 'the name of a topic has 1 to 255 characters'),
+        (length(j.comment) <= 4096, 'a comment has at most 4096 characters'),
         (isfinite(j.at), 'the start time must be finite'),
         (length(j.name) <= 255, 'a name has at most 255 characters'),
         (length(j."user") <= 255, 'a user name has at most 255 characters'),
@@ -183,14 +246,16 @@ BEGIN
         RAISE EXCEPTION 'there is no job %', missing USING ERRCODE = 'P0002';
     END LOOP;
     INSERT INTO sched.job (pool, job_id, name, user_name, kind, priority, throttle, shard,
-                           not_before, tasks, submitted_at)
+                           not_before, tasks, submitted_at, held, conditions, max_failures,
+                           preemptible, notify, comment)
     VALUES (in_pool, in_job_id,
             coalesce(j.name, left(split_part(step_spec -> 'command' ->> 0, '/', -1), 255), 'graph'),
             coalesce(j."user", current_user),
             CASE WHEN in_is_service THEN 'service' WHEN j.tasks IS NOT NULL THEN 'graph'
                  WHEN j.gang IS NOT NULL THEN 'gang' WHEN j."array" IS NOT NULL THEN 'array'
                  ELSE 'single' END,
-            coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now);
+            coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now, nullif(j.hold, false),
+            kinds, j.max_failures, nullif(j.preemptible, false), j.notify, j.comment);
     IF j.environment IS NOT NULL THEN
         INSERT INTO sched.environment (pool, job_id, variables)
         VALUES (in_pool, in_job_id, j.environment::text);
@@ -203,6 +268,30 @@ BEGIN
 END
 $$;
 
+-- Stores the dependencies that are not met yet. A singleton waits for the end of its user's earlier
+-- jobs of the same name.
+CREATE OR REPLACE FUNCTION sched.add_dependencies(in_pool int4, in_job_id int8, in_after int8[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    j record;
+BEGIN
+    SELECT x.name, x.user_name, x.conditions INTO j FROM sched.job x
+    WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
+    SELECT in_pool, in_job_id, a, j.conditions ->> a::text FROM unnest(in_after) a WHERE NOT EXISTS (
+        SELECT 1 FROM sched.job b WHERE b.pool = in_pool AND b.job_id = a
+        AND b.finished_at IS NOT NULL AND sched.meets(b.state, j.conditions ->> a::text))
+    ON CONFLICT DO NOTHING;
+    IF j.conditions -> 'singleton' = 'true' THEN
+        INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
+        SELECT in_pool, in_job_id, b.job_id, 'end' FROM sched.job b
+        WHERE b.pool = in_pool AND b.name = j.name AND b.job_id < in_job_id
+          AND b.user_name = j.user_name AND b.finished_at IS NULL
+        ON CONFLICT DO NOTHING;
+    END IF;
+END
+$$;
+
 -- Lets a written job wait for its dependencies, or queues it. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.admit_job(
     in_pool int4, in_now timestamptz, in_job_id int8, in_after int8[])
@@ -212,11 +301,7 @@ BEGIN
     SELECT in_pool, j.user_name, in_now FROM sched.job j
     WHERE j.pool = in_pool AND j.job_id = in_job_id ON CONFLICT DO NOTHING;
     IF in_after IS NOT NULL THEN
-        INSERT INTO sched.dependency (pool, job_id, after_job_id)
-        SELECT in_pool, in_job_id, a FROM unnest(in_after) a WHERE NOT EXISTS (
-            SELECT 1 FROM sched.job b
-            WHERE b.pool = in_pool AND b.job_id = a AND b.state = 'succeeded')
-        ON CONFLICT DO NOTHING;
+        PERFORM sched.add_dependencies(in_pool, in_job_id, in_after);
     END IF;
     PERFORM sched.release_job(in_pool, in_now, in_job_id);
 END
@@ -248,7 +333,7 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     id int8 := -1 - floor(random() * 1e15)::int8;
 BEGIN
-    PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after'],
+    PERFORM sched.require(NOT in_spec ?| ARRAY['at', 'after', 'after_failure', 'after_any'],
         'a service or a schedule has no start time and no dependency');
     PERFORM sched.check_submitter(in_spec);
     PERFORM sched.write_job(in_pool, in_now, id, in_spec, in_is_service);

@@ -53,7 +53,8 @@ BEGIN
             'waits for ', CASE WHEN q.members > 1 THEN q.members || ' times ' END,
             q.cpus, ' free cpus', ', ' || pg_size_pretty(nullif(q.memory, 0)) || ' of memory',
             (SELECT string_agg(', ' || r.key || '=' || r.value, '')
-             FROM jsonb_each_text(q.resources) r),
+             FROM jsonb_each_text(q.resources) r WHERE r.value <> '0'),
+            CASE WHEN q.is_restricted THEN ', on the workers that its placement allows' END,
             '; tasks ahead of it: ', in_ahead,
             CASE WHEN p.reserved_job_id = in_job_id THEN '; workers are reserved for it'
                  ELSE '; workers are reserved for job ' || p.reserved_job_id END,
@@ -76,7 +77,8 @@ BEGIN
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     RETURN QUERY
     SELECT NULL::int8, j.tasks, 'dependency', NULL::int8,
-           format('runs after job %s, which is %s', d.after_job_id, coalesce(b.state, 'expired'))
+           format('runs after %sjob %s, which is %s', 'the ' || d.kind || ' of ', d.after_job_id,
+                  coalesce(b.state, 'expired'))
     FROM sched.dependency d
     LEFT JOIN sched.job b ON b.pool = in_pool AND b.job_id = d.after_job_id
     WHERE d.pool = in_pool AND d.job_id = in_job_id ORDER BY d.after_job_id;
@@ -94,7 +96,10 @@ BEGIN
         reason := 'no_worker';
         explanation := sched.misfit(in_pool, clock_timestamp(), q.members, q.cpus, q.memory,
                                     q.resources, q.labels);
-        IF q.queued_at > clock_timestamp() THEN
+        IF j.held THEN
+            reason := 'held';
+            explanation := format('it is held until `dbos job release %s`', in_job_id);
+        ELSIF q.queued_at > clock_timestamp() THEN
             reason := 'time';
             explanation := 'starts at ' || date_trunc('second', q.queued_at);
         ELSIF explanation IS NULL AND j.running >= j.throttle THEN

@@ -31,6 +31,10 @@ BEGIN
         w.cpus, w.memory, named, coalesce(w.labels, '{}'), coalesce(w.shards, '{}'), w.limits,
         w.cpus, w.memory, named, at_time, at_time + make_interval(secs => p.lease_s), w.machine,
         budget, w.unix_user);
+    -- A drain outlasts a restart of the worker.
+    PERFORM sched.set_drain(in_pool, p.id, o.drain_reason) FROM (
+        SELECT x.drain_reason FROM sched.worker x WHERE x.pool = in_pool AND x.name = w.name
+        AND x.worker_id < p.id ORDER BY x.worker_id DESC LIMIT 1) o WHERE o.drain_reason IS NOT NULL;
     INSERT INTO sched.lease (pool, worker_id) VALUES (in_pool, p.id)
     ON CONFLICT (pool, worker_id) DO UPDATE SET lease_until = '-infinity';
     UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
@@ -166,6 +170,7 @@ BEGIN
         PERFORM sched.reconcile(in_pool, in_now, service);
     END LOOP;
     PERFORM sched.hold_unfit(in_pool, in_now);
+    PERFORM sched.preempt(in_pool, in_now);
 END
 $$;
 
@@ -189,7 +194,8 @@ BEGIN
 END
 $$;
 
--- Applies a worker's events. One with a cause is the end of an attempt; any other is its health.
+-- Applies a worker's events. One with a cause is the end of an attempt; any other has its health,
+-- or the port of its gang's PMI server.
 CREATE OR REPLACE FUNCTION sched.apply_events(
     in_pool int4, in_now timestamptz, in_worker_id int4, in_events jsonb)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -198,11 +204,15 @@ DECLARE
 BEGIN
     FOR e IN SELECT * FROM jsonb_to_recordset(in_events) AS x (job_id int8, task_index int8,
                  attempt int4, cause text, exit_code int4, signal int4, cpu_s float8,
-                 peak_memory int8, detail text, healthy bool)
+                 peak_memory int8, detail text, healthy bool, pmi_port int4)
     LOOP
         IF e.cause IS NOT NULL THEN
             PERFORM sched.end_attempt(in_pool, in_now, in_worker_id, e.job_id, e.task_index,
                 e.attempt, e.cause, e.exit_code, e.signal, e.cpu_s, e.peak_memory, e.detail);
+        ELSIF e.pmi_port IS NOT NULL THEN
+            UPDATE sched.running r SET pmi_port = e.pmi_port
+            WHERE r.pool = in_pool AND r.job_id = e.job_id AND r.task_index = e.task_index
+              AND r.attempt = e.attempt;
         ELSE
             UPDATE sched.running r SET healthy = e.healthy, health_at = in_now
             WHERE r.pool = in_pool AND r.job_id = e.job_id AND r.task_index = e.task_index
@@ -215,7 +225,7 @@ $$;
 
 -- Reports events, renews the lease, schedules, and returns the orders after the serial in_seen, up
 -- to 32 or 1 MiB. The first row has only lease_s. Repeating a call is harmless. P0002: the worker
--- was declared lost.
+-- was declared lost. The order of a running attempt comes again with a new time limit or signal.
 CREATE OR REPLACE FUNCTION sched.sync(
     in_pool int4, in_worker_id int4, in_seen int8, in_events jsonb, in_draining bool)
 RETURNS TABLE (lease_s float8, serial int8, job_id int8, task_index int8, attempt int4, stop bool,
@@ -263,6 +273,14 @@ BEGIN
         IF bounds IS NOT NULL OR strpos(spec, '"sandbox": {') > 0 THEN
             spec := concat('{"command": ["/proc/this worker is too old for a sandbox"], "pool_rule": ',
                            coalesce(bounds, 'null'), ', "sandboxed": ', spec, '}');
+        ELSIF strpos(spec, '"controls": {') > 0 THEN
+            spec := concat('{"command": ["/proc/this worker is too old for the options of this job"], ',
+                           '"sandboxed": ', spec, '}');
+        END IF;
+        IF o.peers IS NOT NULL OR o.signals IS NOT NULL THEN
+            spec := concat(left(jsonb_build_object('signals', o.signals, 'gang_key', (
+                SELECT k.secret FROM sched.gang_key k WHERE k.pool = in_pool AND k.job_id = o.job_id
+            ))::text, -1), ', ', substr(spec, 2));
         END IF;
         RETURN NEXT;
         bytes := bytes + octet_length(spec) + coalesce(octet_length(environment), 0);

@@ -143,6 +143,22 @@ impl Jobs {
         self.call("SELECT sched.cancel($1, $2)", &[&job_id]).await
     }
 
+    /// Applies `hold`, `release`, `modify`, `signal`, `requeue` or `cancel tasks`, as
+    /// `sql/jobs/controls.sql` describes.
+    pub async fn control(&self, job_id: i64, action: &str, arguments: &Value) -> Result<()> {
+        let sql = "SELECT sched.control($1, sched.proof($1), $2, $3, $4::text::jsonb)";
+        self.execute(sql, &[&job_id, &action, &arguments.to_string()])
+            .await
+            .map(drop)
+    }
+
+    /// Gives a worker no further task. Without a reason, it takes tasks again.
+    pub async fn drain(&self, worker_id: i32, reason: Option<&str>) -> Result<()> {
+        self.execute("SELECT sched.drain($1, $2, $3)", &[&worker_id, &reason])
+            .await
+            .map(drop)
+    }
+
     /// Queues the tasks of an ended job that did not succeed, and returns their number.
     pub async fn retry(&self, job_id: i64) -> Result<i64> {
         self.call("SELECT sched.retry($1, $2)", &[&job_id]).await

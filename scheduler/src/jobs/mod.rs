@@ -6,6 +6,7 @@
 
 pub mod agent;
 mod client;
+pub mod slurm;
 pub mod spec;
 pub mod variables;
 

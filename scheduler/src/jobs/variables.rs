@@ -39,6 +39,27 @@ pub const SLURM_NAMES: [&str; 16] = [
     "SLURM_RESTART_COUNT",
 ];
 
+/// The file in which the steps of an allocation count themselves, and lock their processors.
+pub const STEPS_FILE: &str = "DBOS_TASK_STEPS";
+/// The secret that lets a process start steps on the other members of its gang.
+pub const GANG_KEY: &str = "DBOS_GANG_KEY";
+/// What a gang's member gets for PyTorch and for MPI.
+pub const PARALLEL_NAMES: [&str; 13] = [
+    "RANK",
+    "NODE_RANK",
+    "PET_NODE_RANK",
+    "WORLD_SIZE",
+    "PET_NNODES",
+    "LOCAL_RANK",
+    "LOCAL_WORLD_SIZE",
+    "MASTER_ADDR",
+    "PET_MASTER_ADDR",
+    "MASTER_PORT",
+    "PET_MASTER_PORT",
+    "PMI_PORT",
+    "PMI_ID",
+];
+
 /// MPI launchers that find Slurm's variables would start their processes with `srun`.
 pub(super) const MPI_WITHOUT_SLURM: [(&str, &str); 6] = [
     ("HYDRA_LAUNCHER", "fork"),
@@ -110,7 +131,7 @@ pub fn names_task(pattern: &str) -> bool {
     })
 }
 
-pub(super) fn host_name() -> String {
+pub fn host_name() -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
     host.unwrap_or_default().trim().into()
 }

@@ -114,12 +114,11 @@ pub(super) fn start_process(
     command.envs(&start.variables).process_group(0);
     let error_file = redirect::apply(&mut command, start, cwd, pause)?;
     // A command without a pre_exec hook uses posix_spawn, which is faster than fork.
-    match (procs, rlimits(start)) {
-        (Some(procs), _) => sys::confine(&mut command, Some(procs), Vec::new()),
-        (None, limits) if !limits.is_empty() && start.cgroup.is_none() => {
-            sys::confine(&mut command, None, limits)
-        }
-        (None, _) => {}
+    if procs.is_some() {
+        sys::confine(&mut command, procs, Vec::new());
+    } else if let Some(limit) = start.time_limit.filter(|_| start.cgroup.is_none()) {
+        let limit = cpu_limit(Some(limit + start.grace.unwrap_or_default()), start.cpus);
+        sys::confine(&mut command, None, vec![(Resource::Cpu, limit)]);
     }
     // The steps above may have waited for a slow file system.
     pause(Duration::ZERO)?;
@@ -190,18 +189,16 @@ fn execute(path: &Path, name: &str) -> io::Result<(Command, Option<PrivateCopy>)
     Ok((command, None))
 }
 
-/// Limits for each process of the task. They never exceed the runner's own.
-fn rlimits(start: &Start) -> Vec<(Resource, Rlimit)> {
-    let limit = |resource, soft: u64, hard: u64| {
-        let ceiling = getrlimit(resource).maximum.unwrap_or(u64::MAX);
-        let (current, maximum) = (Some(soft.min(ceiling)), Some(hard.min(ceiling)));
-        (resource, Rlimit { current, maximum })
-    };
-    let mut limits = Vec::new();
-    if let Some(time_limit) = start.time_limit.filter(|_| start.cpus > 0) {
-        // The extra second lets the time limit end a task that keeps to its cpus.
-        let cpu_s = (time_limit.as_secs_f64() * f64::from(start.cpus)).ceil() as u64 + 1;
-        limits.push(limit(Resource::Cpu, cpu_s, cpu_s + 5));
+/// The processor time of each process of the task. Only the soft limit is set, because the time limit
+/// may be extended.
+pub(super) fn cpu_limit(time_limit: Option<Duration>, cpus: u32) -> Rlimit {
+    let own = getrlimit(Resource::Cpu);
+    // The extra second lets the time limit end a task that keeps to its cpus.
+    let cpu_s = time_limit
+        .filter(|_| cpus > 0)
+        .map(|limit| (limit.as_secs_f64() * f64::from(cpus)).ceil() as u64 + 1);
+    Rlimit {
+        current: cpu_s.into_iter().chain(own.current).min(),
+        ..own
     }
-    limits
 }

@@ -17,7 +17,7 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::sync::watch;
 
 use super::cgroup::{Delegation, Group};
-use super::protocol::{Cause, Deadline, Ended, Request, Start, context, encode};
+use super::protocol::{Amendments, Cause, Deadline, Ended, Request, Start, context, encode};
 use super::{Host, sys, tree};
 
 /// The name of a runner in process listings.
@@ -66,6 +66,8 @@ struct Tenant {
 }
 
 pub struct Link {
+    /// For the next task.
+    pub amendments: Option<watch::Receiver<Amendments>>,
     process: Child,
     pid: i32,
     socket: BufReader<UnixStream>,
@@ -193,6 +195,7 @@ impl Runners {
             tenant,
             pipes: pipes.map(|(stdout, stderr)| Pipes { stdout, stderr }),
             link: Link {
+                amendments: None,
                 process,
                 pid,
                 socket: BufReader::new(UnixStream::from_std(ours)?),
@@ -227,6 +230,10 @@ impl Link {
         let mut request = Request::Start(Box::new(start), *lease.borrow_and_update());
         let (mut stop, mut stopped) = (pin!(stop), false);
         let mut line = Vec::new();
+        let mut amendments = self
+            .amendments
+            .take()
+            .unwrap_or_else(|| watch::channel(Amendments::default()).1);
         loop {
             self.socket.write_all(&encode(&request)?).await?;
             request = tokio::select! {
@@ -235,6 +242,7 @@ impl Link {
                     return Ok(serde_json::from_slice(&line)?);
                 }
                 Ok(()) = lease.changed() => Request::Renew(*lease.borrow_and_update()),
+                Ok(()) = amendments.changed() => Request::Amend(amendments.borrow_and_update().clone()),
                 () = &mut stop, if !stopped => {
                     stopped = true;
                     Request::Stop

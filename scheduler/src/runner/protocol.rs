@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use super::Account;
+use super::{Account, TaskSignal};
 
 /// Time since the machine booted, which all its processes share and which includes suspension.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +37,15 @@ pub enum Request {
     Renew(Deadline),
     /// SIGTERM, and SIGKILL after a grace period.
     Stop,
+    Amend(Amendments),
+}
+
+/// What can change while a task runs.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Amendments {
+    pub time_limit: Option<Duration>,
+    /// All signals so far. The runner sends each once.
+    pub signals: Vec<TaskSignal>,
 }
 
 /// What to run.
@@ -66,6 +75,9 @@ pub struct Start {
     pub cpus: u32,
     pub memory: u64,
     pub time_limit: Option<Duration>,
+    pub warning: Option<TaskSignal>,
+    /// The time between SIGTERM and SIGKILL, in place of the default.
+    pub grace: Option<Duration>,
     /// A group that the runner creates for the task. Without one, the runner measures the task's
     /// memory, and limits its processor time with an rlimit.
     pub cgroup: Option<PathBuf>,
@@ -80,6 +92,8 @@ impl Start {
         Self {
             command,
             script: None,
+            warning: None,
+            grace: None,
             stdout: Some("/dev/null".into()),
             stderr: Some("/dev/null".into()),
             ..self.clone()

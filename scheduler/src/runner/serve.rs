@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use dbos_client::attribution;
 use rustix::process::{
-    Pid, PidfdFlags, Signal, getpid, getsid, pidfd_open, set_child_subreaper, setsid,
+    Pid, PidfdFlags, Resource, Signal, getpid, getsid, pidfd_open, prlimit, set_child_subreaper,
+    setsid,
 };
 
 use super::cgroup::Group;
 use super::environment::LastEnvironment;
-use super::protocol::{Cause, Deadline, Ended, Request, Start, encode};
+use super::protocol::{Amendments, Cause, Deadline, Ended, Request, Start, encode};
 use super::resident::Watch;
 use super::sandbox::Init;
 use super::sys::{self, Reaped};
@@ -90,6 +91,7 @@ struct Orders<'a> {
     worker: &'a mut Worker,
     lease: Deadline,
     is_stopped: bool,
+    amendments: Option<Amendments>,
 }
 
 impl Orders<'_> {
@@ -100,6 +102,7 @@ impl Orders<'_> {
             match self.worker.receive() {
                 Some(Request::Renew(deadline)) => self.lease = deadline,
                 Some(Request::Stop) => self.is_stopped = true,
+                Some(Request::Amend(new)) => self.amendments = Some(new),
                 Some(Request::Start(..)) | None => self.lease = Deadline::PAST,
             }
             if self.lease == Deadline::PAST {
@@ -141,6 +144,7 @@ fn run(
         worker,
         lease,
         is_stopped: false,
+        amendments: None,
     };
     let mut objection = None;
     let launched = launch::spawn(start, stored, group.as_ref(), &mut |timeout| {
@@ -164,6 +168,7 @@ fn run(
         interrupted: None,
         cpu_s: 0.0,
         peak_memory: 0,
+        signals_sent: 0,
     };
     task.supervise(&mut orders, start);
     task.sandbox.iter().for_each(Init::kill);
@@ -186,6 +191,24 @@ fn run(
     Ok(ended)
 }
 
+/// The end of the time limit, and the moment of the warning. A task gets at least half of a short limit
+/// to install its handler.
+fn deadlines(
+    began: Deadline,
+    limit: Option<Duration>,
+    start: &Start,
+) -> (Deadline, Option<Deadline>) {
+    let warn_at = limit.zip(start.warning).map(|(limit, warning)| {
+        let before = Duration::try_from_secs_f64(warning.before_s).unwrap_or_default();
+        began.plus(if before < limit {
+            limit - before
+        } else {
+            limit / 2
+        })
+    });
+    (began.plus(limit.unwrap_or(Duration::MAX)), warn_at)
+}
+
 struct Task {
     /// The first process.
     pid: i32,
@@ -197,6 +220,7 @@ struct Task {
     interrupted: Option<Cause>,
     cpu_s: f64,
     peak_memory: u64,
+    signals_sent: usize,
 }
 
 impl Task {
@@ -209,12 +233,28 @@ impl Task {
             .map_or(exit.and_then(Result::ok), Init::readiness);
         let mut watch = Watch::new(start);
         // The end of the time limit, and after SIGTERM the end of the grace period.
-        let mut due = Deadline::now().plus(start.time_limit.unwrap_or(Duration::MAX));
+        let began = Deadline::now();
+        let (mut due, mut warn_at) = deadlines(began, start.time_limit, start);
+        let grace = start.grace.unwrap_or(GRACE);
         let mut drain: Option<Drain> = None;
         let mut next_search = Deadline::PAST;
         loop {
+            if let Some(new) = orders.amendments.take() {
+                self.amend(&new, start);
+                let moved = deadlines(began, new.time_limit, start);
+                if self.interrupted.is_none() && moved.0 != due {
+                    (due, warn_at) = moved;
+                }
+            }
+            if let Some((_, warning)) = warn_at.take_if(|at| at.left().is_zero()).zip(start.warning)
+            {
+                warning.send(self.pid, self.sandbox.is_some());
+            }
             let exit = exit.as_ref().filter(|_| self.status.is_none());
-            let wake = drain.as_ref().map_or(due, |_| due.min(next_search));
+            let wake = drain
+                .as_ref()
+                .map_or(due, |_| due.min(next_search))
+                .min(warn_at.unwrap_or(due));
             let timeout = exit.map_or(POLL, |_| orders.lease.min(wake).min(watch.due).left());
             orders.update(exit, timeout);
             // After SIGTERM all processes get the grace period, even if the first has ended.
@@ -235,14 +275,14 @@ impl Task {
                 if self.interrupted.is_none() {
                     cause = Some(Cause::TimeLimit);
                 } else if drain.take().is_some_and(Drain::signal_rest) {
-                    due = Deadline::now().plus(GRACE);
+                    due = Deadline::now().plus(grace);
                 } else {
                     return;
                 }
             }
             if cause.is_some() && self.interrupted.is_none() {
                 self.interrupted = cause;
-                due = Deadline::now().plus(GRACE);
+                due = Deadline::now().plus(grace);
                 if start.drains {
                     drain = Some(Drain::default());
                 } else {
@@ -252,6 +292,24 @@ impl Task {
             if let Some(drain) = drain.as_mut().filter(|_| next_search.left().is_zero()) {
                 drain.signal_unattended();
                 next_search = Deadline::now().plus(DRAIN_POLL);
+            }
+        }
+    }
+
+    fn amend(&mut self, new: &Amendments, start: &Start) {
+        for signal in new.signals.iter().skip(self.signals_sent) {
+            signal.send(self.pid, self.sandbox.is_some());
+        }
+        self.signals_sent = new.signals.len();
+        if start.cgroup.is_none() && start.time_limit.is_some() {
+            let longest = new.time_limit.and(new.time_limit.max(start.time_limit));
+            let limit = launch::cpu_limit(
+                longest.map(|own| own + start.grace.unwrap_or_default()),
+                start.cpus,
+            );
+            for pid in tree::descendants() {
+                // The process may have ended.
+                let _ = prlimit(Pid::from_raw(pid), Resource::Cpu, limit);
             }
         }
     }

@@ -16,7 +16,7 @@ pub fn send(pid: i32, signal: Signal) -> bool {
 }
 
 /// Visits the descendants of this process, parents first. `visit` returns false to skip the children.
-fn walk(mut visit: impl FnMut(&Stat) -> bool) {
+pub fn walk(mut visit: impl FnMut(&Stat) -> bool) {
     let mut children: HashMap<i32, Vec<Stat>> = HashMap::new();
     for stat in processes() {
         children.entry(stat.ppid).or_default().push(stat);

@@ -3,6 +3,9 @@
 //! A restarted replica recovers its own workflows. A replica that scaling has removed cannot, and
 //! neither can the extra replica of an update. Every worker looks for their workflows, so no
 //! particular process has to survive.
+//!
+//! A workflow runs only on the code that started it. So the worker also tells `sched.keep_versions`
+//! which old versions still have some.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -42,7 +45,7 @@ pub async fn run(jobs: &Jobs, target: &Target) -> Infallible {
             continue;
         };
         searched.retain(|name, (replicas, at)| {
-            services.get(name) == Some(&*replicas) && at.elapsed() < SWEEP
+            services.get(name) == Some(&*replicas) && Instant::now() < *at
         });
         for (name, replicas) in services {
             if searched.contains_key(&name) {
@@ -50,12 +53,11 @@ pub async fn run(jobs: &Jobs, target: &Target) -> Infallible {
             }
             let search = tokio::time::timeout(TIMEOUT, search(jobs, target, &name, &replicas));
             let timed_out = |_| Err(Failure::new("the database does not respond"));
-            if let Err(Failure { message, .. }) = search.await.unwrap_or_else(timed_out) {
-                notify(format!(
-                    "cannot check the workflows of service {name}, and will try again: {message}"
-                ));
-            }
-            searched.insert(name, (replicas, Instant::now()));
+            let pause = search.await.unwrap_or_else(timed_out).unwrap_or_else(|Failure { message, .. }| {
+                notify(format!("cannot check the workflows of service {name}, and will try again: {message}"));
+                SWEEP
+            });
+            searched.insert(name, (replicas, Instant::now() + pause));
         }
     }
 }
@@ -72,7 +74,8 @@ async fn services(jobs: &Jobs) -> dbos_client::Result<BTreeMap<String, Replicas>
     Ok(services)
 }
 
-async fn search(jobs: &Jobs, target: &Target, name: &str, replicas: &Replicas) -> Result<()> {
+/// Returns the pause until the next search.
+async fn search(jobs: &Jobs, target: &Target, name: &str, replicas: &Replicas) -> Result<Duration> {
     let database = database_name(name);
     if jobs
         .client()
@@ -80,20 +83,58 @@ async fn search(jobs: &Jobs, target: &Target, name: &str, replicas: &Replicas) -
         .await?
         .is_empty()
     {
-        return Ok(());
+        return Ok(SWEEP);
     }
     let connect = || db::connect_to_database(target, Some(&database));
     let schemas = workflows::schemas(&connect().await?).await;
+    let mut all = Vec::new();
     for schema in schemas.map_err(failure)? {
         let names = (database.as_str(), schema.as_str());
         let client = connection(connect().await?, target, names, Caller::Unattended).await?;
         match Workflows::open(client, &schema).await {
             // The application is still running its first migrations.
             Err(Error::OldSchema { .. }) => {}
-            opened => recover_retired(jobs, &opened.map_err(failure)?, replicas).await?,
+            opened => all.push(opened.map_err(failure)?),
         }
     }
-    Ok(())
+    for workflows in &all {
+        recover_retired(jobs, workflows, replicas).await?;
+    }
+    keep_versions(jobs, name, &all).await
+}
+
+async fn keep_versions(jobs: &Jobs, name: &str, all: &[Workflows]) -> Result<Duration> {
+    let (mut groups, mut described) = (Vec::new(), Vec::new());
+    for workflows in all {
+        for mut group in workflows.unfinished().await.map_err(failure)? {
+            let instance = group
+                .executor
+                .as_deref()
+                .and_then(|id| instance_name(id, jobs.pool()));
+            let instance = instance.filter(|own| {
+                own.rsplit_once('-')
+                    .is_some_and(|(service, _)| service == name)
+            });
+            described.push(serde_json::json!({
+                "application_version": group.application_version, "instance": instance,
+                "at_ms": group.at_ms, "is_latest": group.is_latest,
+            }));
+            // A process outside the service may still run its own workflows.
+            group.is_pending &= instance.is_some();
+            groups.push((workflows, group));
+        }
+    }
+    let (sql, described) = (
+        "SELECT sched.keep_versions($1, $2, $3::text::jsonb)",
+        serde_json::json!(described).to_string(),
+    );
+    let orphans: Option<Vec<i64>> = jobs.call(sql, &[&name, &described]).await?;
+    for (position, (workflows, group)) in (1..).zip(&groups) {
+        if group.is_pending && orphans.iter().any(|all| all.contains(&position)) {
+            workflows.recover_version(group).await.map_err(failure)?;
+        }
+    }
+    Ok(if orphans.is_some() { POLL } else { SWEEP })
 }
 
 async fn recover_retired(jobs: &Jobs, workflows: &Workflows, replicas: &Replicas) -> Result<()> {

@@ -7,3 +7,4 @@ SET status = 'ENQUEUED',
     started_at_epoch_ms = NULL,
     updated_at = (extract(epoch FROM now()) * 1000)::int8
 WHERE status = 'PENDING' AND executor_id = $1 AND updated_at <= $2
+  AND ($3::text IS NULL OR application_version = $3)

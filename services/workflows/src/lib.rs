@@ -23,5 +23,5 @@ pub use error::{Error, Result};
 pub use inspect::Filter;
 pub use manage::{Fork, Outcome, Placement};
 pub use owner::{Caller, other_owner};
-pub use recovery::BusyExecutor;
+pub use recovery::{BusyExecutor, Unfinished};
 pub use schema::{Workflows, schemas, show_query};

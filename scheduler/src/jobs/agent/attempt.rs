@@ -7,7 +7,9 @@ use dbos_client::first_field;
 use serde::Serialize;
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
+use super::allocation::Allocation;
 use super::atomic::Atomic;
+use super::gang::Member;
 use super::health::{Check, Probe};
 use super::login::Logins;
 use super::order::{AttemptId, Order};
@@ -16,10 +18,13 @@ use super::owner::{Owner, harmless_variables};
 use super::sandbox::{self, Access, Identity, Sandboxes};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
-use crate::runner::{Cause, Deadline, Ended, Output, Runners, Start};
+use crate::runner::{Amendments, Cause, Deadline, Ended, Output, Runners, Start};
 use crate::worker::may_pass;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The order to stop, which is the drop of its sender, and the changes of a running attempt.
+type Steering = (oneshot::Receiver<()>, watch::Receiver<Amendments>);
 
 /// What the attempts of one registration of a worker share.
 pub struct Context {
@@ -69,6 +74,8 @@ pub struct Event {
     pub ended: Option<Ended>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pmi_port: Option<u16>,
 }
 
 impl Event {
@@ -77,6 +84,7 @@ impl Event {
             id,
             ended: Some(ended),
             healthy: None,
+            pmi_port: None,
         }
     }
 }
@@ -87,14 +95,14 @@ pub async fn run(
     context: &Context,
     mut order: Order,
     gpus: Option<Vec<String>>,
-    stop: oneshot::Receiver<()>,
+    steering: Steering,
 ) {
     let mut log = Log::new(context, order.id, order.is_service());
     // A reader of the output learns of this attempt even if it prints nothing.
     if order.id.attempt > 1 && !order.is_service() {
         log.notice(&format!("attempt {} starts", order.id.attempt));
     }
-    let ended = execute(context, &mut order, gpus, stop, &mut log).await;
+    let ended = execute(context, &mut order, gpus, steering, &mut log).await;
     let ended = ended.unwrap_or_else(|error| Ended::not_started(&error));
     if let (Cause::NotStarted, Some(detail)) = (ended.cause, &ended.detail) {
         log.notice(detail);
@@ -111,6 +119,8 @@ struct Prepared {
     /// Dropping it ends the sandbox's database connections.
     access: Option<Access>,
     atomic: Option<Atomic>,
+    member: Option<Member>,
+    _allocation: Allocation,
 }
 
 async fn prepare(
@@ -133,7 +143,9 @@ async fn prepare(
         defaults = sandbox::relayed(defaults);
     }
     let (is_atomic, is_reviewed, branch) = (launch.atomic, launch.review, launch.branch.clone());
+    let mut allocation = Allocation::of(context, order, &launch, wanted.is_some());
     let (mut start, check) = order.prepare(launch, gpus.as_deref(), &defaults, owner.as_ref())?;
+    let member = allocation.enter(context, order, &mut start).await?;
     let (mut access, mut atomic) = (None, None);
     if let Some(mut wanted) = wanted {
         wanted.service = sandbox::service(order, &context.host, check.as_ref());
@@ -169,6 +181,8 @@ async fn prepare(
         check,
         access,
         atomic,
+        member,
+        _allocation: allocation,
     })
 }
 
@@ -176,7 +190,7 @@ async fn execute(
     context: &Context,
     order: &mut Order,
     gpus: Option<Vec<String>>,
-    stop: oneshot::Receiver<()>,
+    steering: Steering,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
     let mut prepared = match prepare(context, order, gpus, log).await {
@@ -195,7 +209,7 @@ async fn execute(
         }
     };
     let work = async {
-        let ended = supervise(context, order, prepared, stop, log).await?;
+        let ended = supervise(context, order, prepared, steering, log).await?;
         Ok(match atomic.zip(access) {
             Some((atomic, access)) => atomic.end(context, access, ended, log).await,
             None => ended,
@@ -212,10 +226,16 @@ async fn supervise(
     context: &Context,
     order: &Order,
     prepared: Prepared,
-    stop: oneshot::Receiver<()>,
+    steering: Steering,
     log: &mut Log<'_>,
 ) -> std::io::Result<Ended> {
-    let Prepared { start, check, .. } = prepared;
+    let Prepared {
+        start,
+        check,
+        member,
+        ..
+    } = prepared;
+    let (stop, amendments) = steering;
     for (stream, file) in [("stdout", &start.stdout), ("stderr", &start.stderr)] {
         if let Some(file) = file {
             log.notice(&format!("{stream} goes to {}", file.display()));
@@ -231,15 +251,18 @@ async fn supervise(
             id: order.id,
             ended: None,
             healthy: Some(healthy),
+            pmi_port: None,
         });
     };
     let watch_health = async {
-        match &probe {
-            Some(probe) => probe.watch(context, report).await,
-            None => pending().await,
+        match (&probe, member) {
+            (Some(probe), _) => probe.watch(context, report).await,
+            (_, Some(member)) => member.serve(context).await,
+            _ => pending().await,
         }
     };
     let mut runner = context.runners.take(Output::Piped, &start)?;
+    runner.link.amendments = Some(amendments);
     let (finished, has_finished) = oneshot::channel();
     let process = async {
         let stop = async { drop(stop.await) };

@@ -88,16 +88,19 @@ impl Slot {
     }
 
     /// Returns the login, which it creates or renews if that is due. `job_id` is a job of the owner
-    /// that runs on this worker.
-    pub async fn fresh(&self, context: &Context, job_id: i64) -> Result<TaskLogin> {
+    /// that runs on this worker. Without one, the owner must have a duty.
+    pub async fn fresh(&self, context: &Context, job_id: Option<i64>) -> Result<TaskLogin> {
         let mut issued = self.issued.lock().await;
         if let Some((login, _)) = issued.as_ref().filter(|(_, due)| !due.left().is_zero()) {
             return Ok(login.clone());
         }
         let (jobs, due) = (&context.jobs, Deadline::now().plus(RENEW_AFTER));
         let verifier = postgres_protocol::password::scram_sha_256(self.password.as_bytes());
-        let sql = "SELECT sched.open_login($1, $2, $3, $4)";
-        let params: Params<'_> = &[&context.logins.worker_id, &job_id, &verifier];
+        let (sql, reason): (_, &(dyn dbos_client::ToSql + Sync)) = match &job_id {
+            Some(job_id) => ("SELECT sched.open_login($1, $2, $3, $4)", job_id),
+            None => ("SELECT sched.open_duty_login($1, $2, $3, $4)", &self.owner),
+        };
+        let params: Params<'_> = &[&context.logins.worker_id, reason, &verifier];
         // A change of a role waits for any transaction that has changed the same roles.
         let open =
             || async { first_field::<Option<String>>(&jobs.execute_alone(sql, params).await?) };

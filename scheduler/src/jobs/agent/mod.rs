@@ -4,9 +4,12 @@
 //! half a second has passed. It holds no state that matters after its death: its runners kill its
 //! tasks, and the pool requeues them when the lease has run out.
 
+mod allocation;
 mod atomic;
 mod attempt;
+mod duties;
 mod expiry;
+mod gang;
 mod health;
 mod lease;
 mod login;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use dbos_client::{Result, Row, attribution, field};
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,8 @@ use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
 use crate::jobs::variables::{self as names, SlurmTask};
-use crate::runner::{Account, Grants, ScriptMode, Start};
+use crate::jobs::{slurm, spec::Controls};
+use crate::runner::{Account, Amendments, Grants, ScriptMode, Start, TaskSignal};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct AttemptId {
@@ -26,7 +28,7 @@ pub struct Order {
     pub serial: i64,
     pub id: AttemptId,
     pub stop: bool,
-    kind: String,
+    pub kind: String,
     job_name: String,
     cpus: i32,
     memory: i64,
@@ -36,6 +38,8 @@ pub struct Order {
     pub peers: Option<String>,
     spec: String,
     pub environment: Option<String>,
+    /// The id under which `sbatch` or `srun` has submitted the job.
+    pub slurm_id: Option<i64>,
 }
 
 /// `sched.launch.spec`.
@@ -63,8 +67,16 @@ pub struct Launch {
     pub branch: Option<String>,
     /// The most that the pool allows, if it requires the sandbox.
     pub pool_rule: Option<Grants>,
+    #[serde(default)]
+    pub controls: Controls,
+    pub gang_key: Option<String>,
+    signals: Option<Vec<TaskSignal>>,
     /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
     sandboxed: Option<Box<Launch>>,
+}
+
+fn seconds(number: Option<f64>) -> Option<Duration> {
+    Duration::try_from_secs_f64(number?).ok()
 }
 
 impl Order {
@@ -87,6 +99,7 @@ impl Order {
             peers: field(row, 13)?,
             spec: field(row, 14)?,
             environment: field(row, 15)?,
+            slurm_id: None,
         })
     }
 
@@ -99,9 +112,33 @@ impl Order {
         Ok(match outer.sandboxed {
             Some(inner) => Launch {
                 pool_rule: outer.pool_rule,
+                gang_key: outer.gang_key,
+                signals: outer.signals,
                 ..*inner
             },
             None => outer,
+        })
+    }
+
+    pub fn amendments(&self) -> Amendments {
+        let has_signals = self.spec.starts_with(r#"{"signals": ["#);
+        Amendments {
+            time_limit: seconds(self.time_limit_s),
+            signals: has_signals
+                .then(|| self.launch().ok()?.signals)
+                .flatten()
+                .unwrap_or_default(),
+        }
+    }
+
+    /// What `SLURM_JOB_ID` is in a job from `sbatch`.
+    pub fn slurm_task_id(&self) -> Option<i64> {
+        self.slurm_id.map(|id| {
+            if self.kind == "array" {
+                slurm::task_id(id, self.id.task_index)
+            } else {
+                id
+            }
         })
     }
 
@@ -134,7 +171,8 @@ impl Order {
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
         self.add_slurm_variables(&mut variables, launch.script.as_deref())?;
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
-        let time_limit = self.time_limit_s.map(Duration::try_from_secs_f64);
+        let input = launch.controls.stdin_base64;
+        let input = input.map(|text| BASE64_STANDARD.decode(text));
         let open_mode = variables.remove(names::OPEN_MODE);
         let truncates = |pattern: &str| self.truncates(pattern, open_mode.as_deref());
         let truncate_stdout = launch.stdout.as_deref().is_some_and(truncates);
@@ -153,7 +191,7 @@ impl Order {
             environment: self.environment.take(),
             variables,
             stdin: stdin.map(|pattern| self.file_name(&pattern)),
-            input: None,
+            input: input.transpose().map_err(std::io::Error::other)?,
             stdout: launch.stdout.map(|pattern| self.file_name(&pattern)),
             stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
             truncate_stdout,
@@ -162,10 +200,11 @@ impl Order {
             umask: launch.umask,
             cpus: self.cpus.try_into().unwrap_or(0),
             memory: self.memory.try_into().unwrap_or(0),
-            time_limit: time_limit.and_then(|limit| limit.ok()),
-            cgroup: None,
+            time_limit: seconds(self.time_limit_s),
+            warning: launch.controls.signal,
+            grace: seconds(launch.controls.grace_s),
             account,
-            sandbox: None,
+            ..Start::default()
         };
         Ok((start, launch.health))
     }
@@ -173,13 +212,7 @@ impl Order {
     /// Adds the job to the task's `PGOPTIONS`, so that its database connections name the job.
     pub fn attribute(&self, start: &mut Start, pool: i32) -> serde_json::Result<()> {
         let name = attribution::VARIABLE;
-        let options = match (start.variables.remove(name), &start.environment) {
-            (Some(given), _) => Some(given),
-            (None, Some(stored)) => {
-                serde_json::from_str::<BTreeMap<String, String>>(stored)?.remove(name)
-            }
-            (None, None) => std::env::var(name).ok(),
-        };
+        let options = super::allocation::variable(start, name)?;
         let options = attribution::with_job(&options.unwrap_or_default(), pool, self.id.job_id);
         start.variables.insert(name.into(), options);
         Ok(())
@@ -253,31 +286,22 @@ impl Order {
         let AttemptId {
             job_id, task_index, ..
         } = self.id;
-        let (mut name, mut rest) = (String::new(), pattern);
-        while let Some((before, after)) = rest.split_once('%') {
-            name += before;
-            let mut letters = after
-                .trim_start_matches(|c: char| c.is_ascii_digit())
-                .chars();
-            let digits = &after[..after.len() - letters.as_str().len()];
-            let width = digits.parse().unwrap_or(0).min(10);
-            name += &match letters.next() {
-                Some('%') => "%".into(),
+        let expanded = slurm::expand(pattern, |letter, width| {
+            Some(match (letter, self.slurm_task_id()) {
+                ('j' | 'J', Some(id)) => format!("{id:0width$}"),
                 // In Slurm each task of an array has a job id of its own.
-                Some('j' | 'J') if self.kind != "single" => {
-                    format!("{job_id:0width$}_{task_index}")
-                }
-                Some('j' | 'J' | 'A') => format!("{job_id:0width$}"),
-                Some('a') => format!("{task_index:0width$}"),
-                Some('n' | 't') => format!("{:0width$}", 0),
-                Some('s') => "batch".into(),
-                Some('x') => self.job_name.replace('/', "_"),
-                Some('N') => names::host_name(),
-                other => format!("%{digits}{}", String::from_iter(other)),
-            };
-            rest = letters.as_str();
-        }
-        (name + rest).into()
+                ('j' | 'J', _) if self.kind != "single" => format!("{job_id:0width$}_{task_index}"),
+                ('j' | 'J' | 'A', _) => format!("{:0width$}", self.slurm_id.unwrap_or(job_id)),
+                ('a', Some(_)) if self.kind != "array" => slurm::NO_INDEX.into(),
+                ('a', _) => format!("{task_index:0width$}"),
+                ('n' | 't', _) => format!("{:0width$}", 0),
+                ('s', _) => "batch".into(),
+                ('x', _) => self.job_name.replace('/', "_"),
+                ('N', _) => names::host_name(),
+                _ => return None,
+            })
+        });
+        expanded.into()
     }
 
     /// A file that several tasks write is only appended to.
@@ -287,6 +311,9 @@ impl Order {
             Some(names::TRUNCATE) => true,
             _ => self.id.attempt == 1,
         };
-        is_fresh && (self.kind == "single" || names::names_task(pattern))
+        is_fresh
+            && (self.kind == "single"
+                || self.kind == "gang" && self.slurm_id.is_some()
+                || names::names_task(pattern))
     }
 }

@@ -64,7 +64,7 @@ impl Owner {
         let account =
             tokio::task::spawn_blocking(move || mapping.account(own_uid, is_confined)).await??;
         let shared = context.logins.of(&role);
-        let login = shared.fresh(context, job_id).await;
+        let login = shared.fresh(context, Some(job_id)).await;
         let login = login.map_err(|e| Error::other(format!("cannot create a login: {e}")))?;
         Ok(Self {
             account,
@@ -111,7 +111,7 @@ impl Owner {
     pub async fn renew_login(&self, context: &Context, job_id: i64) -> Infallible {
         loop {
             tokio::time::sleep(RENEWAL_POLL).await;
-            if let Err(error) = self.shared.fresh(context, job_id).await {
+            if let Err(error) = self.shared.fresh(context, Some(job_id)).await {
                 tracing::warn!(%error, job_id, "cannot renew a task's login");
             }
         }

@@ -16,7 +16,7 @@ use super::order_watch::OrderWatch;
 use super::{Mode, Options, log_once};
 use crate::NOT_THERE;
 use crate::jobs::Jobs;
-use crate::runner::{Cause, Deadline, Ended};
+use crate::runner::{Amendments, Cause, Deadline, Ended};
 
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -32,6 +32,7 @@ const GPUS_MAX: u64 = 1024;
 
 struct Running {
     stop: Option<oneshot::Sender<()>>,
+    amendments: watch::Sender<Amendments>,
     is_service: bool,
     gpus: Vec<String>,
 }
@@ -95,6 +96,7 @@ impl<'a> Session<'a> {
         tokio::select! {
             () = self.work(mode) => {}
             never = lease.renew_when_late(&context.jobs, worker_id) => match never {},
+            never = super::duties::run(&context) => match never {},
             never = login::follow_owners(&context) => match never {},
             _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
         }
@@ -195,6 +197,14 @@ impl<'a> Session<'a> {
         self.seen = order.serial;
         if let Some(running) = self.running.get_mut(&order.id) {
             running.stop = running.stop.take().filter(|_| !order.stop);
+            running.amendments.send_replace(order.amendments());
+            return;
+        }
+        if self
+            .unreported
+            .iter()
+            .any(|event| event.id == order.id && event.ended.is_some())
+        {
             return;
         }
         if order.stop || self.draining {
@@ -210,14 +220,19 @@ impl<'a> Session<'a> {
         let take = |free: &mut Vec<String>| free.drain(..wanted.min(free.len())).collect();
         let gpus: Option<Vec<String>> = self.free_gpus.as_mut().map(take);
         let (stop, stopped) = oneshot::channel();
+        let (amendments, mut amended) = watch::channel(order.amendments());
+        if !amended.borrow().signals.is_empty() {
+            amended.mark_changed();
+        }
         let running = Running {
+            amendments,
             stop: Some(stop),
             is_service: order.is_service(),
             gpus: gpus.clone().unwrap_or_default(),
         };
         self.running.insert(order.id, running);
         let context = self.context.clone();
-        tokio::spawn(async move { attempt::run(&context, order, gpus, stopped).await });
+        tokio::spawn(async move { attempt::run(&context, order, gpus, (stopped, amended)).await });
     }
 
     async fn follow_leaders(&mut self) -> Result<()> {

@@ -7,8 +7,9 @@
 //! `sched.submit` checks the limits, and supplies the defaults of absent fields.
 
 mod array;
+mod controls;
 mod graph;
-mod sbatch;
+pub mod sbatch;
 mod script;
 mod submission;
 mod submit;
@@ -18,9 +19,10 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-pub use crate::runner::Grants;
+pub use crate::runner::{Grants, Recipients, TaskSignal};
 pub use array::Array;
-pub use submission::{Submission, directory, no_command, read_text};
+pub use controls::{Controls, Steps};
+pub use submission::{Submission, directory, no_command, read_text, with_user};
 
 /// The limit of `sched.submit`.
 const BYTES_MAX: u64 = 4 << 20;
@@ -49,6 +51,7 @@ pub struct JobSpec {
     pub tasks: Vec<GraphTask>,
     /// What each task runs and needs. In a graph, these are the defaults.
     pub task: TaskSpec,
+    pub controls: Controls,
 }
 
 /// The variables with which a task starts, before [`TaskSpec::env`] is added.
@@ -170,6 +173,7 @@ impl JobSpec {
         let array = self.array.as_ref();
         let tasks = self.tasks.iter().map(GraphTask::to_json).collect();
         let mut json = self.task.fields();
+        json.extend(self.controls.fields());
         json.extend(present([
             ("name", json!(self.name)),
             ("user", json!(self.user)),
@@ -208,6 +212,7 @@ impl JobSpec {
             gang: self.gang.or(defaults.gang),
             tasks: list_or(self.tasks, defaults.tasks),
             task: self.task.or(defaults.task),
+            controls: self.controls.or(&defaults.controls),
         }
     }
 }

@@ -7,10 +7,10 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use dbos_operation::{Failure, Result, notify};
+use dbos_operation::{Failure, Result, notify, source};
 
 use super::sbatch::{self, Allocation};
-use super::{BYTES_MAX, JobSpec, TaskSpec, read_text};
+use super::{BYTES_MAX, JobSpec, TaskSpec};
 use crate::jobs::variables::{IN_PLACE, LATIN1, SCRIPT};
 use crate::runner::script_text;
 
@@ -51,24 +51,47 @@ impl Script {
         let Some(bytes) = read_if_text(&path) else {
             return Ok(None);
         };
+        let script = Self::of(program, path, &bytes)?;
+        Ok(Some(script).filter(|script| !is_in_path || sbatch::has_directives(&script.text)))
+    }
+
+    pub fn of(name: &str, path: PathBuf, bytes: &[u8]) -> Result<Self> {
         let (text, encoding) = if UTF16_STARTS.iter().any(|start| bytes.starts_with(start)) {
-            (read_text(&path, BYTES_MAX)?, Encoding::Utf16)
-        } else if let Ok(text) = str::from_utf8(&bytes) {
+            (
+                script_text(&source::decode(bytes, Some(name.into()))?.text),
+                Encoding::Utf16,
+            )
+        } else if let Ok(text) = str::from_utf8(bytes) {
             (script_text(text), Encoding::Utf8)
         } else {
-            let bytes = bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(&bytes);
+            let bytes = bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes);
             let text: String = bytes.iter().copied().map(char::from).collect();
             (script_text(&text), Encoding::Bytes)
         };
-        let script = Self {
-            name: program.into(),
+        let is_storable = bytes.len() as u64 <= BYTES_MAX && !text.contains('\0');
+        Ok(Self {
+            name: name.into(),
             path,
-            is_storable: bytes.len() as u64 <= BYTES_MAX && !text.contains('\0'),
+            is_storable,
             text,
             encoding,
             allocation: None,
-        };
-        Ok(Some(script).filter(|script| !is_in_path || sbatch::has_directives(&script.text)))
+        })
+    }
+
+    /// Makes the task run the text as it is now.
+    pub fn store(&self, task: &mut TaskSpec) -> Result<()> {
+        if !self.is_storable {
+            let (name, limit) = (&self.name, BYTES_MAX >> 20);
+            let problem = format!("{name} has binary data, or is larger than {limit} MiB");
+            let hint = "a script with #SBATCH lines is stored; move its data to another file";
+            return Err(Failure::usage(problem).hint(hint));
+        }
+        task.script = Some(self.text.clone());
+        if self.encoding == Encoding::Bytes {
+            task.set_variable(SCRIPT, LATIN1);
+        }
+        Ok(())
     }
 
     /// The options that the script sets. `cwd` is where the submission looks for it.
@@ -79,16 +102,7 @@ impl Script {
         let (mut spec, allocation) = sbatch::parse(&self.readable_text(), cwd, warn)
             .map_err(|(line, text)| Failure::usage(format!("{name}, line {line}: {text}")))?;
         if self.is_stored() {
-            if !self.is_storable {
-                let limit = BYTES_MAX >> 20;
-                let problem = format!("{name} has binary data, or is larger than {limit} MiB");
-                let hint = "a script with #SBATCH lines is stored; move its data to another file";
-                return Err(Failure::usage(problem).hint(hint));
-            }
-            spec.task.script = Some(self.text.clone());
-            if self.encoding == Encoding::Bytes {
-                spec.task.set_variable(SCRIPT, LATIN1);
-            }
+            self.store(&mut spec.task)?;
         } else if self.text.starts_with("#!")
             && (is_sandboxed || !(name.contains('/') && is_executable(&self.path)))
         {
@@ -128,7 +142,7 @@ impl Script {
     }
 
     /// In a file that is not UTF-8 as a whole, each line is read as UTF-8 or else as Latin-1.
-    fn readable_text(&self) -> String {
+    pub fn readable_text(&self) -> String {
         if self.encoding != Encoding::Bytes {
             return self.text.clone();
         }

@@ -10,7 +10,7 @@ use dbos_text::escape;
 
 use super::script::Script;
 use super::{Environment, JobSpec, graph, sbatch};
-use crate::jobs::variables::{INPUT, OPEN_MODE, TRUNCATE, names_task};
+use crate::jobs::variables::{INPUT, OPEN_MODE, PARALLEL_NAMES, TRUNCATE, names_task};
 
 /// A worker sets these. A job that a task submits must not inherit them.
 const WORKER_VARIABLES: [&str; 12] = [
@@ -138,12 +138,16 @@ fn environment() -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     let is_replica = std::env::var_os("DBOS_INSTANCE").is_some();
     let is_task = std::env::var_os("DBOS_JOB_ID").is_some();
+    let is_member = std::env::var_os("DBOS_GANG_RANK").is_some();
     for (name, value) in std::env::vars_os() {
         match (name.to_str(), value.to_str()) {
             // A job with its submitter's executor id would take over that replica's workflows.
             (Some(EXECUTOR_ID), _) if is_replica => {}
             (Some(name), _) if WORKER_VARIABLES.iter().any(|own| name.starts_with(own)) => {}
             (Some(name), _) if is_task && sbatch::is_slurm_variable(name) => {}
+            (Some(name), _)
+                if is_member && PARALLEL_NAMES.contains(&name)
+                    || is_task && name.starts_with("PMI_") => {}
             (Some(name @ attribution::VARIABLE), Some(value)) => {
                 let others = attribution::without_job(value);
                 variables.extend(others.map(|others| (name.to_owned(), others)));
@@ -165,7 +169,7 @@ fn umask() -> u32 {
 }
 
 /// `None` leaves the choice to the database, which takes the user of the connection.
-fn user_name() -> Option<String> {
+pub(super) fn user_name() -> Option<String> {
     let name = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
     name("USER").or_else(|| name("LOGNAME"))
 }

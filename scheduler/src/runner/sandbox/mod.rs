@@ -73,5 +73,7 @@ pub struct Sandbox {
     /// The mount of the owner's files.
     pub files: Option<PathBuf>,
     pub program: Option<PathBuf>,
+    /// Further names of the program.
+    pub aliases: Vec<String>,
     pub service: Option<Service>,
 }

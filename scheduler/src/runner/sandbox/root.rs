@@ -124,6 +124,9 @@ impl<'a> Root<'a> {
         if let Some(program) = sandbox.program.as_ref().filter(|path| path.exists()) {
             self.add((CWD, program), Path::new(PROGRAMS).join("dbos"), false)?;
         }
+        let aliases = sandbox.aliases.iter();
+        self.links
+            .extend(aliases.map(|name| (Path::new(PROGRAMS).join(name), "dbos".into())));
         // It is often a link into /run.
         let resolver = sandbox
             .grants

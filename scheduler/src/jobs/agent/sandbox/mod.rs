@@ -61,7 +61,7 @@ pub fn wanted(
     let grants = launch.sandbox.clone().unwrap_or_default();
     if order.peers.is_some() && !grants.allow_network {
         return Err(Error::other(
-            "the members of a sandboxed gang need --allow-network to reach each other",
+            "the members of a sandboxed gang need --allow-network to reach each other, and so does an interactive job",
         ));
     }
     let is_trusted = owner.is_none_or(|owner| owner.is_administrator);
@@ -70,6 +70,13 @@ pub fn wanted(
         grants,
         rules,
         is_trusted,
+        aliases: launch
+            .controls
+            .slurm
+            .iter()
+            .flat_map(|_| crate::jobs::slurm::COMMANDS)
+            .map(Into::into)
+            .collect(),
         ..Sandbox::default()
     }))
 }

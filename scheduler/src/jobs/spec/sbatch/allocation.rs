@@ -7,7 +7,13 @@ use crate::jobs::spec::{Environment, JobSpec};
 use crate::jobs::variables::{SLURM_NAMES, SLURM_SUBMIT_DIR};
 
 /// The prefixes of the variables that [`Allocation::complete`] sets.
-const SUBMISSION_VARIABLES: [&str; 8] = [
+const SUBMISSION_VARIABLES: [&str; 14] = [
+    "SLURM_OPEN_MODE",
+    "SLURM_OVERCOMMIT",
+    "SLURM_STEP",
+    "SLURM_JOB_",
+    "SLURM_GTIDS",
+    "SLURM_GPUS_PER_TASK",
     "SLURM_SUBMIT_",
     "SLURM_ARRAY_TASK_",
     "SLURM_NTASKS",
@@ -51,6 +57,11 @@ impl Allocation {
         };
         *field = Some(number?);
         Ok(true)
+    }
+
+    /// The processors of one task, and the number of tasks on each node if an option gives it.
+    pub(super) fn per_node(&self) -> (u64, Option<u64>) {
+        (self.cpus_per_task.unwrap_or(1), self.tasks_per_node)
     }
 
     /// Adds the totals and Slurm's variables to a specification that has the command line's

@@ -4,15 +4,20 @@
 //! destroy data or start work that Slurm would not start.
 
 mod allocation;
+mod command_line;
+pub mod hostlist;
+mod job;
 mod options;
-mod values;
+pub mod values;
 
 use std::path::Path;
 
 use super::JobSpec;
 use super::submission::with_user;
 use crate::jobs::variables::{APPEND, INPUT, OPEN_MODE, TRUNCATE};
-pub use allocation::{Allocation, is_slurm_variable, unset_variables};
+pub(super) use allocation::{Allocation, is_slurm_variable, unset_variables};
+pub use command_line::{Options, Syntax};
+pub use job::{BatchScript, MALFORMED, Partition, SBATCH, SRUN, job_of, unix_user};
 use options::{Directive, Word};
 
 const PREFIX: &str = "#SBATCH";
@@ -34,7 +39,7 @@ pub fn expects_slurm(script: &str) -> bool {
 }
 
 /// An error and a warning have the number of their line.
-pub fn parse(
+pub(super) fn parse(
     script: &str,
     cwd: &Path,
     warn: impl Fn(usize, &str),
@@ -111,7 +116,8 @@ fn apply(
             spec.task.constraints = Some(value.split(['&', ',']).map(Into::into).collect());
         }
         // Ignoring a dependency would run the job too early.
-        "dependency" => spec.after = values::dependencies(value)?,
+        "dependency" => values::dependencies(spec, value, &Some)?,
+        "hold" => spec.controls.hold = true,
         "priority" => spec.priority = Some(values::count(value)?.cast_signed()),
         "nice" => spec.priority = Some(-values::nice(value)?),
         "requeue" | "no-requeue" => spec.task.requeue = Some(option == "requeue"),
@@ -129,9 +135,6 @@ fn apply(
 /// Why an option that is not supported cannot be ignored either.
 fn refusal(option: &str) -> Option<&'static str> {
     Some(match option {
-        "hold" => {
-            "a job cannot be held; remove this, and delay the job with --begin or --dependency"
-        }
         "test-only" | "help" | "usage" | "version" => {
             "Slurm runs no job with this option; remove it to run the job"
         }
@@ -183,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_bad_value_is_an_error_with_its_line() {
-        for directive in ["--mem=lots", "-t soon", "-d afterany:3", "-J 'open"] {
+        for directive in ["--mem=lots", "-t soon", "-d aftercorr:3", "-J 'open"] {
             let script = format!("#!/bin/sh\n#SBATCH {directive}\n");
             let (line, _) = parse(&script, Path::new("/"), |_, _| {}).unwrap_err();
             assert_eq!(line, 2, "{directive}");

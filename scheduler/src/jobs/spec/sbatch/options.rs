@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Options that take a value.
-const VALUED: &str = "account acctg-freq array batch bb bbf begin chdir cluster-constraint \
+pub const VALUED: &str = "account acctg-freq array batch bb bbf begin chdir cluster-constraint \
     clusters comment constraint container container-id core-spec cores-per-socket cpu-freq \
     cpus-per-gpu cpus-per-task deadline delay-boot dependency distribution error exclude export \
     export-file extra extra-node-info gid gpu-bind gpu-freq gpus gpus-per-node gpus-per-socket \
@@ -14,11 +14,11 @@ const VALUED: &str = "account acctg-freq array batch bb bbf begin chdir cluster-
     switches thread-spec threads-per-core time time-min tmp tres-bind tres-per-task uid \
     wait-all-nodes wckey wrap";
 /// Options that take no value, or only one that follows `=`.
-const FLAGS: &str = "contiguous exclusive get-user-env help hold ignore-pbs no-kill no-requeue \
+pub const FLAGS: &str = "contiguous exclusive get-user-env help hold ignore-pbs no-kill no-requeue \
     overcommit oversubscribe parsable propagate quiet reboot requeue spread-job test-only usage \
     use-min-nodes verbose version wait";
 /// Other spellings. A short option is one letter.
-const ALIASES: &str = "A=account a=array B=extra-node-info b=begin C=constraint c=cpus-per-task \
+pub const ALIASES: &str = "A=account a=array B=extra-node-info b=begin C=constraint c=cpus-per-task \
     D=chdir d=dependency e=error F=nodefile G=gpus H=hold h=help i=input J=job-name k=no-kill \
     L=licenses M=clusters m=distribution N=nodes n=ntasks O=overcommit o=output p=partition \
     Q=quiet q=qos S=core-spec s=oversubscribe t=time V=version v=verbose W=wait w=nodelist \

@@ -131,15 +131,41 @@ fn is_type(text: &str) -> bool {
     text.chars().all(is_plain) && (starts_with_letter || letters > 1)
 }
 
-pub fn dependencies(value: &str) -> Result<Vec<i64>, &'static str> {
-    let problem = "only afterok is supported, as in afterok:12:13";
-    let mut ids = Vec::new();
-    for part in value.split(',') {
-        for id in part.strip_prefix("afterok:").ok_or(problem)?.split(':') {
-            ids.push(id.parse().or(Err(problem))?);
+/// `id_of` turns a number into the id of a job in the same pool.
+pub fn dependencies(
+    spec: &mut JobSpec,
+    value: &str,
+    id_of: &dyn Fn(i64) -> Option<i64>,
+) -> Result<(), &'static str> {
+    let problem = "expected afterok, afternotok, afterany or singleton, with whole jobs of the same partition, as in afterok:12:13";
+    let (mut lists, mut singleton) = ([Vec::new(), Vec::new(), Vec::new()], false);
+    for part in value.split_terminator(',') {
+        if part == "singleton" {
+            singleton = true;
+            continue;
+        }
+        let (kind, ids) = part.split_once(':').unwrap_or(("afterany", part));
+        let at = ["afterok", "afternotok", "afterany"]
+            .iter()
+            .position(|own| *own == kind)
+            .ok_or(problem)?;
+        for id in ids.split(':') {
+            lists[at].push(
+                id.parse()
+                    .ok()
+                    .filter(|id| *id > 0)
+                    .and_then(id_of)
+                    .ok_or(problem)?,
+            );
         }
     }
-    Ok(ids)
+    [
+        spec.after,
+        spec.controls.after_failure,
+        spec.controls.after_any,
+    ] = lists;
+    spec.controls.singleton = singleton;
+    Ok(())
 }
 
 /// `ALL`, `NONE`, `NIL` and variables. Without `ALL`, the job gets only the listed variables.

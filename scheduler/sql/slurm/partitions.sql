@@ -1,0 +1,9 @@
+-- The pools with their workers. role is the name under which the access rules list the caller's jobs.
+SELECT jsonb_build_object(
+    'role', CASE WHEN to_regclass('sched.job_owner') IS NOT NULL THEN current_user::text END,
+    'partitions', (SELECT coalesce(jsonb_agg(jsonb_build_object('pool', p.pool, 'names', p.names)
+                                             ORDER BY p.pool), '[]')
+                   FROM sched.pool p WHERE p.pool BETWEEN 0 AND 99),
+    'nodes', (SELECT coalesce(jsonb_agg(to_jsonb(w) || jsonb_build_object('is_alive',
+                  w.state IN ('ready', 'draining') AND w.lease_until >= now()) ORDER BY w.pool, w.worker_id), '[]')
+              FROM sched.worker w WHERE w.pool BETWEEN 0 AND 99))::text

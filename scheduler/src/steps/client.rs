@@ -1,0 +1,281 @@
+//! Starts a step on its nodes, and joins its tasks' streams with those of this process.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, Error, Write};
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{Instant, interval, sleep, timeout_at};
+
+use super::pmi::Pmi;
+use super::terminal::{self, RawMode};
+use super::wire::{self, Data, Input, Launch, Report, Request, Task};
+
+/// The step server of another member may start later than this client.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_PAUSE: Duration = Duration::from_millis(10);
+const TICK: Duration = Duration::from_millis(100);
+/// A longer line is written without waiting for its end.
+const LINE_BYTES_MAX: usize = 1 << 20;
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// The tasks of one node.
+pub struct Place {
+    pub name: String,
+    /// Of its step server. None for the client's own node.
+    pub address: Option<String>,
+    pub tasks: Vec<Task>,
+}
+
+#[derive(Default)]
+pub struct Step {
+    pub launch: Launch,
+    pub places: Vec<Place>,
+    /// The gang's secret.
+    pub key: String,
+    /// In place of this process's standard input, output and error.
+    pub input: Option<File>,
+    pub outputs: [Option<File>; 2],
+    /// Each line starts with its task's rank.
+    pub labels: bool,
+    pub is_unbuffered: bool,
+    pub has_pmi: bool,
+    /// A failed task ends the others. That is always so while they use MPI.
+    pub ends_at_failure: bool,
+    pub time_limit: Option<Duration>,
+}
+
+/// The connections of a running step.
+struct Nodes {
+    requests: Vec<WriteHalf<Box<dyn Stream>>>,
+    reports: BoxStream<'static, (usize, io::Result<Report>)>,
+    /// Where the nodes reach this process.
+    own_ip: IpAddr,
+}
+
+impl Nodes {
+    /// The reports tell of a node that is gone.
+    async fn tell(&mut self, request: Request) {
+        for node in &mut self.requests {
+            let _ = wire::send(node, &request).await;
+        }
+    }
+}
+
+async fn connect(address: &str, key: &str) -> io::Result<TcpStream> {
+    let late = Instant::now() + CONNECT_TIMEOUT;
+    loop {
+        match timeout_at(late, TcpStream::connect(address)).await? {
+            Ok(mut stream) => {
+                return timeout_at(late, wire::authenticate(&mut stream, key, address, false))
+                    .await?
+                    .map(|()| stream);
+            }
+            Err(_) if Instant::now() + TICK < late => sleep(CONNECT_PAUSE).await,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+fn signals() -> io::Result<BoxStream<'static, i32>> {
+    use libc::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
+    let mut all = Vec::new();
+    for number in [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH] {
+        let mut signal = tokio::signal::unix::signal(number.into())?;
+        all.push(stream::poll_fn(move |context| {
+            signal.poll_recv(context).map(|own| own.map(|()| number))
+        }));
+    }
+    Ok(stream::select_all(all).boxed())
+}
+
+impl Step {
+    fn size(&self) -> usize {
+        self.places.iter().map(|place| place.tasks.len()).sum()
+    }
+
+    /// Returns the highest exit code of the tasks. `failed` gets the node, the rank and the status of
+    /// each that has not succeeded.
+    pub async fn run(mut self, failed: &dyn Fn(&str, usize, ExitStatus)) -> io::Result<u8> {
+        let mut nodes = self.connect().await?;
+        let pmi = Pmi::new(&uuid::Uuid::new_v4().to_string(), self.size(), false);
+        let (listener, signals) = (TcpListener::bind((nodes.own_ip, 0)).await?, signals()?);
+        for (place, node) in self.places.iter_mut().zip(&mut nodes.requests) {
+            for task in place.tasks.iter_mut().filter(|_| self.has_pmi) {
+                task.variables
+                    .push(("PMI_PORT".into(), listener.local_addr()?.to_string()));
+                task.variables
+                    .push(("PMI_ID".into(), pmi.id_of(task.rank).to_string()));
+            }
+            wire::send(
+                node,
+                &Request::Start(
+                    Box::new(self.launch.clone()),
+                    place.tasks.clone(),
+                    terminal::size(),
+                ),
+            )
+            .await?;
+        }
+        let code = tokio::select! {
+            code = self.follow(&mut nodes, signals, &pmi, failed) => code?,
+            never = pmi.serve(&listener) => match never {},
+        };
+        nodes.tell(Request::Finish(code)).await;
+        // A close with unread reports would reset the connection, and could discard the exit code.
+        while let Some((_, Ok(_)) | (1.., _)) = nodes.reports.next().await {}
+        Ok(code)
+    }
+
+    async fn connect(&self) -> io::Result<Nodes> {
+        let (mut requests, mut reports, mut own_ip) =
+            (Vec::new(), Vec::new(), IpAddr::from(Ipv4Addr::LOCALHOST));
+        for (at, place) in self.places.iter().enumerate() {
+            let stream: Box<dyn Stream> = if let Some(address) = &place.address {
+                let stream = connect(address, &self.key).await;
+                let stream = stream.map_err(|error| {
+                    Error::other(format!("cannot reach the job at {address}: {error}"))
+                })?;
+                own_ip = Some(stream.local_addr()?.ip())
+                    .filter(|ip| !ip.is_loopback())
+                    .unwrap_or(own_ip);
+                Box::new(stream)
+            } else {
+                let (own, other) = tokio::io::duplex(4 * wire::CHUNK_BYTES);
+                rustix::thread::set_name(crate::runner::STEP_HOST)?;
+                tokio::spawn(super::node::host(other, false));
+                Box::new(own)
+            };
+            let (from, to) = tokio::io::split(stream);
+            requests.push(to);
+            reports.push(
+                stream::unfold(Some(BufReader::new(from)), move |from| async move {
+                    let mut from = from?;
+                    let report = wire::receive::<Report>(&mut from).await;
+                    let next = report.is_ok().then_some(from);
+                    Some(((at, report), next))
+                })
+                .boxed(),
+            );
+        }
+        Ok(Nodes {
+            requests,
+            reports: stream::select_all(reports).boxed(),
+            own_ip,
+        })
+    }
+
+    async fn follow(
+        &mut self,
+        nodes: &mut Nodes,
+        mut signals: BoxStream<'_, i32>,
+        pmi: &Pmi,
+        failed: &dyn Fn(&str, usize, ExitStatus),
+    ) -> io::Result<u8> {
+        let reads = self
+            .places
+            .iter()
+            .flat_map(|place| &place.tasks)
+            .any(|task| task.input == Input::Client);
+        let mut raw = self.launch.has_terminal.then(RawMode::enter);
+        let (mut input, mut lines) = (terminal::chunks(self.input.take(), reads), HashMap::new());
+        let (mut left, mut unconsumed, mut code, mut interrupts) = (self.size(), 0, 0, 0);
+        let (began, mut ticks, mut is_killed) = (Instant::now(), interval(TICK), false);
+        while left > 0 {
+            tokio::select! {
+                Some((at, report)) = nodes.reports.next() => match report {
+                    Ok(Report::Consumed) => unconsumed -= 1,
+                    Ok(Report::Output { rank, stream, data }) => {
+                        let line: &mut Vec<u8> = lines.entry((rank, stream)).or_default();
+                        line.extend(data.bytes()?);
+                        self.write((rank, stream), line, false)?;
+                    }
+                    Ok(Report::Ended { rank, status }) => {
+                        for key in [(rank, 0), (rank, 1)] {
+                            self.write(key, &mut lines.remove(&key).unwrap_or_default(), true)?;
+                        }
+                        raw.take_if(|_| rank == 0);
+                        let status = ExitStatus::from_raw(status);
+                        let own = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8;
+                        if own != 0 {
+                            failed(&self.places[at].name, rank, status);
+                        }
+                        (left, code) = (left - 1, if is_killed && code != 0 { code } else { code.max(own) });
+                    }
+                    Err(_) => return Err(Error::other(format!("the job has ended on {}", self.places[at].name))),
+                },
+                Some(chunk) = input.recv(), if unconsumed == 0 => {
+                    unconsumed = self.places.len();
+                    nodes.tell(Request::Input(Data::of(&chunk?))).await;
+                }
+                Some(number) = signals.next() => {
+                    interrupts += usize::from(number == libc::SIGINT);
+                    nodes.tell(match number {
+                        libc::SIGWINCH => Request::Resize(terminal::size()),
+                        _ if interrupts > 1 => Request::Signal(libc::SIGKILL),
+                        _ => Request::Signal(number),
+                    }).await;
+                }
+                _ = ticks.tick(), if !is_killed => {
+                    is_killed = code != 0 && (self.ends_at_failure || pmi.is_used())
+                        || self.time_limit.is_some_and(|limit| began.elapsed() > limit);
+                    if is_killed {
+                        nodes.tell(Request::Signal(libc::SIGKILL)).await;
+                    }
+                }
+            }
+        }
+        Ok(code)
+    }
+
+    /// Writes what is due of a task's output. The lines of several tasks stay whole.
+    fn write(
+        &self,
+        (rank, stream): (usize, usize),
+        data: &mut Vec<u8>,
+        is_last: bool,
+    ) -> io::Result<()> {
+        let by_line =
+            self.labels || self.size() > 1 && !self.is_unbuffered && !self.launch.has_terminal;
+        let length = if by_line && !is_last && data.len() < LINE_BYTES_MAX {
+            data.iter()
+                .rposition(|byte| *byte == b'\n')
+                .map_or(0, |at| at + 1)
+        } else {
+            data.len()
+        };
+        let mut text = Vec::from_iter(data.drain(..length));
+        if self.labels {
+            let label = format!("{rank:0$}: ", (self.size() - 1).to_string().len());
+            let labelled = |line: &[u8]| {
+                [
+                    label.as_bytes(),
+                    line.strip_suffix(b"\n").unwrap_or(line),
+                    b"\n",
+                ]
+                .concat()
+            };
+            text = text
+                .split_inclusive(|byte| *byte == b'\n')
+                .flat_map(labelled)
+                .collect();
+        }
+        match (self.outputs.get(stream).and_then(Option::as_ref), stream) {
+            (Some(mut file), _) => file.write_all(&text),
+            (None, 0) => io::stdout()
+                .write_all(&text)
+                .and_then(|()| io::stdout().flush()),
+            (None, _) => io::stderr().write_all(&text),
+        }
+    }
+}
