@@ -147,6 +147,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         pool: PoolArgs,
     },
+    /// Use sbatch, srun, squeue and Slurm's other commands
+    Slurm {
+        #[command(subcommand)]
+        command: cli_jobs::slurm::SlurmCommand,
+    },
     /// Inspect, cancel, resume and fork the workflows of DBOS Transact applications
     Workflow(WorkflowArgs),
     /// Use the paper's minimal task scheduler; for real work, use `dbos run` and `dbos job`

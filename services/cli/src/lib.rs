@@ -42,6 +42,9 @@ pub fn main(kernel: &Kernel) -> ExitCode {
     // An upgrade may replace the file later. Those who need the path report an error.
     let _ = program::path();
     let args: Vec<_> = std::env::args_os().collect();
+    if let Some(code) = cli_jobs::slurm::run_if_named(&args) {
+        return code;
+    }
     let args = cli_files::translate_fstab(&args).unwrap_or(Ok(args));
     let ended = match args.map(Cli::try_parse_from) {
         Ok(Ok(cli)) => exit::end_where_output_ends(|| run(cli.command, kernel)),
@@ -85,6 +88,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Job { command, pool } => cli_jobs::job(command, &pool),
         Command::Service { command, pool } => cli_jobs::service(command, &pool),
         Command::Cron { command, pool } => cli_jobs::cron(command, &pool),
+        Command::Slurm { command } => cli_jobs::slurm::run(command),
         Command::Quota(args) => cli_jobs::quota(args),
         Command::Task { command, target } => cli_jobs::task(command, &target),
         Command::Workflow(args) => cli_jobs::workflow(args),

@@ -1,7 +1,8 @@
-//! `dbos run`, `job`, `service`, `cron`, `quota`, `task`, `worker` and `workflow`.
+//! `dbos run`, `job`, `service`, `cron`, `quota`, `slurm`, `task`, `worker` and `workflow`.
 
 mod jobs;
 mod quota;
+pub mod slurm;
 mod task;
 mod worker;
 mod workflow;

@@ -8,6 +8,9 @@ use cli_console::TargetArgs;
 use dbos_text::{times, units};
 use scheduler::jobs::spec::Array;
 
+use super::controls::ControlCommand;
+use super::options::{ControlArgs, ScaleArgs};
+
 #[derive(Args, Clone, Debug)]
 pub struct PoolArgs {
     #[command(flatten)]
@@ -47,6 +50,9 @@ pub struct TaskArgs {
     /// Higher priorities start first [default: 0]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub priority: Option<i32>,
+    /// The time between SIGTERM and SIGKILL when a task is stopped [default: 5s]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration_or_zero)]
+    pub grace: Option<Duration>,
     /// Run in a sandbox, with the system's directories, a private /tmp, your files at $DBOS_FILES
     /// and the database. The next four options imply it
     #[arg(long)]
@@ -92,6 +98,11 @@ pub struct BatchArgs {
     /// empties the file. In the name, %a is the task's index and %A the job's id
     #[arg(long, value_name = "FILE", value_parser = task_file)]
     pub output: Option<String>,
+    /// As --output, for standard error
+    #[arg(long, value_name = "FILE", value_parser = task_file)]
+    pub error: Option<String>,
+    #[command(flatten)]
+    pub controls: ControlArgs,
     /// For the locality policy, the partition to run near [default: that of your home directory]
     #[arg(long, value_name = "N")]
     pub shard: Option<i32>,
@@ -118,12 +129,22 @@ pub struct SubmitArgs {
     /// Start after these jobs have succeeded; if one does not, this job is aborted
     #[arg(long, value_name = "ID[,ID]", value_delimiter = ',')]
     pub after: Vec<i64>,
+    /// Start after these jobs have ended without success; if one succeeds, this job is aborted
+    #[arg(long, value_name = "ID[,ID]", value_delimiter = ',')]
+    pub after_failure: Vec<i64>,
+    /// Start after these jobs have ended in any way
+    #[arg(long, value_name = "ID[,ID]", value_delimiter = ',')]
+    pub after_any: Vec<i64>,
     #[command(flatten)]
     pub batch: BatchArgs,
 }
 
 #[derive(Args)]
 pub struct RunArgs {
+    /// Connect the command to this standard input and output, or to this terminal. Nothing is stored
+    #[arg(short = 'i', long, conflicts_with_all = ["array", "gang", "file", "input", "output", "error",
+          "stdin", "retries", "atomic", "review", "json"])]
+    pub interactive: bool,
     /// Exit with 0 even if a pipe or file has received truncated output, or that of several attempts
     #[arg(long)]
     pub allow_inexact_output: bool,
@@ -203,12 +224,8 @@ pub enum JobCommand {
         #[arg(long, value_name = "DURATION", value_parser = times::duration)]
         timeout: Option<Duration>,
     },
-    /// Cancel jobs; running tasks get SIGTERM, and SIGKILL five seconds later
-    Cancel {
-        /// The jobs' ids
-        #[arg(required = true)]
-        ids: Vec<i64>,
-    },
+    #[command(flatten)]
+    Control(ControlCommand),
     /// Run the tasks of an ended job again that did not succeed
     Retry {
         /// The job's id
@@ -286,6 +303,14 @@ pub struct ServiceArgs {
     /// Replicas that an update may stop early; with 0 it starts an extra one [default: 0]
     #[arg(long, value_name = "N")]
     pub max_unavailable: Option<u16>,
+    /// Whether an update reverts when one of its replicas has failed three times [default: true]
+    #[arg(long, value_name = "BOOL")]
+    pub revert: Option<bool>,
+    /// Start replicas only where this SQL condition on the row `worker` holds
+    #[arg(long, value_name = "SQL")]
+    pub place_where: Option<String>,
+    #[command(flatten)]
+    pub scale: ScaleArgs,
     #[command(flatten)]
     pub task: TaskArgs,
 }
@@ -323,11 +348,13 @@ pub enum ServiceCommand {
         #[command(flatten)]
         name: ServiceName,
         /// The new number of replicas
-        #[arg(required_unless_present = "replicas", conflicts_with = "replicas")]
+        #[arg(required_unless_present_any = ["replicas", "scale_by"], conflicts_with_all = ["replicas", "scale_by"])]
         count: Option<u16>,
         /// The same as COUNT
         #[arg(long, value_name = "N")]
         replicas: Option<u16>,
+        #[command(flatten)]
+        scale: ScaleArgs,
     },
     /// Roll out a new version; what is not given stays as it is
     ///
@@ -396,6 +423,12 @@ pub enum CronCommand {
         /// The time zone of the line, such as Europe/Berlin
         #[arg(long, aliases = ["timezone", "tz"], value_name = "ZONE", default_value = "UTC")]
         time_zone: String,
+        /// What a due time does while the last job has not ended [default: allow]
+        #[arg(long, value_parser = ["allow", "skip", "queue", "replace"])]
+        overlap: Option<String>,
+        /// Which times fire late, as after an outage [default: recent]
+        #[arg(long, value_parser = ["recent", "skip", "once", "all"])]
+        missed: Option<String>,
         #[command(flatten)]
         job: Box<BatchArgs>,
     },

@@ -12,7 +12,8 @@ use super::{connect, failure};
 
 /// It leaves out the specification, which holds the environment.
 const SCHEDULES: &str = "SELECT name, schedule, time_zone, next_at IS NULL AS paused, next_at, \
-    last_job_id, error, spec -> 'command' AS command FROM sched.cron \
+    last_job_id, error, spec -> 'command' AS command, to_jsonb(c) -> 'overlap' AS overlap, \
+    to_jsonb(c) -> 'missed' AS missed FROM sched.cron c \
     WHERE pool = $1 AND ($2::text IS NULL OR name = $2) ORDER BY name";
 
 pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
@@ -22,12 +23,16 @@ pub async fn run(command: CronCommand, args: &PoolArgs) -> Result<()> {
             name,
             spec,
             time_zone,
+            overlap,
+            missed,
             job,
         } => {
             let mut job = job.submission()?.read_for_schedule()?;
             job.fit(jobs).await?;
             let sql = "SELECT sched.add_schedule($1, $2, $3, $4, $5::text::jsonb)";
-            let job = job.to_json().to_string();
+            let mut job = job.to_json();
+            (job["overlap"], job["missed"]) = (overlap.into(), missed.into());
+            let job = job.to_string();
             let params: Params<'_> = &[&name.schedule, &spec, &time_zone, &job];
             jobs.execute(sql, params).await.map_err(failure)?;
             name.schedule

@@ -58,7 +58,7 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
             printer.finish()
         }
         JobCommand::Wait { ids, timeout } => wait(jobs, &ids, timeout, json).await,
-        JobCommand::Cancel { ids } => cancel(jobs, &ids, json).await,
+        JobCommand::Control(command) => super::controls::run(jobs, command, json).await,
         JobCommand::Stale { id } => super::stale::list(jobs, id, json).await,
         JobCommand::Retry { id, if_stale: true } => super::stale::retry(jobs, id, json).await,
         JobCommand::Retry { id, .. } => {
@@ -128,7 +128,7 @@ pub async fn wait_for_end(jobs: &Jobs, job_id: i64) -> Result<String> {
 }
 
 /// The index that `--task` names. A number is always an index.
-async fn task_index(jobs: &Jobs, id: i64, task: Option<String>) -> Result<Option<i64>> {
+pub async fn task_index(jobs: &Jobs, id: i64, task: Option<String>) -> Result<Option<i64>> {
     let Some(name) = task else {
         return Ok(None);
     };
@@ -189,6 +189,9 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
         // A job that an older scheduler has aborted lacks the field `aborted_by`.
         let cause = job["aborted_by"].as_i64().or(job["after"][0].as_i64());
         message += &match cause {
+            Some(cause) if job["conditions"][cause.to_string()] == "failure" => {
+                format!(": job {cause} did not fail")
+            }
             Some(cause) => format!(": job {cause} did not succeed"),
             None => ": a job that it runs after did not succeed".to_owned(),
         };
@@ -256,30 +259,6 @@ async fn wait(jobs: &Jobs, ids: &[i64], timeout: Option<Duration>, json: bool) -
         true => Ok(()),
         false => Err(Failure::new(failures.join("; "))),
     }
-}
-
-/// An unknown id does not keep the other jobs from being cancelled.
-async fn cancel(jobs: &Jobs, ids: &[i64], json: bool) -> Result<()> {
-    let mut result = Ok(());
-    for &id in ids {
-        match jobs.cancel(id).await {
-            Ok(cancelled) => {
-                let what = if cancelled {
-                    "is cancelled"
-                } else {
-                    "had already ended"
-                };
-                let result = json!({"job_id": id, "cancelled": cancelled});
-                report(json, result, format!("job {id} {what}"));
-            }
-            Err(error) => {
-                if let Err(earlier) = std::mem::replace(&mut result, Err(failure(error))) {
-                    earlier.report();
-                }
-            }
-        }
-    }
-    result
 }
 
 async fn list(

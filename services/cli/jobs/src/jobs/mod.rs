@@ -2,10 +2,13 @@
 
 mod access;
 pub mod args;
+mod controls;
 pub mod cron;
 mod integrity;
+pub mod interactive;
 pub mod job;
 mod logs;
+mod options;
 pub mod run;
 mod sandbox;
 pub mod service;

@@ -24,6 +24,9 @@ pub async fn run(args: RunArgs) -> Result<()> {
         return Err(Failure::new("cannot wait for a job in a branch (0A000)").hint(hint));
     }
     let spec = args.job.spec()?;
+    if args.interactive {
+        return super::interactive::run(&connect(&args.pool).await?, spec).await;
+    }
     let has_warned = warn_of_input();
     let jobs = connect(&args.pool).await?;
     let mut interrupts = Interrupts::listen()?;
@@ -87,7 +90,7 @@ fn warn_of_input() -> bool {
     let has_data = !is_device(&stdin) && rustix::io::ioctl_fionread(&stdin).is_ok_and(|n| n > 0);
     if has_data {
         tell(
-            "warning: the job does not get this standard input; give it a file with --input FILE, or add </dev/null",
+            "warning: the job does not get this standard input; pass --stdin, --interactive or --input FILE, or add </dev/null",
         );
     }
     has_data
@@ -109,7 +112,7 @@ fn check_output(integrity: &Integrity, job_id: i64, as_json: bool) -> Result<()>
 }
 
 /// Never returns.
-async fn explain_wait(jobs: &Jobs, job_id: i64) -> Result<String> {
+pub async fn explain_wait(jobs: &Jobs, job_id: i64) -> Result<String> {
     tokio::time::sleep(EXPLAIN_AFTER).await;
     let sql = "SELECT w.explanation FROM sched.job j, sched.why($1, $2) w \
                WHERE j.pool = $1 AND j.job_id = $2 AND j.started_at IS NULL LIMIT 1";

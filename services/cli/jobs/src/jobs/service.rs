@@ -18,6 +18,10 @@ use super::logs::{Printer, Reader};
 use super::{connect, failure};
 
 const POLL: Duration = Duration::from_millis(200);
+/// A scheduler that has not migrated yet lacks the columns of the rules.
+const SERVICES: &str = "SELECT s.*, r.* FROM sched.services($1) s \
+    JOIN sched.service x ON x.pool = $1 AND x.name = s.name CROSS JOIN LATERAL jsonb_to_record(to_jsonb(x)) \
+    AS r (scale_by text, scale_error text, placement_error text, reverted_from int4)";
 const REPLICAS: &str = "SELECT * FROM sched.service_replicas($1, $2)";
 const VERSIONS: &str = "SELECT * FROM sched.service_versions($1, $2)";
 const REPLACE_IN_PLACE: &str = "an update starts a new replica before it stops an old one; \
@@ -30,7 +34,11 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             if options.task.command.is_empty() {
                 return Err(no_command());
             }
-            let replicas = i32::from(options.replicas.unwrap_or(1));
+            let replicas = i32::from(
+                options
+                    .replicas
+                    .unwrap_or(options.scale.rule().is_none().into()),
+            );
             let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
             let spec = options.spec(true)?.to_json().to_string();
             execute(jobs, sql, &[&name.service, &replicas, &spec]).await?;
@@ -40,7 +48,12 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
             name,
             count,
             replicas,
+            scale: rule,
         } => {
+            if let Some(rule) = rule.rule() {
+                let sql = "SELECT sched.autoscale_service($1, $2, $3::text::jsonb)";
+                execute(jobs, sql, &[&name.service, &rule.to_string()]).await?;
+            }
             scale(jobs, &name.service, count.or(replicas)).await?;
             (name, "scaled")
         }
@@ -83,6 +96,16 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
 async fn conclude(jobs: &Jobs, name: &ServiceName, verb: &str, json: bool) -> Result<()> {
     warn_of_misfit(jobs, &name.service).await;
     let status = settle(jobs, name).await?;
+    if let Some(failed) = status["reverted_from"]
+        .as_i64()
+        .filter(|_| ["updated", "rolled back"].contains(&verb))
+    {
+        let message = format!(
+            "version {failed} of service {} has failed, and version {} runs again",
+            name.service, status["version"]
+        );
+        return Err(Failure::new(message).hint("`--revert false` keeps a failing update"));
+    }
     let text = match status["replicas"].as_i64().filter(|_| verb != "removed") {
         Some(replicas) => format!(
             ": version {}, {} of {replicas} replicas healthy",
@@ -114,6 +137,19 @@ async fn scale(jobs: &Jobs, name: &str, replicas: Option<u16>) -> Result<()> {
     .await
 }
 
+fn warn_of_rules(service: &Value) {
+    for (key, what) in [
+        ("scale_error", "its scaling expression fails:"),
+        ("placement_error", "its placement condition fails:"),
+        ("reverted_from", "it has reverted the failed version"),
+    ] {
+        if !service[key].is_null() {
+            let [name, detail] = ["name", key].map(|own| table::cell("", &service[own]));
+            tell(format!("warning: service {name}: {what} {detail}"));
+        }
+    }
+}
+
 async fn warn_of_misfit(jobs: &Jobs, name: &str) {
     let sql = "SELECT sched.warning($1, r.job_id) AS problem FROM sched.replica r, sched.queue q \
                WHERE r.pool = $1 AND r.name = $2 AND q.pool = $1 AND q.job_id = r.job_id LIMIT 1";
@@ -130,7 +166,7 @@ async fn warn_of_misfit(jobs: &Jobs, name: &str) {
 }
 
 async fn status(jobs: &Jobs, name: &str) -> Result<Option<Value>> {
-    let sql = "SELECT * FROM sched.services($1) WHERE name = $2";
+    let sql = &format!("{SERVICES} WHERE s.name = $2");
     let params: Params<'_> = &[&name];
     Ok(patiently(|| jobs.query(sql, params)).await?.pop())
 }
@@ -220,13 +256,16 @@ async fn versions(jobs: &Jobs, name: &str, json: bool) -> Result<()> {
 
 async fn list(jobs: &Jobs, service: Option<String>, json: bool) -> Result<()> {
     let Some(name) = service else {
-        let rows = jobs.query("SELECT * FROM sched.services($1)", &[]).await;
+        let rows = jobs
+            .query(&format!("{SERVICES} ORDER BY s.name"), &[])
+            .await;
+        rows.iter().flatten().for_each(warn_of_rules);
         let columns = [
             "name", "state", "replicas", "healthy", "updated", "version", "command",
         ];
         return table::print(&rows.map_err(failure)?, &columns, json);
     };
-    require(jobs, &name).await?;
+    warn_of_rules(&require(jobs, &name).await?);
     let columns = [
         "instance",
         "version",

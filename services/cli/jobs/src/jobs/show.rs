@@ -5,7 +5,7 @@ use dbos_operation::Result;
 use dbos_text::escape;
 use serde_json::Value;
 
-const FIELDS: [&str; 24] = [
+const FIELDS: [&str; 30] = [
     "name",
     "state",
     "kind",
@@ -25,6 +25,12 @@ const FIELDS: [&str; 24] = [
     "atomic",
     "review",
     "branch",
+    "held",
+    "preemptible",
+    "max_failures",
+    "notify",
+    "notify_error",
+    "comment",
     "cron",
     "submitted_at",
     "started_at",

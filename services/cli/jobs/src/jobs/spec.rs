@@ -2,7 +2,8 @@
 
 use dbos_operation::Result;
 use scheduler::jobs::spec::{
-    Environment, Grants, Health, Isolation, JobSpec, ServiceSpec, Submission, TaskSpec, directory,
+    Controls, Environment, Grants, Health, Isolation, JobSpec, ServiceSpec, Submission, TaskSpec,
+    directory, with_user,
 };
 
 use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
@@ -33,6 +34,10 @@ impl TaskArgs {
                 Environment::Unspecified
             },
             task,
+            controls: Controls {
+                grace_s: self.grace.map(|own| own.as_secs_f64()),
+                ..Controls::default()
+            },
             ..JobSpec::default()
         })
     }
@@ -47,6 +52,8 @@ impl BatchArgs {
             gang: self.gang,
             ..self.task.options()?
         };
+        options.controls = self.controls.added_to(options.controls)?;
+        options.task.stderr = self.error.as_deref().map(with_user);
         options.task.time_limit = self.time_limit;
         options.task.retries = self.retries;
         options.task.isolation = (self.branch.clone().map(Isolation::Branch))
@@ -70,6 +77,9 @@ impl SubmitArgs {
         let mut submission = self.batch.submission()?;
         submission.options.at.clone_from(&self.at);
         submission.options.after.clone_from(&self.after);
+        let controls = &mut submission.options.controls;
+        (controls.after_failure, controls.after_any) =
+            (self.after_failure.clone(), self.after_any.clone());
         submission.read()
     }
 }
@@ -78,6 +88,8 @@ impl ServiceArgs {
     /// Only a new service takes the current directory and environment.
     pub(super) fn spec(&self, is_new: bool) -> Result<ServiceSpec> {
         let mut job = self.task.options()?;
+        job.controls.placement.clone_from(&self.place_where);
+        (job.controls.revert, job.controls.scale) = (self.revert, self.scale.rule());
         if is_new {
             job.inherit()?;
         }

@@ -60,8 +60,7 @@ fn values_are_read_as_sbatch_reads_them(site: &Site) {
 
 fn what_cannot_be_honoured_is_refused_or_named(site: &Site) {
     for (directives, code, message) in [
-        ("--hold", 2, "cannot be held"),
-        ("-vH", 2, "-H: a job cannot be held"),
+        ("-vW", 2, "-W: submission does not wait"),
         ("--test-only", 2, "runs no job"),
         ("--gres=gpu:2x", 2, "NAME[:TYPE][:COUNT]"),
         ("--gres=gpu:a100:many", 2, "NAME[:TYPE][:COUNT]"),

@@ -1,0 +1,123 @@
+//! A job that exists for one step of this process: `dbos run --interactive`, and `srun` outside a job.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use dbos_client::{Params, field};
+use dbos_operation::{Failure, Interrupts, Result};
+use scheduler::jobs::spec::{JobSpec, Steps};
+use scheduler::jobs::{Jobs, has_ended};
+use scheduler::steps::{Launch, Place, Step, Task};
+
+use super::job::{outcome, patiently, wait_for_end};
+
+const ALLOCATION: &str = "SELECT * FROM sched.allocation($1, sched.proof($1), $2)";
+const POLL_MAX: Duration = Duration::from_millis(500);
+/// How long a step may go on printing after its job has ended, and how long a job may outlast a step
+/// that has failed.
+const LAST_WORDS: Duration = Duration::from_secs(2);
+
+/// A running job whose members wait for steps.
+pub struct Granted {
+    pub job_id: i64,
+    /// `host:port` of each member, with commas.
+    pub peers: String,
+    pub key: String,
+}
+
+pub async fn run(jobs: &Jobs, mut spec: JobSpec) -> Result<()> {
+    (spec.gang, spec.controls.steps) = (Some(1), Some(Steps::Client));
+    let launch = Launch {
+        command: spec.task.command.clone(),
+        has_terminal: std::io::stdin().is_terminal() && std::io::stdout().is_terminal(),
+        owns_job: true,
+        ..Launch::default()
+    };
+    let code = with_job(jobs, spec, async |Granted { peers, key, .. }| {
+        let places = vec![Place {
+            name: peers.clone(),
+            address: Some(peers),
+            tasks: vec![Task::default()],
+        }];
+        Ok(Step {
+            launch,
+            places,
+            key,
+            ..Step::default()
+        }
+        .run(&|_, _, _| {})
+        .await?)
+    });
+    match code.await? {
+        0 => Ok(()),
+        code => Err(Failure::with_code(
+            code,
+            format!("the command failed: exit code {code}"),
+        )),
+    }
+}
+
+/// Submits the job, and runs `step` in it. The job has ended when this returns the step's exit code.
+pub async fn with_job(
+    jobs: &Jobs,
+    mut spec: JobSpec,
+    step: impl AsyncFnOnce(Granted) -> Result<u8>,
+) -> Result<u8> {
+    if std::env::var_os("DBOS_SANDBOX").is_some() {
+        return Err(Failure::new("a sandboxed task starts no interactive job"));
+    }
+    spec.task.requeue = Some(false);
+    let mut interrupts = Interrupts::listen()?;
+    let job_id = spec.submit(jobs).await?;
+    let work = async {
+        let granted = tokio::select! {
+            granted = await_start(jobs, job_id) => granted?,
+            _ = super::run::explain_wait(jobs, job_id) => return Err(Failure::interrupted()),
+            () = interrupts.recv() => return Err(Failure::interrupted()),
+        };
+        step(granted).await
+    };
+    let ended = async {
+        wait_for_end(jobs, job_id).await?;
+        tokio::time::sleep(LAST_WORDS).await;
+        Err(Failure::new("the job has ended"))
+    };
+    let result = tokio::select! { biased; result = work => result, result = ended => result };
+    let is_interrupted = result
+        .as_ref()
+        .is_err_and(|own| own.code == dbos_operation::INTERRUPTED);
+    if result.is_err()
+        && (is_interrupted || !has_ended(&patiently(|| jobs.wait(job_id, LAST_WORDS)).await?))
+    {
+        patiently(|| jobs.cancel(job_id)).await?;
+        return result;
+    }
+    wait_for_end(jobs, job_id).await?;
+    let outcome = outcome(jobs, job_id).await?;
+    match result {
+        // The scheduler has stopped it, as at its time limit.
+        Ok(code) if outcome.exit_code != 0 && !outcome.message.contains("exit code") => {
+            Err(Failure::with_code(code.max(1), outcome.message))
+        }
+        Ok(code) => Ok(code),
+        Err(failure) => Err(Failure::with_code(
+            outcome.exit_code.max(1),
+            format!("{}; {}", failure.message, outcome.message),
+        )),
+    }
+}
+
+async fn await_start(jobs: &Jobs, job_id: i64) -> Result<Granted> {
+    let (params, mut pause): (Params<'_>, _) = (&[&job_id], Duration::from_millis(5));
+    loop {
+        if let Some(row) = patiently(|| jobs.execute(ALLOCATION, params)).await?.pop() {
+            return Ok(Granted {
+                job_id,
+                peers: field(&row, 0)?,
+                key: field(&row, 1)?,
+            });
+        }
+        tokio::time::sleep(pause).await;
+        pause = POLL_MAX.min(pause * 2);
+    }
+}

@@ -1,0 +1,224 @@
+//! `sacct`, and the listings of `sacctmgr`.
+
+use chrono::{DateTime, Local, NaiveTime, Utc};
+use dbos_operation::{Failure, Result};
+use dbos_text::times;
+use scheduler::jobs::spec::sbatch::{Options, Syntax, values};
+
+use super::cluster::Cluster;
+use super::format::{WIDTH_MAX, is_free_text, plain};
+use super::records::{Query, Record, Selector, states};
+
+pub const SYNTAX: Syntax = Syntax {
+    valued: &[
+        "account clusters delimiter endtime format jobs name nodelist partition qos starttime state user",
+    ],
+    flags: &[
+        "allclusters allocations allusers array brief helpformat local noconvert noheader parsable parsable2",
+    ],
+    aliases: &[
+        "A=account M=clusters E=endtime o=format j=jobs N=nodelist r=partition q=qos S=starttime s=state",
+        "u=user L=allclusters X=allocations a=allusers b=brief e=helpformat n=noheader p=parsable",
+        "P=parsable2 h=help accounts=account fields=format uid=user",
+    ],
+    has_command: false,
+};
+pub const MANAGER_SYNTAX: Syntax = Syntax {
+    valued: &[],
+    flags: &["associations noheader parsable parsable2"],
+    aliases: &["s=associations n=noheader p=parsable P=parsable2"],
+    has_command: false,
+};
+/// Each with its width. A negative one aligns to the left.
+const FIELDS: &str = "Account%10 AllocCPUS%10 AllocNodes%10 AllocTRES%10 Cluster%10 Comment%14 Constraints%19 \
+    CPUTime%10 CPUTimeRAW%10 Elapsed%10 ElapsedRaw%10 End%19 ExitCode%8 JobID%-12 JobIDRaw%-12 JobName%10 \
+    MaxRSS%10 NCPUS%10 NNodes%8 NodeList%15 NTasks%8 Partition%10 Priority%10 QOS%10 Reason%22 ReqCPUS%8 \
+    ReqMem%10 ReqNodes%8 ReqTRES%10 Start%19 State%10 Submit%19 Timelimit%10 TimelimitRaw%12 TotalCPU%10 \
+    User%9 WorkDir%20 StdOut%20 StdErr%20 AveCPU%10 AveRSS%10 MaxVMSize%10 MaxDiskRead%12 MaxDiskWrite%12";
+const DEFAULT: &str = "jobid,jobname,partition,account,alloccpus,state,exitcode";
+
+/// The cluster has no accounts and no associations, so each listing is empty.
+pub fn manage(options: &Options) -> Result<()> {
+    match options.operands.first().map(String::as_str) {
+        Some("list" | "show") => Ok(()),
+        _ => Err(Failure::new("there are no accounts to manage")
+            .hint("`dbos quota` sets the limits of users")),
+    }
+}
+
+fn column(given: &str) -> Result<(&'static str, isize)> {
+    let (name, width) = given.split_once('%').unzip();
+    let name = name.unwrap_or(given).trim().to_lowercase();
+    let mut all = FIELDS.split(' ').filter_map(|field| field.split_once('%'));
+    let found = all.find(|field| field.0.to_lowercase().starts_with(&name));
+    let read =
+        found.and_then(|(title, default)| Some((title, width.unwrap_or(default).parse().ok()?)));
+    read.ok_or_else(|| Failure::new(format!("Invalid field requested: \"{given}\"")))
+}
+
+fn epoch_s(text: &str) -> Result<f64> {
+    let today = |time| {
+        Local::now()
+            .with_time(time)
+            .earliest()
+            .map(DateTime::<Utc>::from)
+    };
+    let clock =
+        NaiveTime::parse_from_str(text, "%T").or_else(|_| NaiveTime::parse_from_str(text, "%R"));
+    let moment = match (text, text.strip_prefix("now-"), clock) {
+        ("today" | "midnight", ..) => today(NaiveTime::MIN),
+        (.., Ok(time)) => today(time),
+        (_, Some(age), _) => times::past_local(
+            &age.parse::<u64>()
+                .map_or(age.into(), |own| format!("{own}s")),
+        )
+        .ok()
+        .map(Into::into),
+        _ => values::begin(text)
+            .ok()
+            .and_then(|own| own.parse().ok())
+            .or_else(|| times::past_local(text).ok().map(Into::into)),
+    };
+    moment
+        .map(|own| own.timestamp_micros() as f64 / 1e6)
+        .ok_or_else(|| Failure::new(format!("Invalid time specification: {text}")))
+}
+
+pub async fn run(options: &Options) -> Result<()> {
+    if let Some(word) = options.operands.first() {
+        return Err(Failure::new(format!("Unknown arguments: {word}")));
+    } else if options.has("helpformat") {
+        FIELDS
+            .split(' ')
+            .filter_map(|field| field.split_once('%'))
+            .for_each(|field| println!("{}", field.0));
+        return Ok(());
+    }
+    let stored = super::variable("SACCT_FORMAT");
+    let default = if options.has("brief") {
+        "jobid,state,exitcode"
+    } else {
+        stored.as_deref().unwrap_or(DEFAULT)
+    };
+    let names = options
+        .list("format")
+        .unwrap_or_else(|| default.split(',').collect());
+    let columns = names.into_iter().map(column).collect::<Result<Vec<_>>>()?;
+    let (wanted, jobs) = (
+        states(options, "state")?,
+        Selector::all_of(options.values.get("jobs").map_or(&[], |own| own))?,
+    );
+    let since = options
+        .get("starttime")
+        .or(jobs.is_empty().then_some("today"))
+        .map_or(Ok(0.0), epoch_s)?;
+    let until = options
+        .get("endtime")
+        .filter(|own| *own != "now")
+        .map_or(Ok(f64::MAX), epoch_s)?;
+    let mut filters = options.clone();
+    if jobs.is_empty()
+        && !options.has("allusers")
+        && !options.has("user")
+        && !rustix::process::getuid().is_root()
+    {
+        filters.set("me", "");
+    }
+    let records = Query {
+        options: &filters,
+        jobs,
+        ended_since_s: Some(since),
+    }
+    .read(&Cluster::connect().await?)
+    .await?;
+    if !options.has("noheader") {
+        print(options, &columns, |title, width| format!("{title:.width$}"));
+        if !options.has("parsable") && !options.has("parsable2") {
+            print(options, &columns, |_, width| "-".repeat(width));
+        }
+    }
+    for mut record in records.into_iter().filter(|own| own.submitted_s <= until) {
+        record.is_stopping = false;
+        if wanted
+            .as_ref()
+            .is_some_and(|all| !all.contains(&record.slurm_state()))
+        {
+            continue;
+        }
+        let show = |own: &Record, is_step| {
+            print(options, &columns, |title, _| {
+                value(own, &title.to_lowercase(), is_step)
+            })
+        };
+        if options.has("array") {
+            record.expanded().for_each(|task| show(&task, false));
+        } else {
+            show(&record, false);
+        }
+        if !options.has("allocations")
+            && record.started_s.is_some()
+            && record.slurm["is_batch"] != false
+        {
+            record.nodes = 1;
+            show(&record, true);
+        }
+    }
+    Ok(())
+}
+
+/// `is_step`: the line is that of the batch script.
+fn value(record: &Record, name: &str, is_step: bool) -> String {
+    let (own, is_stopped) = (
+        record.field(name, false),
+        ["CANCELLED", "TIMEOUT"].contains(&record.slurm_state()),
+    );
+    let text = match (name, is_step) {
+        ("jobid" | "jobidraw", true) => return own.unwrap_or_default() + ".batch",
+        ("jobname", true) => "batch",
+        ("ntasks", true) => "1",
+        ("state", true) if is_stopped => "CANCELLED",
+        ("exitcode", false) if is_stopped => "0:0",
+        ("partition" | "user" | "timelimit" | "reqmem" | "comment" | "workdir", true)
+        | ("maxrss", false) => "",
+        ("start", _) if !record.is_active() => own.as_deref().unwrap_or("None"),
+        ("start" | "end", _) => own.as_deref().unwrap_or("Unknown"),
+        ("nodelist", _) => own.as_deref().unwrap_or("None assigned"),
+        _ => own.as_deref().unwrap_or_default(),
+    };
+    text.into()
+}
+
+/// `value` gets a column's title and width.
+fn print(options: &Options, columns: &[(&str, isize)], value: impl Fn(&str, usize) -> String) {
+    if options.has("parsable") || options.has("parsable2") {
+        let separator = options.get("delimiter").unwrap_or("|");
+        let cells = columns.iter().map(|(title, _)| {
+            plain(
+                &value(title, WIDTH_MAX),
+                if is_free_text(&title.to_lowercase()) {
+                    separator
+                } else {
+                    ""
+                },
+            )
+        });
+        return println!(
+            "{}{}",
+            Vec::from_iter(cells).join(separator),
+            if options.has("parsable2") {
+                ""
+            } else {
+                separator
+            }
+        );
+    }
+    let cell = |(title, signed): &(&str, isize)| {
+        let width = signed.unsigned_abs().clamp(1, WIDTH_MAX);
+        match plain(&value(title, width), "") {
+            text if text.chars().count() > width => format!("{text:.0$}+ ", width - 1),
+            text if *signed < 0 => format!("{text:<width$} "),
+            text => format!("{text:>width$} "),
+        }
+    };
+    println!("{}", String::from_iter(columns.iter().map(cell)));
+}

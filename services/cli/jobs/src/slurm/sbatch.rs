@@ -1,0 +1,139 @@
+//! `sbatch`. The command line overrides the `SBATCH_` variables, which override the script.
+
+use cli_console::exit::tell;
+use dbos_operation::{Failure, Result};
+use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, hostlist, job_of};
+use scheduler::jobs::spec::{Grants, JobSpec};
+use scheduler::jobs::{Jobs, failure, slurm};
+
+use super::cluster::{Cluster, Node, VARIABLE};
+use super::variable;
+use crate::jobs::job::{outcome, wait_for_end};
+
+/// The options that a variable can give, each under its own name or under the one after `=`.
+const FROM_VARIABLES: &str = "account array=ARRAY_INX constraint error exclusive export gpus gpus-per-node gres input \
+    job-name mem=MEM_PER_NODE mem-per-cpu no-requeue open-mode output partition qos requeue signal time=TIMELIMIT wait";
+
+pub async fn run(mut given: Options) -> Result<u8> {
+    let (name, script) = match (given.get("wrap"), given.operands.first()) {
+        (Some(_), Some(_)) => {
+            return Err(Failure::new(
+                "Script arguments not permitted with --wrap option",
+            ));
+        }
+        (Some(line), None) => (
+            "wrap",
+            BatchScript::read("wrap", format!("#!/bin/sh\n{line}\n").as_bytes())?,
+        ),
+        (None, None) => ("sbatch", BatchScript::read("sbatch", std::io::stdin())?),
+        (None, Some(path)) => {
+            let file = std::fs::File::open(path)
+                .map_err(|error| Failure::new(format!("Unable to open file {path}: {error}")))?;
+            (&**path, BatchScript::read(path, file)?)
+        }
+    };
+    // A worker may put its copy of the script beside this path.
+    let name = name
+        .strip_prefix("/dev/")
+        .map_or(name.into(), |own| own.replace('/', "-"));
+    given.operands = [std::path::absolute(name)?.display().to_string()]
+        .into_iter()
+        .chain(given.operands.into_iter().skip(1))
+        .collect();
+    let mut options = script.directives()?;
+    for entry in FROM_VARIABLES.split(' ') {
+        let (option, name) = entry.split_once('=').unwrap_or((entry, entry));
+        variable(&format!("SBATCH_{}", name.replace('-', "_").to_uppercase()))
+            .into_iter()
+            .for_each(|own| options.set(option, own));
+    }
+    let options = options.then(&given);
+    let (jobs, spec) = prepare(&options, Some(&script)).await?;
+    if options.has("test-only") {
+        tell("sbatch: the job is valid, and was not submitted");
+        return Ok(0);
+    }
+    let job_id = jobs.submit(&spec.to_json()).await.map_err(failure)?;
+    match slurm::job_id(jobs.pool(), job_id) {
+        id if options.has("parsable") => println!("{id}"),
+        id if !options.has("quiet") => println!("Submitted batch job {id}"),
+        _ => {}
+    }
+    if !options.has("wait") {
+        return Ok(0);
+    }
+    wait_for_end(&jobs, job_id).await?;
+    let sql = "SELECT max(exit_code) AS code FROM sched.attempt WHERE pool = $1 AND job_id = $2 AND cause = 'exit'";
+    let highest = jobs
+        .query(sql, &[&job_id])
+        .await?
+        .pop()
+        .and_then(|row| row["code"].as_u64());
+    Ok(if outcome(&jobs, job_id).await?.exit_code == 0 {
+        0
+    } else {
+        highest.unwrap_or(1).max(1) as u8
+    })
+}
+
+/// Refuses a job that the partition's nodes could never run. Without any node, the job waits for one.
+pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<(Jobs, JobSpec)> {
+    let cluster = Cluster::connect().await?;
+    let Some(partition) = cluster.chosen(options).first().copied() else {
+        let message = format!(
+            "invalid partition specified: {}",
+            options.get("partition").unwrap_or_default()
+        );
+        return Err(Failure::new(message)
+            .hint("`sinfo` lists them; UPDATE sched.pool SET names = '{main,gpu}' adds names"));
+    };
+    let all = cluster.nodes(partition.pool);
+    let lists = |option, node: &Node| {
+        Some(
+            hostlist::expand(options.get(option)?)
+                .ok()?
+                .contains(&node.name),
+        )
+    };
+    let mut nodes = Vec::from_iter(all.iter().filter(|own| {
+        lists("nodelist", own) != Some(false) && lists("exclude", own) != Some(true)
+    }));
+    nodes.retain(|own| {
+        options
+            .get("constraint")
+            .unwrap_or_default()
+            .split_terminator(['&', ','])
+            .all(|label| own.labels.iter().any(|has| has == label))
+    });
+    nodes.sort_by_key(|own| std::cmp::Reverse(own.cpus));
+    let cpus = nodes.iter().map(|own| own.cpus).collect();
+    let mut spec = job_of(
+        options,
+        script,
+        &Partition {
+            pool: partition.pool,
+            name: partition.name(),
+            cpus,
+        },
+    )?;
+    let (task, count) = (&mut spec.task, spec.gang.unwrap_or(1) as usize);
+    let (cpus, memory) = (task.cpus.unwrap_or(1), task.memory.unwrap_or(0));
+    nodes.retain(|own| {
+        own.cpus >= cpus
+            && own.memory >= memory
+            && task
+                .resources
+                .iter()
+                .all(|(name, need)| own.resources.get(name).unwrap_or(&0) >= need)
+    });
+    if nodes.len() < count && !all.is_empty() {
+        let (memory, found) = (super::format::memory(memory), nodes.len());
+        return Err(Failure::new(format!(
+            "Requested node configuration is not available: the job needs {count} nodes with {cpus} cpus, {memory} of memory, and its gres and features; {found} nodes have that"
+        )));
+    }
+    task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
+    task.env
+        .extend(variable(VARIABLE).map(|value| (VARIABLE.to_owned(), value)));
+    Ok((cluster.jobs(partition.pool), spec))
+}
