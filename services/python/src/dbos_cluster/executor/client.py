@@ -1,0 +1,155 @@
+"""The submitter's side: one thread sends calls and watches the job, and one collects results."""
+
+import atexit
+import concurrent.futures
+import json
+import logging
+import secrets
+import sys
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import closing
+from types import TracebackType
+from typing import ParamSpec, TypeVar
+
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from ..discovery import URL_VARIABLE
+from ..jobs import UNFINISHED, Job, Jobs
+from ..session import Row
+from . import pickles
+from .backlog import Backlog
+from .channel import BATCH_MESSAGES_MAX, SETTINGS_VARIABLE, Channel, retry
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+CHECK_INTERVAL_S = 1.0
+EXIT_WAIT_S = 2.0
+RESERVED_KEYS = {"command", "script", "array", "gang", "tasks", "atomic", "branch", "review"}
+
+logger = logging.getLogger("dbos_cluster")
+
+
+class Executor(concurrent.futures.Executor):
+    """Made by `Cluster.executor`. It has two connections of its own. `job` holds its tasks."""
+
+    def __init__(
+        self, jobs: Jobs, max_workers: int, python: str | None, orphan_timeout_s: float, spec: Row
+    ) -> None:
+        if max_workers < 1 or orphan_timeout_s < 3:
+            raise ValueError("max_workers must be at least 1, and orphan_timeout_s at least 3")
+        if reserved := RESERVED_KEYS & spec.keys():
+            raise ValueError(f"an executor's job cannot have the key {min(reserved)}")
+        jobs.session.refuse_in_transaction("start an executor")
+        name, key = f"python.{secrets.token_hex(16)}", secrets.token_hex(32)
+        self._backlog = Backlog(max_workers)
+        self._outbound = Channel(jobs.session.sibling(), name, key)
+        self._inbound = Channel(jobs.session.sibling(), name, key)
+        settings = {
+            "name": name,
+            "key": key,
+            "pool": jobs.pool,
+            "orphan_timeout_s": orphan_timeout_s,
+            "version": sys.version_info[:2],
+            "path": [] if python else [str(folder) for folder in sys.path],
+        }
+        try:
+            self._outbound.create()
+            self.job = _submit(jobs, python, settings, spec | {"array": range(max_workers)})
+        except BaseException:
+            with closing(self._outbound.session), closing(self._inbound.session):
+                self._outbound.drop()
+            raise
+        self._collector = threading.Thread(target=self._collect, daemon=True)
+        self._sender = threading.Thread(target=self._run, daemon=True)
+        atexit.register(self.shutdown)
+        self._collector.start()
+        self._sender.start()
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        """Pickles the call at once, and raises `TooLarge` or pickle's error if that fails."""
+        future: Future[T] = Future()
+        self._backlog.add(future, pickles.dump((fn, args, kwargs), "call"))
+        return future
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """Ends the job and drops the queues, once the remaining calls have ended."""
+        self._backlog.close(cancel_futures)
+        # A future's callback runs in one of these threads, which cannot wait for itself.
+        if wait and threading.current_thread() not in (self._sender, self._collector):
+            self._sender.join()
+
+    def terminate(self) -> None:
+        """Stops the running calls too. Unfinished futures fail with `BrokenExecutor`."""
+        self._backlog.fail("the executor was terminated")
+        self.shutdown()
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            self.terminate()
+        else:
+            self.shutdown()
+
+    def _run(self) -> None:
+        job = Job(self._outbound.session, self.job.pool, self.job.id)
+        try:
+            self._send(job)
+        except BaseException as error:
+            self._backlog.fail(f"cannot send calls to job {job.id}: {error}")
+        try:
+            self._clean_up(job)
+        except Exception as error:
+            logger.warning("cannot remove the queues or the tasks of job %d: %s", job.id, error)
+        self._outbound.session.close()
+        self._collector.join()
+        atexit.unregister(self.shutdown)
+
+    def _send(self, job: Job) -> None:
+        if warning := retry(job.warning):
+            logger.warning("job %d: %s", job.id, warning)
+        check_at = 0.0
+        while not self._backlog.is_finished:
+            if time.monotonic() >= check_at:
+                if retry(job.state) not in UNFINISHED:
+                    self._backlog.fail(f"the executor's tasks have ended: {retry(job.summary)}")
+                self._outbound.send_heartbeat()
+                check_at = time.monotonic() + CHECK_INTERVAL_S
+            self._outbound.calls.send(self._backlog.take(check_at - time.monotonic()))
+
+    def _clean_up(self, job: Job) -> None:
+        """An idle task exits when the queues are gone. Others are cancelled."""
+        self._outbound.drop()
+        try:
+            retry(lambda: job.wait(EXIT_WAIT_S))
+        except TimeoutError:
+            retry(job.cancel)
+
+    def _collect(self) -> None:
+        try:
+            while not self._backlog.is_finished:
+                results = self._inbound.results.receive(BATCH_MESSAGES_MAX, CHECK_INTERVAL_S)
+                for result in results:
+                    if future := self._backlog.finish(result.number):
+                        pickles.resolve(future, result.body)
+                self._inbound.results.ack(results)
+        except BaseException as error:
+            self._backlog.fail(f"cannot receive the results of job {self.job.id}: {error}")
+        finally:
+            self._inbound.session.close()
+
+
+def _submit(jobs: Jobs, python: str | None, settings: Row, spec: Row) -> Job:
+    # The job's row must not hold the submitter's password.
+    address = conninfo_to_dict(jobs.session.conninfo)
+    url = make_conninfo("", **{k: v for k, v in address.items() if not k.endswith("password")})
+    env = {URL_VARIABLE: url, **(spec.get("env") or {}), SETTINGS_VARIABLE: json.dumps(settings)}
+    command = [python or sys.executable, "-u", "-m", "dbos_cluster.executor.task"]
+    return jobs.submit(command, **{"name": "python", "retries": 3, **spec, "env": env})

@@ -1,0 +1,76 @@
+"""The pickled forms of calls and of their outcomes."""
+
+import io
+import pickle
+import traceback
+from concurrent.futures import Future
+from typing import Any
+
+import cloudpickle
+
+from ..errors import Error, RemoteTraceback, TooLarge
+
+# With its header, a pickle fits into a message of 1 MiB.
+PICKLE_BYTES_MAX = 1_000_000
+TRACEBACK_CHARACTERS_MAX = 10_000
+
+
+class _BoundedBuffer(io.BytesIO):
+    """Stops the pickler at the limit, so that a huge value is refused quickly."""
+
+    def __init__(self, subject: str) -> None:
+        self._subject = subject
+
+    def write(self, data: Any, /) -> int:
+        view = memoryview(data)
+        if self.tell() + view.nbytes > PICKLE_BYTES_MAX:
+            raise TooLarge(
+                f"the pickled {self._subject} exceeds {PICKLE_BYTES_MAX:,} bytes; "
+                "put large data into a file, and pass its path"
+            )
+        return super().write(view.tobytes(order="A"))
+
+
+def dump(value: object, subject: str) -> bytes:
+    buffer = _BoundedBuffer(subject)
+    cloudpickle.dump(value, buffer)
+    return buffer.getvalue()
+
+
+def run(call: bytes) -> bytes:
+    """Runs a call, and returns its outcome: a pickled value, and a traceback if it was raised."""
+    try:
+        function, args, kwargs = pickle.loads(call)
+        return pickle.dumps((dump(function(*args, **kwargs), "result"), None))
+    except BaseException as error:
+        return failure(error)
+
+
+def failure(error: BaseException) -> bytes:
+    """The outcome for an exception. One that does not survive pickling becomes an `Error`."""
+    text = "".join(traceback.format_exception(error))
+    if len(text) > TRACEBACK_CHARACTERS_MAX:
+        half = TRACEBACK_CHARACTERS_MAX // 2
+        text = f"{text[:half]}\n...\n{text[-half:]}"
+    try:
+        pickled = dump(error, "exception")
+        pickle.loads(pickled)
+    except Exception:
+        pickled = pickle.dumps(Error(traceback.format_exception_only(error)[0][:1000].strip()))
+    return pickle.dumps((pickled, text))
+
+
+def resolve(future: Future[Any], outcome: bytes) -> None:
+    pickled, text = pickle.loads(outcome)
+    try:
+        value = pickle.loads(pickled)
+    except Exception as error:
+        value = error
+    else:
+        if text is None:
+            future.set_result(value)
+            return
+    if text is not None:
+        # The exception may be a frozen dataclass.
+        BaseException.__setattr__(value, "__cause__", RemoteTraceback(f"\n{text}"))
+    future.set_exception(value)

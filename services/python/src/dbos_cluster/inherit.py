@@ -1,0 +1,91 @@
+"""What a job inherits from its submitter, as in scheduler/src/jobs/spec/submission.rs."""
+
+import os
+import re
+import warnings
+from pathlib import Path
+from typing import Any
+
+# Prefixes of the variables that a worker sets.
+WORKER_VARIABLES = (
+    "DBOS_BRANCH",
+    "DBOS_SANDBOX",
+    "DBOS_FILES",
+    "DBOS_JOB_ID",
+    "DBOS_TASK_",
+    "DBOS_ATTEMPT",
+    "DBOS_CPUS",
+    "DBOS_GANG_",
+    "DBOS_PORT",
+    "DBOS_INSTANCE",
+    "DBOS_CRON_TIME",
+    "DBOS_DAEMON",
+)
+# Names and prefixes of Slurm's variables that describe the submitting task's own job.
+SLURM_NAMES = (
+    "SLURM_ARRAY_JOB_ID",
+    "SLURM_ARRAY_TASK_ID",
+    "SLURM_JOB_ID",
+    "SLURM_JOBID",
+    "SLURM_JOB_NAME",
+    "SLURM_CPUS_ON_NODE",
+    "SLURM_JOB_CPUS_PER_NODE",
+    "SLURM_JOB_NUM_NODES",
+    "SLURM_NNODES",
+    "SLURM_JOB_NODELIST",
+    "SLURM_NODELIST",
+    "SLURMD_NODENAME",
+    "SLURM_NODEID",
+    "SLURM_LOCALID",
+    "SLURM_PROCID",
+    "SLURM_RESTART_COUNT",
+)
+SUBMISSION_VARIABLES = (
+    "SLURM_SUBMIT_",
+    "SLURM_ARRAY_TASK_",
+    "SLURM_NTASKS",
+    "SLURM_NPROCS",
+    "SLURM_TASKS_PER_NODE",
+    "SLURM_CPUS_PER_TASK",
+    "SLURM_MEM_PER_",
+    "SLURM_GPUS_ON_NODE",
+)
+
+
+def defaults() -> dict[str, Any]:
+    """The keys of a specification that come from this process."""
+    spec: dict[str, Any] = {"cwd": os.getcwd(), "environment": environment()}
+    if user := os.environ.get("USER") or os.environ.get("LOGNAME"):
+        spec["user"] = user
+    # os.umask reads the mask only by changing it, which would race with other threads.
+    status = Path("/proc/self/status")
+    if status.exists() and (mask := re.search(rb"Umask:\s*(\d+)", status.read_bytes())):
+        spec["umask"] = int(mask[1], 8)
+    return spec
+
+
+def environment() -> dict[str, str]:
+    variables = {}
+    for name, value in os.environ.items():
+        if re.search("[\udc80-\udcff]", name + value):
+            message = f"the variable {name!r} is not UTF-8, so the job does not get it"
+            warnings.warn(message, stacklevel=4)
+        elif not _belongs_to_task(name):
+            variables[name] = value
+    if options := _without_job(variables.pop("PGOPTIONS", "")):
+        variables["PGOPTIONS"] = options
+    return variables
+
+
+def _belongs_to_task(name: str) -> bool:
+    if name == "DBOS__VMID":
+        return "DBOS_INSTANCE" in os.environ
+    if name in SLURM_NAMES or name.startswith(SUBMISSION_VARIABLES):
+        return "DBOS_JOB_ID" in os.environ
+    return name.startswith(WORKER_VARIABLES)
+
+
+def _without_job(options: str) -> str:
+    arguments = re.findall(r"(?:-c\s+)?(?:\\.|\S)+", options)
+    own = re.compile(r"(-c\s*|--)dbos\.(job|branch)=", re.IGNORECASE)
+    return " ".join(argument for argument in arguments if not own.match(argument))

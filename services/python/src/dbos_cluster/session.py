@@ -1,0 +1,135 @@
+"""One connection, which is the package's own or the caller's, and calls of procedures on it."""
+
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+
+import psycopg
+from psycopg import sql
+from psycopg.conninfo import make_conninfo
+from psycopg.pq import TransactionStatus
+from psycopg.rows import dict_row
+from psycopg.types.json import Jsonb
+
+from .errors import InTransaction
+
+Row = dict[str, Any]
+
+# A statement waits no longer, so that it meets no timeout and other threads get the connection.
+WAIT_S_MAX = 1.0
+
+
+class _OwnConnection(psycopg.Connection[Any]):
+    def __del__(self, *unused: Any) -> None:
+        """Closes without a warning, because fsspec never closes a file system."""
+
+
+class Session:
+    """Never commits, closes or reconfigures a connection of the caller."""
+
+    def __init__(
+        self, target: str | psycopg.Connection[Any], settings: Mapping[str, str] | None = None
+    ) -> None:
+        self._settings = dict(settings or {})
+        self._may_reconnect = self._is_owner = isinstance(target, str)
+        self._open_transactions = 0
+        if isinstance(target, str):
+            self.conninfo = target
+            self._connection = self._connect()
+        else:
+            self.conninfo = make_conninfo(target.info.dsn, password=target.info.password or None)
+            self._connection = target
+
+    def _connect(self) -> psycopg.Connection[Any]:
+        connection = _OwnConnection.connect(self.conninfo, autocommit=True)
+        for name, value in self._settings.items():
+            connection.execute(sql.SQL("SET {} = {}").format(sql.SQL(name), value))
+        return connection
+
+    @property
+    def connection(self) -> psycopg.Connection[Any]:
+        """A broken connection is replaced, but never in the middle of a transaction."""
+        if self._connection.broken and self._may_reconnect and not self._open_transactions:
+            self._connection = self._connect()
+        return self._connection
+
+    def sibling(self, *, branch: str | None = None, snapshot: str | None = None) -> "Session":
+        """Opens another connection with the same login and the same current role."""
+        conninfo, settings = self.conninfo, dict(self._settings)
+        if role := self.value("SELECT nullif(current_user::text, session_user::text)"):
+            settings["role"] = role
+        if branch is not None:
+            database = self.connection.info.dbname.partition("@")[0]
+            conninfo = make_conninfo(conninfo, dbname=f"{database}@{branch}")
+        if snapshot is not None:
+            settings["dbos.as_of"] = snapshot
+        return Session(conninfo, settings)
+
+    def close(self) -> None:
+        self._may_reconnect = False
+        if self._is_owner:
+            self._connection.close()
+
+    @contextmanager
+    def transaction(self) -> Iterator[psycopg.Connection[Any]]:
+        connection = self.connection
+        self._open_transactions += 1
+        try:
+            with connection.transaction():
+                yield connection
+        finally:
+            self._open_transactions -= 1
+
+    @property
+    def in_transaction(self) -> bool:
+        """Whether the next statement would be part of an explicit transaction."""
+        status = self.connection.info.transaction_status
+        is_open = status in (TransactionStatus.INTRANS, TransactionStatus.INERROR)
+        return is_open or not self.connection.autocommit
+
+    def refuse_in_transaction(self, action: str) -> None:
+        if self.in_transaction:
+            raise InTransaction(
+                f"cannot {action} inside a transaction; "
+                "commit first, and use a connection with autocommit=True"
+            )
+
+    def rows(self, query: str | sql.Composed, *values: object) -> list[Row]:
+        """Runs a statement with the parameters $1, $2 and so on. A mapping is sent as jsonb."""
+        adapted = [Jsonb(dict(v)) if isinstance(v, Mapping) else v for v in values]
+        with psycopg.RawCursor(self.connection, row_factory=dict_row) as cursor:
+            cursor.execute(query, adapted, binary=True)
+            return cursor.fetchall() if cursor.description else []
+
+    def value(self, query: str, *values: object) -> Any:
+        """The first value of the first row, or None."""
+        return _first(self.rows(query, *values))
+
+    def call_rows(self, procedure: str, /, *values: object, **options: object) -> list[Row]:
+        """Calls a procedure. An option `x` that is not None becomes the argument `in_x`."""
+        given = {name: value for name, value in options.items() if value is not None}
+        arguments: list[sql.Composable] = [sql.SQL(f"${n + 1}") for n in range(len(values))]
+        for number, name in enumerate(given, len(values) + 1):
+            arguments.append(sql.Identifier(f"in_{name}") + sql.SQL(f" => ${number}"))
+        query = sql.SQL("SELECT * FROM {}({})").format(
+            sql.SQL(procedure), sql.SQL(", ").join(arguments)
+        )
+        return self.rows(query, *values, *given.values())
+
+    def call(self, procedure: str, /, *values: object, **options: object) -> Any:
+        """As `call_rows`, for a procedure that returns one value."""
+        return _first(self.call_rows(procedure, *values, **options))
+
+
+def _first(rows: list[Row]) -> Any:
+    return next(iter(rows[0].values())) if rows else None
+
+
+def wait_slices(timeout: float | None) -> Iterator[float]:
+    """Splits a wait into those of single statements. There is at least one."""
+    deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+    while True:
+        yield max(0.0, min(WAIT_S_MAX, deadline - time.monotonic()))
+        if time.monotonic() >= deadline:
+            return

@@ -1,0 +1,109 @@
+"""Files are interchangeable with those of `dbos fs`."""
+
+import os
+import pickle
+
+import fsspec
+import pytest
+
+
+@pytest.fixture
+def fs(cluster, dbos):
+    yield cluster.files()
+    dbos("fs", "check")
+    partial = "SELECT name FROM directory WHERE name LIKE '%.part'"
+    assert cluster.connection.execute(partial).fetchall() == []
+
+
+@pytest.mark.parametrize("parallel", [False, True])
+def test_the_command_reads_what_python_writes(fs, dbos, name, parallel):
+    data = os.urandom(5_000_001)
+    fs.pipe_file(name, b"replaced", parallel=parallel)
+    fs.pipe_file(name, data, parallel=parallel)
+    assert dbos("fs", "cat", f"/{name}") == fs.cat(name) == data
+    assert (b"parallel" in dbos("fs", "stat", f"/{name}")) == parallel
+    fs.mv(name, f"{name}-dir/")
+    assert fs.find(f"{name}-dir") == [f"/{name}-dir/{name}"]
+    fs.rm(f"{name}-dir", recursive=True)
+
+
+@pytest.mark.parametrize("flags", [[], ["--parallel"]])
+def test_python_reads_and_extends_a_sparse_file(fs, dbos, name, flags):
+    dbos("fs", "put", *flags, "--block-size=100", "-", f"/{name}", stdin=b"abc" * 50)
+    dbos("fs", "truncate", f"/{name}", "300000")
+    with fs.open(name, "ab") as file:
+        file.write(b"end")
+    data = (b"abc" * 50).ljust(300000, b"\0") + b"end"
+    for start, end in [(None, None), (99, 201), (160, 170), (-5, None), (9, 3), (5, 10**9)]:
+        assert fs.cat_file(name, start, end) == data[start:end]
+    fs.rm(name)
+
+
+def test_links_are_followed_except_by_removal(fs, dbos, name, tmp_path):
+    (tmp_path / "real").mkdir()
+    (tmp_path / "real/\udcff").write_text("data")
+    for link, target in {"dir": "real", "file": "real/../dir/\udcff", "loop": "loop"}.items():
+        (tmp_path / link).symlink_to(target)
+    dbos("fs", "put", "-r", tmp_path, f"/{name}")
+    assert fs.cat(f"{name}/file") == b"data"
+    assert fs.ls(f"{name}/dir", detail=False) == [f"/{name}/dir/\udcff"]
+    with pytest.raises(OSError, match="symbolic links"):
+        fs.cat(f"{name}/loop")
+    fs.pipe(f"{name}/file", b"new")
+    fs.rm(f"{name}/dir", recursive=True)
+    assert fs.cat(f"{name}/real/\udcff") == b"new"
+    fs.rm(name, recursive=True)
+    assert not fs.exists(name)
+
+
+def test_a_failed_write_keeps_the_old_content(fs, name):
+    fs.pipe(name, b"old")
+    with pytest.raises(KeyError), fs.open(name, "wb", block_size=2) as file:
+        file.write(b"unfinished")
+        raise KeyError
+    assert fs.cat(name) == b"old"
+
+
+def test_a_reader_does_not_mix_two_files(fs, name):
+    fs.pipe(name, b"old")
+    with fs.open(name, cache_type="none") as file:
+        assert file.read(1) == b"o"
+        fs.pipe(name, b"new")
+        with pytest.raises(OSError, match="Stale"):
+            file.read()
+
+
+def test_bad_paths_raise_os_errors(fs, name):
+    fs.pipe(f"{name}/a", b"")
+    for path, message in {"": "Is a dir", "a/b": "Not a dir", "é" * 128: "too long"}.items():
+        with pytest.raises(OSError, match=message):
+            fs.pipe(f"{name}/{path}", b"")
+    with pytest.raises(OSError, match="not empty"):
+        fs.rmdir(name)
+
+
+def test_urls_work_and_their_file_system_can_be_pickled(fs, name):
+    with fsspec.open(f"dbos://{name}/a", "w") as file:
+        file.write("text")
+    assert pickle.loads(pickle.dumps(fsspec.filesystem("dbos"))).cat(f"dbos:///{name}/a") == b"text"
+
+
+@pytest.mark.long
+def test_pandas_writes_and_reads_parquet(fs, name):
+    import pandas
+
+    frame = pandas.DataFrame({"n": range(1000), "part": ["a", "b"] * 500})
+    frame.to_parquet(f"dbos://{name}/one.parquet")
+    assert pandas.read_parquet(f"dbos://{name}/one.parquet").equals(frame)
+    frame.to_parquet(f"dbos://{name}/many", partition_cols=["part"])
+    assert sorted(pandas.read_parquet(f"dbos://{name}/many").n) == list(frame.n)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("parallel", [False, True])
+def test_a_file_too_large_for_one_deletion_is_replaced(fs, name, parallel):
+    data = os.urandom(70 << 20)
+    fs.pipe_file(name, data, parallel=parallel)
+    assert fs.cat(name) == data
+    fs.pipe(name, b"small")
+    assert fs.cat(name) == b"small"

@@ -1,0 +1,61 @@
+"""Ordinary roles on a secure cluster."""
+
+import os
+import pwd
+
+import psycopg
+import pytest
+from psycopg.conninfo import make_conninfo
+
+from dbos_cluster import connect
+
+
+@pytest.fixture(scope="module")
+def login(start_cluster, dbos):
+    start_cluster("secure", "--nodes=1", "--secure")
+    with connect(name="secure") as admin:
+        for role in ("ann", "bob"):
+            admin.connection.execute(f"CREATE USER {role} PASSWORD 'secret-of-{role}'")
+    dbos("job", "run-as", "--name=secure", "ann", pwd.getpwuid(os.getuid()).pw_name)
+    address = make_conninfo(admin.session.conninfo, sslcert="", sslkey="")
+    return lambda role: connect(make_conninfo(address, user=role, password=f"secret-of-{role}"))
+
+
+def test_calls_act_as_their_owner_and_other_roles_cannot_send_any(login):
+    ann, bob = login("ann"), login("bob")
+    with ann.executor(1) as executor:
+        executor.submit(lambda: connect().files().pipe("/from-task", b"hi")).result()
+        assert "secret-of-ann" not in executor.submit(lambda: str(os.environ)).result()
+        queues = ann.connection.execute("SELECT queue FROM mq.queues").fetchall()
+        assert len(queues) == 2
+        for (queue,) in queues:
+            with pytest.raises(psycopg.errors.NoDataFound):
+                bob.queue(queue).send("call")
+    assert ann.files().cat("/from-task") == b"hi"
+    assert ann.connection.execute("SELECT queue FROM mq.queues").fetchall() == []
+
+
+def test_the_administrator_runs_calls_with_its_certificate(login):
+    with connect(name="secure").executor(1) as executor:
+        user = executor.submit(lambda: connect().session.value("SELECT current_user::text"))
+        assert user.result() == "dbos"
+
+
+def test_files_are_private_until_shared(login, dbos):
+    ann, bob = login("ann"), login("bob")
+    ann.files().pipe_file("/notes", b"mine", parallel=True)
+    with pytest.raises(FileNotFoundError):
+        bob.files("ann").cat("/notes")
+    ann.connection.execute("SELECT fs.share('ann', 'bob', 'read')")
+    assert bob.files("ann").cat("/notes") == b"mine"
+    with pytest.raises(PermissionError):
+        bob.files("ann").pipe("/notes", b"his")
+    ann.files().rm("/notes")
+    dbos("fs", "check", "--name=secure")
+
+
+def test_an_executor_keeps_the_current_role(login):
+    with connect(name="secure") as admin:
+        admin.connection.execute("SET ROLE ann")
+        with admin.executor(1) as executor:
+            assert executor.submit(lambda: connect().files().tree.user).result() == "ann"
