@@ -6,7 +6,7 @@
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
 #   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
 #   make uninstall   remove them [PREFIX=/usr/local]
-#   make dist        leave a .deb and a tarball in target/dist [NO_HISTORY=1]
+#   make dist        leave a .deb, a tarball and the Python wheel in target/dist [NO_HISTORY=1]
 #   make image       leave Linux and an initramfs with dbos as process 1 in target/image (docs/operating/boot.md)
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
@@ -61,6 +61,7 @@ SIMULATOR = --features kernel-sim/injected-bugs --test simulator
 CLIENTS = $(CARGO_TARGET_DIR)/clients
 ESLINT = NODE_PATH="$(CLIENTS)/eslint/node_modules" "$(CLIENTS)/eslint/node_modules/.bin/eslint" \
   --config kernel-db/tests/clients/eslint/config.cjs
+PYTHON_TEST = DBOS_BINARY="$(CARGO_TARGET_DIR)/$(TEST_PROFILE)/dbos" "$(CLIENTS)/python/bin/python" -m pytest --quiet services/python
 # pjdfstest and fsx for the mount's long tests, and the peers of its benchmark.
 MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 # The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
@@ -130,6 +131,8 @@ uninstall:
 dist: $(PACKAGED)
 	@scripts/build/setup.sh dist
 	@$(WITH_HISTORY) scripts/package/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+	@scripts/build/clients.sh dist "$(CLIENTS)"
+	@scripts/package/wheel.sh "$(CLIENTS)/python/bin/python" target/dist
 
 image: build
 	@scripts/build/setup.sh image
@@ -154,6 +157,7 @@ test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
 	scripts/build/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
 	$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run
 	$(HISTORY_TEST)
+	$(PYTHON_TEST) -m 'not long'
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
@@ -199,6 +203,7 @@ long-services: long-build
 	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
 	  --skip live_upgrade::long_ --skip boot::
 	$(HISTORY_TEST) -- --ignored long_
+	$(PYTHON_TEST) -m long
 
 LAST_RELEASE = ee1f47e2
 RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
@@ -247,9 +252,10 @@ repro-publish:
 check: setup-check
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh services/dbos/tests/commands/boot/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	cd services/python && "$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-package" src benchmark.py
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs

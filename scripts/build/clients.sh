@@ -2,17 +2,19 @@
 # Installs pinned tools for the client suite (kernel-db/tests/clients) into FOLDER: a Python virtual
 # environment; for the checks ESLint and tsc; for the long tests the Node.js packages and the source
 # package with the tests of DBOS Transact. It does nothing if they are up to date.
+# For the tests, services/python is installed as an editable package.
 #
-# usage: clients.sh check|test|long FOLDER
+# usage: clients.sh check|test|long|dist FOLDER
 set -euo pipefail
-usage='usage: clients.sh check|test|long FOLDER'
+usage='usage: clients.sh check|test|long|dist FOLDER'
 goal=${1:?$usage} folder=${2:?$usage}
 suite=$(cd "$(dirname "$0")/../../kernel-db/tests/clients" && pwd)
+package=$(realpath "$suite/../../../services/python")
 source=$suite/transact_suite/source.txt
 
 case $goal in
   test) requirements=requirements.txt ;;
-  check | long) requirements=requirements-$goal.txt ;;
+  check | long | dist) requirements=requirements-$goal.txt ;;
   *) echo "$usage" >&2; exit 2 ;;
 esac
 
@@ -23,6 +25,17 @@ install_node_packages() {
   npm ci --prefix "$2" --silent --no-audit --no-fund --ignore-scripts
 }
 
+# Its stamp has the path, because several checkouts may share FOLDER.
+link_package() {
+  [[ $goal == @(test|long) ]] || return 0
+  local wanted
+  wanted=$(cksum "$package/pyproject.toml")
+  [ "$(cat "$folder/installed-package" 2>/dev/null)" != "$wanted" ] || return 0
+  "$folder/python/bin/python" -m pip install --quiet --disable-pip-version-check --no-deps \
+    --no-build-isolation --editable "$package"
+  echo "$wanted" >"$folder/installed-package"
+}
+
 # The stamp is written last, so an interrupted installation is repeated.
 pins=$(cat "$suite"/requirements*.txt "$suite"/{.,eslint}/package*.json "$source" | cksum)
 stamp=$folder/installed-$goal
@@ -30,7 +43,7 @@ if ! "$folder/python/bin/python" -m pip --version >/dev/null 2>&1; then
   rm -f "$folder"/installed-*
   python3 -m venv --clear "$folder/python"
 fi
-[ "$(cat "$stamp" 2>/dev/null)" != "$pins" ] || exit 0
+[ "$(cat "$stamp" 2>/dev/null)" != "$pins" ] || { link_package; exit 0; }
 
 echo "clients: installing $requirements" >&2
 "$folder/python/bin/python" -m pip install --quiet --disable-pip-version-check -r "$suite/$requirements"
@@ -42,4 +55,5 @@ case $goal in
       --no-binary dbos --no-build-isolation --require-hashes -r "$source" --dest "$folder/sources"
     ;;
 esac
+link_package
 echo "$pins" >"$stamp"

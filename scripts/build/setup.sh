@@ -46,7 +46,7 @@ has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long|budgets) ]] || has_postgres || missing+=(postgresql)
 [[ $goal != @(long|budgets) ]] || command -v valgrind >/dev/null || missing+=(valgrind)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
-[[ $goal == @(build|dist|budgets|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+[[ $goal == @(build|budgets|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
 [[ $goal != @(check|test|long) ]] || command -v npm >/dev/null || missing+=(npm)
 [ "$goal" != check ] || command -v shellcheck >/dev/null || missing+=(shellcheck)
