@@ -76,6 +76,7 @@ def test_controls_hold_a_submitted_job(cluster):
 
 def test_a_task_does_not_pass_on_its_own_variables(monkeypatch):
     own = ["DBOS_JOB_ID", "DBOS_TASK_PASSWORD", "DBOS_INSTANCE", "DBOS__VMID", "SLURM_JOB_ID"]
+    own += ["DBOS_GANG_RANK", "RANK", "PMI_FD"]
     options = r"-c dbos.job=0/1 -c a=b\ c --dbos.branch=x"
     variables = dict.fromkeys(own, "1") | {"PGOPTIONS": options, "A": "1", "B": "\udcff"}
     with monkeypatch.context() as patch, pytest.warns(match="not UTF-8"):
@@ -83,7 +84,9 @@ def test_a_task_does_not_pass_on_its_own_variables(monkeypatch):
         assert inherit.environment() == {"PGOPTIONS": r"-c a=b\ c", "A": "1"}
 
 
-@pytest.mark.parametrize("constant", ["WORKER_VARIABLES", "SLURM_NAMES", "SUBMISSION_VARIABLES"])
+@pytest.mark.parametrize(
+    "constant", ["WORKER_VARIABLES", "SLURM_NAMES", "SUBMISSION_VARIABLES", "PARALLEL_NAMES"]
+)
 def test_the_dropped_variables_are_those_of_the_command_line(root, constant):
     source = "".join(path.read_text() for path in (root / "scheduler/src").rglob("*.rs"))
     items = re.search(rf"const {constant}:.*?=(.*?)\];", source, re.DOTALL)[1]

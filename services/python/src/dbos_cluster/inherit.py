@@ -54,6 +54,22 @@ SUBMISSION_VARIABLES = (
     "SLURM_MEM_PER_",
     "SLURM_GPUS_ON_NODE",
 )
+# The variables of a gang's member.
+PARALLEL_NAMES = (
+    "RANK",
+    "NODE_RANK",
+    "PET_NODE_RANK",
+    "WORLD_SIZE",
+    "PET_NNODES",
+    "LOCAL_RANK",
+    "LOCAL_WORLD_SIZE",
+    "MASTER_ADDR",
+    "PET_MASTER_ADDR",
+    "MASTER_PORT",
+    "PET_MASTER_PORT",
+    "PMI_PORT",
+    "PMI_ID",
+)
 
 
 def defaults() -> dict[str, Any]:
@@ -84,7 +100,9 @@ def environment() -> dict[str, str]:
 def _belongs_to_task(name: str) -> bool:
     if name == "DBOS__VMID":
         return "DBOS_INSTANCE" in os.environ
-    if name in SLURM_NAMES or name.startswith(SUBMISSION_VARIABLES):
+    if name in PARALLEL_NAMES and "DBOS_GANG_RANK" in os.environ:
+        return True
+    if name in SLURM_NAMES or name.startswith((*SUBMISSION_VARIABLES, "PMI_")):
         return "DBOS_JOB_ID" in os.environ
     return name.startswith(WORKER_VARIABLES)
 
