@@ -14,7 +14,7 @@
 #   make quick       unit, SQL-logic and golden tests and a few seeds
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
-#                    [PARTS='lint release simulator torture kernel clients transact mount services upgrade boot report']
+#                    [PARTS='lint release simulator torture kernel clients transact mount services slurm upgrade boot report']
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -161,7 +161,7 @@ test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
-LONG_PARTS = lint release simulator torture kernel clients transact mount services upgrade boot report
+LONG_PARTS = lint release simulator torture kernel clients transact mount services slurm upgrade boot report
 PARTS ?= $(LONG_PARTS)
 LONG = $(TEST) --release --no-fail-fast
 RUSTDOC = RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CI_CARGO) doc --no-deps --document-private-items
@@ -201,9 +201,15 @@ long-mount: long-build
 long-services: override TEST_PROFILE = release
 long-services: long-build
 	$(LONG) --test commands --test scheduler --test dbfs --test ipc -- --ignored long_ \
-	  --skip live_upgrade::long_ --skip boot::
+	  --skip live_upgrade::long_ --skip boot:: --skip slurm_commands::
 	$(HISTORY_TEST) -- --ignored long_
 	$(PYTHON_TEST) -m long
+
+long-slurm: long-build
+	scripts/build/peers.sh "$(CARGO_TARGET_DIR)/peers"
+	python3 -m venv "$(CLIENTS)/slurm-tools"
+	"$(CLIENTS)/slurm-tools/bin/pip" install --quiet -r services/dbos/tests/commands/jobs/transcripts/tools/requirements.txt
+	$(LONG) --test commands -- --ignored slurm_commands::long_
 
 LAST_RELEASE = ee1f47e2
 RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
@@ -252,8 +258,8 @@ repro-publish:
 check: setup-check
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh services/dbos/tests/commands/boot/*.sh
-	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
-	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
+	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	cd services/python && "$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-package" src benchmark.py
 	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard

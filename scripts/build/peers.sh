@@ -8,7 +8,7 @@
 set -euo pipefail
 out=${1:?usage: peers.sh FOLDER}
 packages=(redis-server redis-tools libjemalloc2 liblzf1 libatomic1 nats-server etcd-server
-  slurmctld slurmd slurm-client slurm-wlm-basic-plugins munge libmunge2 bindfs libfuse2)
+  slurmctld slurmd slurm-client slurm-wlm-basic-plugins slurmdbd slurm-wlm-mysql-plugin munge libmunge2 bindfs libfuse2)
 # A folder made for an earlier list is not whole any more.
 [ "$(cat "$out/complete" 2>/dev/null)" != "${packages[*]}" ] || exit 0
 rm -f "$out/complete"

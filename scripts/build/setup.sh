@@ -53,6 +53,11 @@ has_libclang || missing+=(libclang-dev)
 # .ci/run copies the clone with rsync.
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then
+  # MPI programs, and what Debian's Slurm needs as an oracle.
+  for pair in mpichversion:mpich mariadbd:mariadb-server-core mariadb:mariadb-client-core ip:iproute2; do
+    PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
+  done
+  compgen -G '/usr/include/*/mpich/mpi.h' >/dev/null || missing+=(libmpich-dev)
   # The mount's long tests run these programs, and pjdfstest links libacl.
   for program in git sqlite3; do
     command -v $program >/dev/null || missing+=("$program")

@@ -42,9 +42,11 @@ is_foreign() {
 
 # Removes the files named on standard input, and the package's own folders once they are empty.
 remove() {
-  local file folder=$root/share/doc/dbos
+  local file folder
   while IFS= read -r file; do is_foreign "$file" || rm -f -- "$root/$file"; done
-  [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
+  for folder in "$root"/{share/doc,lib}/dbos; do
+    [ ! -d "$folder" ] || find "$folder" -type d -empty -delete
+  done
 }
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
@@ -54,6 +56,9 @@ stage() {
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
   ln "$tree/bin/dbos" "$tree/bin/dbosctl"
+  # These become links to the binary.
+  mkdir -p "$tree/lib/dbos/slurm"
+  touch "$tree"/lib/dbos/slurm/{sacct,sacctmgr,sbatch,scancel,scontrol,sinfo,squeue,srun}
   for name in dbos dbosctl; do
     (exec -a "$name" "$binary" completions bash) >"$share/bash-completion/completions/$name"
     (exec -a "$name" "$binary" completions zsh) >"$share/zsh/site-functions/_$name"
@@ -112,6 +117,7 @@ while IFS= read -r file; do
     bin/dbosctl) ;;
     # With a hard link, dbosctl survives when another package replaces dbos.
     bin/dbos) ln -f "$root/bin/dbosctl" "$root/$file" 2>/dev/null || install -m 755 "$work/tree/$file" "$root/$file" ;;
+    lib/dbos/slurm/*) install -d "$root/lib/dbos/slurm" && ln -sfn ../../../bin/dbosctl "$root/$file" ;;
     bin/*) install -m 755 "$work/tree/$file" "$root/$file" ;;
     *) install -D -m 644 "$work/tree/$file" "$root/$file" ;;
   esac

@@ -280,6 +280,10 @@ BEGIN
         IF o.peers IS NOT NULL OR o.signals IS NOT NULL THEN
             spec := concat(left(jsonb_build_object('signals', o.signals, 'gang_key', (
                 SELECT k.secret FROM sched.gang_key k WHERE k.pool = in_pool AND k.job_id = o.job_id
+            ), 'gang_workers', (
+                SELECT string_agg(replace(w.name, ',', '_'), ',' ORDER BY m.task_index) FROM sched.running m
+                JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = m.worker_id
+                WHERE m.pool = in_pool AND m.job_id = o.job_id AND o.peers IS NOT NULL AND o.task_index = 0
             ))::text, -1), ', ', substr(spec, 2));
         END IF;
         RETURN NEXT;

@@ -124,7 +124,7 @@ fn of_groups() -> Vec<Kept> {
         kept("log-head-shared", 0, true, true, 3000, &[]),
         kept("snapshot-before-last-holder", 0, true, true, 3000, &[]),
         kept("resolved-writes-not-copied", 0, true, true, 6000, &[]),
-        kept("base-follows-trunk", 0, true, true, 12000, FIRST),
+        kept("base-follows-trunk", 2, true, true, 12000, FIRST),
         kept("busy-table-read", 0, true, true, 3000, &[]),
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),

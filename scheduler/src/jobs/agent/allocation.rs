@@ -16,6 +16,7 @@ use crate::runner::{PROGRAMS, Recipients, ScriptMode, Start};
 pub struct Allocation {
     steps: Option<Steps>,
     key: Option<String>,
+    workers: Option<String>,
     is_sandboxed: bool,
     /// The first step creates it.
     steps_file: Option<PathBuf>,
@@ -28,6 +29,7 @@ impl Allocation {
         Self {
             steps: launch.controls.steps,
             key: launch.gang_key.clone(),
+            workers: launch.gang_workers.clone(),
             is_sandboxed,
             steps_file: None,
         }
@@ -55,6 +57,11 @@ impl Allocation {
                 .map(Some);
         };
         start.variables.insert(GANG_KEY.into(), key);
+        start.variables.extend(
+            self.workers
+                .take()
+                .map(|names| ("DBOS_GANG_WORKERS".into(), names)),
+        );
         if steps == Steps::Client || order.id.task_index > 0 {
             let program = if self.is_sandboxed {
                 format!("{PROGRAMS}/dbos")

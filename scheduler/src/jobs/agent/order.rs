@@ -70,6 +70,8 @@ pub struct Launch {
     #[serde(default)]
     pub controls: Controls,
     pub gang_key: Option<String>,
+    /// For rank 0: the names of all members' workers.
+    pub gang_workers: Option<String>,
     signals: Option<Vec<TaskSignal>>,
     /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
     sandboxed: Option<Box<Launch>>,
@@ -113,6 +115,7 @@ impl Order {
             Some(inner) => Launch {
                 pool_rule: outer.pool_rule,
                 gang_key: outer.gang_key,
+                gang_workers: outer.gang_workers,
                 signals: outer.signals,
                 ..*inner
             },

@@ -135,7 +135,14 @@ pub fn print_line(columns: &[Column], value: impl Fn(&Column) -> String) {
         {
             text = plain(&text, &other.suffix);
         }
-        match (column.width, column.is_right, &column.suffix) {
+        // A duration that is cut would be another one.
+        let is_whole =
+            column.name.starts_with("time") && text.contains(':') && text.len() > column.width;
+        match (
+            if is_whole { 0 } else { column.width },
+            column.is_right,
+            &column.suffix,
+        ) {
             (0, _, suffix) => text + suffix,
             (width, true, suffix) => format!("{text:>width$.width$}{suffix}"),
             (width, false, suffix) => format!("{text:<width$.width$}{suffix}"),

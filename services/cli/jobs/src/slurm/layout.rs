@@ -71,22 +71,24 @@ impl Allocation {
     fn candidates(&self, options: &Options) -> Result<Vec<usize>, String> {
         let [wanted, excluded] =
             ["nodelist", "exclude"].map(|name| options.get(name).map(hostlist::expand).transpose());
+        let workers = variable("DBOS_GANG_WORKERS").unwrap_or_default();
+        let is_named = |at: usize, name: &String| {
+            self.names[at] == *name || workers.split(',').nth(at) == Some(name)
+        };
         let (wanted, excluded) = (wanted?, excluded?.unwrap_or_default());
         if let Some(name) = wanted
             .iter()
             .flatten()
-            .find(|name| !self.names.contains(name))
+            .find(|name| !(0..self.names.len()).any(|at| is_named(at, name)))
         {
             return Err(format!(
                 "{name} is not one of the job's nodes, which are {}",
                 self.names.join(",")
             ));
         }
+        let is_in = |at: usize, names: &[String]| names.iter().any(|name| is_named(at, name));
         let is_allowed = |at: &usize| {
-            wanted
-                .as_ref()
-                .is_none_or(|all| all.contains(&self.names[*at]))
-                && !excluded.contains(&self.names[*at])
+            wanted.as_ref().is_none_or(|all| is_in(*at, all)) && !is_in(*at, &excluded)
         };
         let first = options.get("relative").map_or(Ok(0), values::count)? as usize;
         Ok((first..self.names.len()).filter(is_allowed).collect())

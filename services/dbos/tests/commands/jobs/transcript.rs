@@ -30,9 +30,14 @@ impl Site {
     }
 
     pub(super) fn play(&self, name: &str) {
+        self.play_with(name, "prelude.sh", "bash");
+    }
+
+    /// `shell` runs the script. `$HERE` is the folder of the transcripts, and `$BUILT` that of the build.
+    pub(super) fn play_with(&self, name: &str, prelude: &str, shell: &str) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/jobs/transcripts");
         let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
-        let (mut script, mut steps) = (read("prelude.sh"), Vec::<(String, String)>::new());
+        let (mut script, mut steps) = (read(prelude), Vec::<(String, String)>::new());
         for line in read(&format!("{name}.txt"))
             .lines()
             .filter(|line| !line.is_empty() && !line.starts_with("# "))
@@ -44,7 +49,13 @@ impl Site {
                 steps.last_mut().unwrap().1 += &format!("{line}\n");
             }
         }
-        let (printed, mut wrong) = (self.sh(&script), String::new());
+        self.write("../transcript.sh", &script);
+        let (here, built) = (
+            folder.display(),
+            env!("CARGO_TARGET_TMPDIR").trim_end_matches("/tmp"),
+        );
+        let line = format!("export HERE='{here}' BUILT='{built}'; {shell} ../transcript.sh");
+        let (printed, mut wrong) = (self.sh(&line), String::new());
         assert_eq!(printed.matches('\u{1}').count(), steps.len(), "{printed}");
         for ((command, expected), found) in steps.iter().zip(printed.split('\u{1}')) {
             if !matches(expected.trim_end(), found.trim_end()) {

@@ -21,3 +21,15 @@ eventually() {
     done
     return 1
 }
+# Waits until a shell line succeeds.
+await() {
+    for _ in $(seq 300); do
+        eval "$1" >/dev/null 2>&1 && return
+        sleep 0.2
+    done
+    return 1
+}
+s() { dbos job submit "$@" 2>/dev/null; }
+j() { quiet dbos job "$@"; }
+is() { eventually "state = '$2' FROM sched.job WHERE job_id = $1"; }
+causes() { q "SELECT string_agg(cause, ' ' ORDER BY task_index, attempt) FROM sched.attempt WHERE job_id = $1"; }

@@ -1,0 +1,38 @@
+//! Slurm's commands. Debian's Slurm plays the transcript `slurm` too, with the same output.
+
+use super::Site;
+
+const OURS: &str = r#"eval "$(dbos slurm env)"; bash"#;
+const DEBIAN: &str = r#""$HERE/../../../../../../scripts/slurm/with-slurm.sh" "$BUILT/peers" bash"#;
+
+fn play(name: &str) {
+    Site::of_two_workers().0.play_with(name, "slurm.sh", OURS);
+}
+
+#[test]
+fn the_commands_behave_as_those_of_slurm() {
+    play("slurm");
+}
+
+#[test]
+#[ignore = "make test-long PARTS=slurm, as root"]
+fn long_slurm_itself_behaves_so() {
+    Site::new(1).play_with("slurm", "slurm.sh", DEBIAN);
+}
+
+#[test]
+fn what_differs_from_slurm_is_refused_or_exact() {
+    play("slurm_own");
+}
+
+#[test]
+#[ignore = "make test-long PARTS=slurm"]
+fn long_mpich_sums_over_two_workers() {
+    play("mpi");
+}
+
+#[test]
+#[ignore = "make test-long PARTS=slurm"]
+fn long_tools_run_with_their_slurm_settings() {
+    play("slurm_tools");
+}
