@@ -58,7 +58,7 @@ stage() {
   ln "$tree/bin/dbos" "$tree/bin/dbosctl"
   # These become links to the binary.
   mkdir -p "$tree/lib/dbos/slurm"
-  touch "$tree"/lib/dbos/slurm/{sacct,sacctmgr,sbatch,scancel,scontrol,sinfo,squeue,srun}
+  touch "$tree"/lib/dbos/slurm/{sacct,sacctmgr,sbatch,scancel,scontrol,sinfo,squeue,srun,sshare}
   for name in dbos dbosctl; do
     (exec -a "$name" "$binary" completions bash) >"$share/bash-completion/completions/$name"
     (exec -a "$name" "$binary" completions zsh) >"$share/zsh/site-functions/_$name"

@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The names under which `dbos` acts as Slurm.
-pub const COMMANDS: [&str; 8] = [
-    "sacct", "sacctmgr", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun",
+pub const COMMANDS: [&str; 9] = [
+    "sacct", "sacctmgr", "sbatch", "scancel", "scontrol", "sinfo", "squeue", "srun", "sshare",
 ];
 /// `%a` outside an array.
 pub const NO_INDEX: &str = "4294967294";

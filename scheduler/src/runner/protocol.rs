@@ -153,6 +153,14 @@ impl Ended {
         }
     }
 
+    /// The task was stopped because it had asked to end with `code`, if there is one.
+    pub fn or_aborted(mut self, code: Option<u8>) -> Self {
+        if let Some(code) = code {
+            (self.cause, self.exit_code, self.signal) = (Cause::Exit, Some(code.into()), None);
+        }
+        self
+    }
+
     /// The exit codes are a shell's: 127 if something is missing, otherwise 126.
     pub fn not_started(error: &std::io::Error) -> Self {
         let is_missing = error.kind() == std::io::ErrorKind::NotFound;

@@ -226,6 +226,7 @@ impl Step {
                         _ => Request::Signal(number),
                     }).await;
                 }
+                aborted = pmi.aborted(), if code == 0 => code = aborted,
                 _ = ticks.tick(), if !is_killed => {
                     is_killed = code != 0 && (self.ends_at_failure || pmi.is_used())
                         || self.time_limit.is_some_and(|limit| began.elapsed() > limit);

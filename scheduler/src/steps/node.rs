@@ -90,26 +90,7 @@ pub async fn host(
                 ));
             }
             Err(error) => {
-                let data = Data::of(
-                    format!(
-                        "dbos: cannot start {}: {error}\n",
-                        launch.command.first().map_or("", |own| own)
-                    )
-                    .as_bytes(),
-                );
-                let _ = reports
-                    .send(Report::Output {
-                        rank,
-                        stream: 1,
-                        data,
-                    })
-                    .await;
-                let _ = reports
-                    .send(Report::Ended {
-                        rank,
-                        status: error.raw_os_error().unwrap_or(1) << 8,
-                    })
-                    .await;
+                refuse(&launch, rank, &error, &reports).await;
             }
         }
     }
@@ -313,4 +294,28 @@ async fn pass_on(
             .await
             .ok()?;
     }
+}
+
+/// As in Slurm, the exit code of a task that cannot start is the number of the error.
+async fn refuse(launch: &Launch, rank: usize, error: &io::Error, reports: &mpsc::Sender<Report>) {
+    let data = Data::of(
+        format!(
+            "dbos: cannot start {}: {error}\n",
+            launch.command.first().map_or("", |own| own)
+        )
+        .as_bytes(),
+    );
+    let _ = reports
+        .send(Report::Output {
+            rank,
+            stream: 1,
+            data,
+        })
+        .await;
+    let _ = reports
+        .send(Report::Ended {
+            rank,
+            status: error.raw_os_error().unwrap_or(1) << 8,
+        })
+        .await;
 }

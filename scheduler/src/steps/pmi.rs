@@ -13,7 +13,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use ring::digest::{SHA256, digest};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Barrier, Mutex};
+use tokio::sync::{Barrier, Mutex, watch};
 
 const LINE_BYTES_MAX: u64 = 2048;
 const KEYS_PER_RANK_MAX: usize = 256;
@@ -26,6 +26,7 @@ pub struct Pmi {
     values: Mutex<HashMap<String, String>>,
     barrier: Barrier,
     is_used: AtomicBool,
+    abort: watch::Sender<Option<u8>>,
 }
 
 fn field<'l>(line: &'l str, name: &str) -> &'l str {
@@ -60,6 +61,7 @@ impl Pmi {
             values: Mutex::new(mapping.into_iter().collect()),
             barrier: Barrier::new(size),
             is_used: AtomicBool::new(false),
+            abort: watch::Sender::default(),
         }
     }
 
@@ -70,6 +72,17 @@ impl Pmi {
     /// True if a rank has connected, and none has finalized since. The others then need all ranks.
     pub fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Relaxed)
+    }
+
+    /// Returns the exit code once a rank calls `MPI_Abort`. The caller must then end all ranks.
+    pub async fn aborted(&self) -> u8 {
+        let mut abort = self.abort.subscribe();
+        let code = abort
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|code| *code);
+        code.unwrap_or(1).max(1)
     }
 
     pub async fn serve(&self, listener: &TcpListener) -> Infallible {
@@ -107,7 +120,7 @@ impl Pmi {
         Ok(())
     }
 
-    /// None closes the connection: after an abort, and for spawning and name services.
+    /// None closes the connection: as for spawning and name services.
     async fn respond(&self, line: &str) -> Option<String> {
         Some(match field(line, "cmd") {
             "init" => "response_to_init pmi_version=1 pmi_subversion=1 rc=0".into(),
@@ -129,6 +142,12 @@ impl Pmi {
             "barrier_in" => {
                 self.barrier.wait().await;
                 "barrier_out".into()
+            }
+            "abort" => {
+                self.abort
+                    .send_replace(Some(field(line, "exitcode").parse().unwrap_or(1)));
+                // The rank would go on after a response, and after a close.
+                std::future::pending().await
             }
             "finalize" => {
                 self.is_used.store(false, Ordering::Relaxed);

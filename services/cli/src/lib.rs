@@ -93,10 +93,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Task { command, target } => cli_jobs::task(command, &target),
         Command::Workflow(args) => cli_jobs::workflow(args),
         Command::Worker(args) => cli_jobs::worker(args),
-        Command::Runner => {
-            inherited::restore_open_files();
-            Ok(scheduler::runner::serve()?)
-        }
+        Command::Runner => serve_runner(),
         Command::Fs {
             command,
             branch,
@@ -132,4 +129,9 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Completions { shell } => help::completions(shell),
         Command::Man { directory } => help::man_pages(&directory),
     }
+}
+
+fn serve_runner() -> Result<()> {
+    inherited::restore_open_files();
+    Ok(scheduler::runner::serve()?)
 }

@@ -17,9 +17,9 @@ use kernel_replication::partition::{Budget, Scan, Store};
 use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
 const WRITTEN_IN: u32 = 90;
-const BALANCE: u32 = 140;
-const RECEIPT: u32 = 141;
-const MERGED: u32 = 142;
+const BALANCE: u32 = 150;
+const RECEIPT: u32 = 151;
+const MERGED: u32 = 152;
 const BALANCES: u64 = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

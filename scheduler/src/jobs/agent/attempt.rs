@@ -221,6 +221,14 @@ async fn execute(
     }
 }
 
+/// Returns the exit code if the reason is an `MPI_Abort` in the gang.
+async fn await_stop(stop: oneshot::Receiver<()>, member: Option<&Member>) -> Option<u8> {
+    tokio::select! {
+        _ = stop => None,
+        Some(code) = async { Some(member?.pmi.aborted().await) } => Some(code),
+    }
+}
+
 /// Runs the process, with its health checks.
 async fn supervise(
     context: &Context,
@@ -255,7 +263,7 @@ async fn supervise(
         });
     };
     let watch_health = async {
-        match (&probe, member) {
+        match (&probe, &member) {
             (Some(probe), _) => probe.watch(context, report).await,
             (_, Some(member)) => member.serve(context).await,
             _ => pending().await,
@@ -265,13 +273,14 @@ async fn supervise(
     runner.link.amendments = Some(amendments);
     let (finished, has_finished) = oneshot::channel();
     let process = async {
-        let stop = async { drop(stop.await) };
+        let mut aborted = None;
+        let stop = async { aborted = await_stop(stop, member.as_ref()).await };
         let ended = tokio::select! {
             ended = runner.link.run(start, context.lease.clone(), stop) => ended,
             never = watch_health => match never {},
         };
         drop(finished);
-        ended
+        ended.or_aborted(aborted)
     };
     let output = async {
         if let Some(pipes) = &mut runner.pipes {

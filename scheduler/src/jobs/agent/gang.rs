@@ -26,7 +26,7 @@ pub struct Member {
     id: AttemptId,
     first_host: String,
     listener: TcpListener,
-    pmi: Pmi,
+    pub pmi: Pmi,
 }
 
 impl Member {

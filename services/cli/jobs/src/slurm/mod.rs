@@ -98,14 +98,8 @@ pub fn run_if_named(arguments: &[OsString]) -> Option<ExitCode> {
 
 async fn dispatch(name: &str, arguments: &[OsString]) -> Result<u8> {
     let (syntax, code) = match name {
-        "sacct" | "sacctmgr" => (
-            if name == "sacct" {
-                sacct::SYNTAX
-            } else {
-                sacct::MANAGER_SYNTAX
-            },
-            1,
-        ),
+        "sacct" => (sacct::SYNTAX, 1),
+        "sacctmgr" | "sshare" => (sacct::MANAGER_SYNTAX, 1),
         "sbatch" => (SBATCH, MALFORMED),
         "scancel" => (scancel::SYNTAX, 1),
         "scontrol" => (scontrol::SYNTAX, 1),
@@ -137,7 +131,7 @@ async fn dispatch(name: &str, arguments: &[OsString]) -> Result<u8> {
     }
     match name {
         "sacct" => sacct::run(&options).await?,
-        "sacctmgr" => sacct::manage(&options)?,
+        "sacctmgr" | "sshare" => sacct::manage(&options)?,
         "sbatch" => return sbatch::run(options).await,
         "scancel" => scancel::run(&options).await?,
         "scontrol" => scontrol::run(&options).await?,

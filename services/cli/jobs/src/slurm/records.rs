@@ -96,10 +96,7 @@ impl Selector {
         };
         let items = lists.iter().flat_map(|list| hostlist::items(list));
         items
-            .map(|text| {
-                read(text.trim_end_matches(".batch"))
-                    .ok_or_else(|| Failure::new(format!("Invalid job id: {text}")))
-            })
+            .map(|text| read(text).ok_or_else(|| Failure::new(format!("Invalid job id: {text}"))))
             .collect()
     }
 }

@@ -1,9 +1,9 @@
-//! `sacct`, and the listings of `sacctmgr`.
+//! `sacct`, and the listings of `sacctmgr` and `sshare`.
 
 use chrono::{DateTime, Local, NaiveTime, Utc};
 use dbos_operation::{Failure, Result};
 use dbos_text::times;
-use scheduler::jobs::spec::sbatch::{Options, Syntax, values};
+use scheduler::jobs::spec::sbatch::{Options, Syntax, hostlist, values};
 
 use super::cluster::Cluster;
 use super::format::{WIDTH_MAX, is_free_text, plain};
@@ -24,9 +24,9 @@ pub const SYNTAX: Syntax = Syntax {
     has_command: false,
 };
 pub const MANAGER_SYNTAX: Syntax = Syntax {
-    valued: &[],
-    flags: &["associations noheader parsable parsable2"],
-    aliases: &["s=associations n=noheader p=parsable P=parsable2"],
+    valued: &["format"],
+    flags: &["Users associations noheader parsable parsable2"],
+    aliases: &["U=Users o=format s=associations n=noheader p=parsable P=parsable2"],
     has_command: false,
 };
 /// Each with its width. A negative one aligns to the left.
@@ -40,7 +40,7 @@ const DEFAULT: &str = "jobid,jobname,partition,account,alloccpus,state,exitcode"
 /// The cluster has no accounts and no associations, so each listing is empty.
 pub fn manage(options: &Options) -> Result<()> {
     match options.operands.first().map(String::as_str) {
-        Some("list" | "show") => Ok(()),
+        None | Some("list" | "show") => Ok(()),
         _ => Err(Failure::new("there are no accounts to manage")
             .hint("`dbos quota` sets the limits of users")),
     }
@@ -84,6 +84,17 @@ fn epoch_s(text: &str) -> Result<f64> {
         .ok_or_else(|| Failure::new(format!("Invalid time specification: {text}")))
 }
 
+/// Steps have no records of their own, so the id `7.0` stands for its job.
+fn without_steps(options: &Options) -> Vec<String> {
+    let ids = options
+        .values
+        .get("jobs")
+        .into_iter()
+        .flatten()
+        .flat_map(|list| hostlist::items(list));
+    ids.map(|id| id.split('.').take(1).collect()).collect()
+}
+
 pub async fn run(options: &Options) -> Result<()> {
     if let Some(word) = options.operands.first() {
         return Err(Failure::new(format!("Unknown arguments: {word}")));
@@ -94,19 +105,10 @@ pub async fn run(options: &Options) -> Result<()> {
             .for_each(|field| println!("{}", field.0));
         return Ok(());
     }
-    let stored = super::variable("SACCT_FORMAT");
-    let default = if options.has("brief") {
-        "jobid,state,exitcode"
-    } else {
-        stored.as_deref().unwrap_or(DEFAULT)
-    };
-    let names = options
-        .list("format")
-        .unwrap_or_else(|| default.split(',').collect());
-    let columns = names.into_iter().map(column).collect::<Result<Vec<_>>>()?;
+    let columns = columns(options)?;
     let (wanted, jobs) = (
         states(options, "state")?,
-        Selector::all_of(options.values.get("jobs").map_or(&[], |own| own))?,
+        Selector::all_of(&without_steps(options))?,
     );
     let since = options
         .get("starttime")
@@ -131,12 +133,7 @@ pub async fn run(options: &Options) -> Result<()> {
     }
     .read(&Cluster::connect().await?)
     .await?;
-    if !options.has("noheader") {
-        print(options, &columns, |title, width| format!("{title:.width$}"));
-        if !options.has("parsable") && !options.has("parsable2") {
-            print(options, &columns, |_, width| "-".repeat(width));
-        }
-    }
+    print_header(options, &columns);
     for mut record in records.into_iter().filter(|own| own.submitted_s <= until) {
         record.is_stopping = false;
         if wanted
@@ -221,4 +218,26 @@ fn print(options: &Options, columns: &[(&str, isize)], value: impl Fn(&str, usiz
         }
     };
     println!("{}", String::from_iter(columns.iter().map(cell)));
+}
+
+fn columns(options: &Options) -> Result<Vec<(&'static str, isize)>> {
+    let stored = super::variable("SACCT_FORMAT");
+    let default = if options.has("brief") {
+        "jobid,state,exitcode"
+    } else {
+        stored.as_deref().unwrap_or(DEFAULT)
+    };
+    let names = options
+        .list("format")
+        .unwrap_or_else(|| default.split(',').collect());
+    names.into_iter().map(column).collect()
+}
+
+fn print_header(options: &Options, columns: &[(&str, isize)]) {
+    if !options.has("noheader") {
+        print(options, columns, |title, width| format!("{title:.width$}"));
+        if !options.has("parsable") && !options.has("parsable2") {
+            print(options, columns, |_, width| "-".repeat(width));
+        }
+    }
 }

@@ -64,6 +64,15 @@ pub async fn run(options: &Options) -> Result<()> {
         };
         jobs = records.into_iter().map(selector).collect();
     }
+    stop(&cluster, options, jobs, signal).await
+}
+
+async fn stop(
+    cluster: &Cluster,
+    options: &Options,
+    mut jobs: Vec<Selector>,
+    signal: Option<i32>,
+) -> Result<()> {
     // The newest go first, so that a cancel starts no job that it is about to cancel.
     jobs.sort_by_key(|own| own.job_id);
     let to = if options.has("full") {

@@ -112,24 +112,7 @@ pub async fn run(options: &Options) -> Result<()> {
             && (node.is_alive || !options.has("responding"))
             && !(node.is_usable() && options.has("list-reasons"))
     };
-    let p = cluster
-        .partitions
-        .iter()
-        .map(|own| own.name().len() + 1)
-        .fold(9, usize::max);
-    let n = cluster
-        .workers
-        .iter()
-        .map(|own| own.name.len())
-        .fold(9, usize::max);
-    let default = match ["Node", "long", "summarize", "list-reasons"].map(|own| options.has(own)) {
-        [.., true] => "%20E %N".into(),
-        [true, true, ..] => format!("%{n}N %.6D %.{p}P %.11T %4c %.6m %.8f %20E"),
-        [true, ..] => format!("%{n}N %.6D %.{p}P %6t"),
-        [_, _, true, _] => format!("%{p}P %.5a %.10l %.16F %N"),
-        [_, true, ..] => format!("%{p}P %.5a %.10l %.6D %.11T %N"),
-        _ => format!("%{p}P %.5a %.10l %.6D %.6t %N"),
-    };
+    let default = default_format(&cluster, options);
     let (columns, mut lines) = (
         FIELDS.columns("sinfo", options, &default),
         Vec::<(Vec<String>, _, Vec<&Node>)>::new(),
@@ -163,4 +146,25 @@ pub async fn run(options: &Options) -> Result<()> {
         print_line(&columns, |column| field(column.name, partition, &nodes));
     }
     Ok(())
+}
+
+fn default_format(cluster: &Cluster, options: &Options) -> String {
+    let p = cluster
+        .partitions
+        .iter()
+        .map(|own| own.name().len() + 1)
+        .fold(9, usize::max);
+    let n = cluster
+        .workers
+        .iter()
+        .map(|own| own.name.len())
+        .fold(9, usize::max);
+    match ["Node", "long", "summarize", "list-reasons"].map(|own| options.has(own)) {
+        [.., true] => "%20E %N".into(),
+        [true, true, ..] => format!("%{n}N %.6D %.{p}P %.11T %4c %.6m %.8f %20E"),
+        [true, ..] => format!("%{n}N %.6D %.{p}P %6t"),
+        [_, _, true, _] => format!("%{p}P %.5a %.10l %.16F %N"),
+        [_, true, ..] => format!("%{p}P %.5a %.10l %.6D %.11T %N"),
+        _ => format!("%{p}P %.5a %.10l %.6D %.6t %N"),
+    }
 }

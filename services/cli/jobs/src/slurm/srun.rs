@@ -20,9 +20,9 @@ const REFUSED: &str =
     "array bb bbf container container-id export-file gid nodefile test-only uid wrap";
 const REFUSED_IN_JOB: &str = "begin deadline dependency hold signal";
 /// What `--export=NONE` leaves of the environment.
-const ALWAYS_EXPORTED: [&str; 4] = ["SLURM", "DBOS_", "PGOPTIONS", "CUDA_VISIBLE_DEVICES"];
+const ALWAYS_EXPORTED: [&str; 4] = ["SLURM", "DBOS", "PGOPTIONS", "CUDA_VISIBLE_DEVICES"];
 
-pub async fn run(mut options: Options) -> Result<u8> {
+pub async fn run(options: Options) -> Result<u8> {
     let current = Allocation::current();
     let refused = REFUSED
         .split(' ')
@@ -76,6 +76,10 @@ pub async fn run(mut options: Options) -> Result<u8> {
         )
         .await;
     }
+    in_own_job(options).await
+}
+
+async fn in_own_job(mut options: Options) -> Result<u8> {
     let (jobs, spec) = super::sbatch::prepare(&options, None).await?;
     let (task, name) = (spec.task.clone(), spec.name.clone());
     // The job has applied these, and its nodes have other names inside.
