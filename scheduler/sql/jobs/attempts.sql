@@ -133,7 +133,8 @@ BEGIN
         RETURN;
     END IF;
     -- A task that has asked for its own requeue may exit before the order arrives.
-    reason := CASE WHEN in_cause = 'stopped' OR r.stop IN ('requeued', 'released')
+    reason := CASE WHEN in_cause = 'stopped' OR r.stop = 'requeued'
+                        OR r.stop = 'released' AND in_cause IN ('returned', 'time_limit')
                    THEN coalesce(r.stop, 'worker_stopped') ELSE in_cause END;
     -- S5
     IF reason <> 'exit' THEN

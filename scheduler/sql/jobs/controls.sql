@@ -61,6 +61,9 @@ BEGIN
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
     PERFORM sched.require(j.kind <> 'service' OR in_action IN ('signal', 'requeue') AND j.state = 'running',
         'the job is a replica; change its service instead');
+    PERFORM sched.require(false, 'an interactive job cannot run again') FROM sched.step s
+    WHERE in_action = 'requeue' AND s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0
+      AND s.controls ->> 'steps' = 'client';
     IF (CASE in_action WHEN 'requeue' THEN j.started_at IS NULL WHEN 'signal' THEN j.state <> 'running'
                        WHEN 'cancel tasks' THEN false ELSE j.finished_at IS NOT NULL END) THEN
         RAISE EXCEPTION 'cannot % job %, whose state is %', in_action, in_job_id, j.state
@@ -152,6 +155,7 @@ DECLARE
     at_time timestamptz;
 BEGIN
     PERFORM sched.authorize(in_pool, in_proof, in_job_id);
+    PERFORM sched.check_starter(in_pool, in_job_id) WHERE in_action NOT IN ('hold', 'cancel tasks');
     IF sched.in_explicit_transaction() THEN
         PERFORM sched.check_control(in_pool, in_job_id, in_action, in_arguments);
         -- The worker that applies it has another time zone.

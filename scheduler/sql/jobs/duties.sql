@@ -23,9 +23,11 @@ DECLARE
 BEGIN
     PERFORM sched.lock_service(in_pool, in_name);
     PERFORM sched.check_keys(in_rule, ARRAY['by', 'min', 'max', 'cooldown_s']);
-    SELECT x."by" AS scale_by, coalesce(x.min, 0) AS low, coalesce(x.max, greatest(x.min, 10)) AS high,
-           coalesce(x.cooldown_s, 30) AS cooldown_s
-    INTO r FROM jsonb_to_record(in_rule) AS x ("by" text, min int4, max int4, cooldown_s float8);
+    SELECT x."by" AS scale_by, coalesce(x.min, s.min_replicas, 0) AS low,
+           coalesce(x.max, s.max_replicas, greatest(x.min, 10)) AS high,
+           coalesce(x.cooldown_s, s.cooldown_s, 30) AS cooldown_s
+    INTO r FROM sched.service s, jsonb_to_record(in_rule) AS x ("by" text, min int4, max int4, cooldown_s float8)
+    WHERE s.pool = in_pool AND s.name = in_name;
     PERFORM sched.require(coalesce(length(r.scale_by), 1) BETWEEN 1 AND 10000,
         'an expression has 1 to 10000 characters');
     PERFORM sched.require(r.low >= 0 AND r.high BETWEEN r.low AND 1000,

@@ -235,6 +235,7 @@ DECLARE
     at_time timestamptz;
 BEGIN
     PERFORM sched.authorize(in_pool, in_proof, in_job_id);
+    PERFORM sched.check_starter(in_pool, in_job_id);
     SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
     IF j.finished_at IS NULL THEN
         RAISE EXCEPTION 'job % is %: only a job that has ended can be retried', in_job_id, j.state

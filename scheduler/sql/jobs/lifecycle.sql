@@ -431,6 +431,7 @@ DECLARE
     at_time timestamptz;
     tasks   int8;
 BEGIN
+    PERFORM sched.check_starter(in_pool, in_job_id);
     IF sched.in_explicit_transaction() THEN
         tasks := sched.check_retry(in_pool, in_job_id);
         PERFORM sched.add_request(in_pool, in_job_id, 'retry', NULL);

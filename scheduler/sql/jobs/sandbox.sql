@@ -45,3 +45,14 @@ BEGIN
     END IF;
 END
 $$;
+
+-- As sched.check_submitter, for another job that a sandboxed task makes run.
+CREATE OR REPLACE FUNCTION sched.check_starter(in_pool int4, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('dbos.login_job', true) NOT IN ('', in_pool || '/' || in_job_id) THEN
+        PERFORM sched.check_submitter(l.spec::jsonb) FROM sched.launch l
+        WHERE l.pool = in_pool AND l.job_id = in_job_id;
+    END IF;
+END
+$$;

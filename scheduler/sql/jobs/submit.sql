@@ -285,7 +285,10 @@ BEGIN
     IF j.conditions -> 'singleton' = 'true' THEN
         INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
         SELECT in_pool, in_job_id, b.job_id, 'end' FROM sched.job b
-        WHERE b.pool = in_pool AND b.name = j.name AND b.job_id < in_job_id
+        WHERE b.pool = in_pool AND b.name = j.name AND b.job_id <> in_job_id
+          -- Ids are not in the order of admission.
+          AND NOT EXISTS (SELECT 1 FROM sched.request r
+                          WHERE r.pool = in_pool AND r.job_id = b.job_id AND r.action = 'admit')
           AND b.user_name = j.user_name AND b.finished_at IS NULL
         ON CONFLICT DO NOTHING;
     END IF;

@@ -78,7 +78,7 @@ BEGIN
 END
 $$;
 
--- Runs tasks again that are running or have run. In a graph, only those that are running.
+-- Runs tasks again that are running or have ended. In a graph, only those that are running.
 CREATE OR REPLACE FUNCTION sched.requeue_range(
     in_pool int4, in_now timestamptz, in_job_id int8, in_low int8, in_high int8)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -95,16 +95,20 @@ BEGIN
     IF j.kind = 'gang' AND j.finished_at IS NOT NULL THEN
         PERFORM sched.requeue_job(in_pool, in_now, in_job_id);
     END IF;
-    FOR t IN SELECT x.task_index, x.state FROM sched.task x
+    PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_low);
+    PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_high + 1);
+    FOR t IN SELECT x.task_index, x.state, (x.task_index - x.first_index) / x.stride + 1 AS tasks
+             FROM sched.task x
              WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index BETWEEN in_low AND in_high
-               AND x.attempts > 0 AND x.state IN ('succeeded', 'failed', 'cancelled')
+               AND x.state IN ('succeeded', 'failed', 'cancelled', 'aborted')
                AND j.kind IN ('single', 'array') LIMIT 5001
     LOOP
         total := total + 1;
         PERFORM sched.require(total <= 5000, 'one call requeues at most 5000 tasks that have ended');
         UPDATE sched.job x SET succeeded = x.succeeded - (t.state = 'succeeded')::int4,
             failed = x.failed - (t.state = 'failed')::int4,
-            cancelled = x.cancelled - (t.state = 'cancelled')::int4, cancelled_at = NULL
+            cancelled = x.cancelled - (t.state = 'cancelled')::int4 * t.tasks,
+            aborted = x.aborted - (t.state = 'aborted')::int4 * t.tasks, cancelled_at = NULL
         WHERE x.pool = in_pool AND x.job_id = in_job_id;
         UPDATE sched.task x SET failures = 0, losses = 0
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = t.task_index;

@@ -1,6 +1,6 @@
--- The pools with their workers. role is the name under which the access rules list the caller's jobs.
+-- The pools with their workers.
 SELECT jsonb_build_object(
-    'role', CASE WHEN to_regclass('sched.job_owner') IS NOT NULL THEN current_user::text END,
+    'role', current_user::text, 'has_rules', to_regclass('sched.job_owner') IS NOT NULL,
     'partitions', (SELECT coalesce(jsonb_agg(jsonb_build_object('pool', p.pool, 'names', p.names)
                                              ORDER BY p.pool), '[]')
                    FROM sched.pool p WHERE p.pool BETWEEN 0 AND 99),

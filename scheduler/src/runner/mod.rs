@@ -37,7 +37,7 @@ pub(crate) use sandbox::{FILES, PROGRAMS, RUNTIME, SOCKET_NAME, Sandbox, Service
 pub use sandbox::{Grants, Host};
 pub use script::script_text;
 pub use serve::serve;
-pub(crate) use signals::STEP_HOST;
 pub use signals::{Recipients, TaskSignal};
+pub(crate) use signals::{STEP_CLIENT, STEP_SERVER};
 pub use sys::close_descriptors_on_exec;
 pub(crate) use sys::end_with_parent;

@@ -286,7 +286,7 @@ impl Task {
                 if start.drains {
                     drain = Some(Drain::default());
                 } else {
-                    tree::signal_descendants(&[Signal::TERM, Signal::CONT]);
+                    super::signals::terminate();
                 }
             }
             if let Some(drain) = drain.as_mut().filter(|_| next_search.left().is_zero()) {

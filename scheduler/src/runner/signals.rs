@@ -7,8 +7,21 @@ use serde::{Deserialize, Serialize};
 
 use super::tree;
 
-/// The name of a process whose children are the tasks of steps.
-pub const STEP_HOST: &std::ffi::CStr = c"srun";
+/// The names of the processes whose children are the tasks of steps.
+pub const STEP_CLIENT: &std::ffi::CStr = c"srun-step";
+pub const STEP_SERVER: &std::ffi::CStr = c"step-server";
+
+/// Asks all processes of a task to end. A step's client would pass the signal on to tasks that have
+/// it already, and it ends with them.
+pub(super) fn terminate() {
+    tree::walk(|process| {
+        if process.comm.as_bytes() != STEP_CLIENT.to_bytes() {
+            tree::send(process.pid, Signal::TERM);
+        }
+        tree::send(process.pid, Signal::CONT);
+        true
+    });
+}
 
 const NAMES: [(&str, i32); 15] = [
     ("HUP", libc::SIGHUP),
@@ -87,7 +100,9 @@ impl TaskSignal {
             if process.ppid == first {
                 command.get_or_insert(process.pid);
             }
-            let is_host = process.comm.as_bytes() == STEP_HOST.to_bytes();
+            let is_host = [STEP_CLIENT, STEP_SERVER]
+                .iter()
+                .any(|name| name.to_bytes() == process.comm.as_bytes());
             let is_step = is_host || in_steps.contains(&process.ppid);
             in_steps.extend(is_step.then_some(process.pid));
             let is_meant = match self.to {

@@ -127,6 +127,9 @@ impl Step {
             )
             .await?;
         }
+        if !self.launch.owns_job {
+            rustix::thread::set_name(crate::runner::STEP_CLIENT)?;
+        }
         let code = tokio::select! {
             code = self.follow(&mut nodes, signals, &pmi, failed) => code?,
             never = pmi.serve(&listener) => match never {},
@@ -152,7 +155,6 @@ impl Step {
                 Box::new(stream)
             } else {
                 let (own, other) = tokio::io::duplex(4 * wire::CHUNK_BYTES);
-                rustix::thread::set_name(crate::runner::STEP_HOST)?;
                 tokio::spawn(super::node::host(other, false));
                 Box::new(own)
             };

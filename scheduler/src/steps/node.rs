@@ -22,6 +22,8 @@ use super::wire::{self, CHUNK_BYTES, Data, Input, Launch, Report, Request, Task}
 const INPUT_CHUNKS: usize = 256;
 /// A process that has left the task's group may keep its streams open.
 const LAST_OUTPUT: Duration = Duration::from_millis(500);
+/// More than a pipe holds.
+const LAST_BYTES: usize = 2 << 20;
 /// The prefixes of the variables that a task takes from its own node.
 const OF_NODE: [&str; 4] = ["DBOS_TASK_", "DBOS_GANG_", "DBOS_PORT", GPUS];
 const GPUS: &str = "CUDA_VISIBLE_DEVICES";
@@ -275,16 +277,31 @@ async fn pass_on(
     reports: &mpsc::Sender<Report>,
 ) -> Option<()> {
     let (mut source, mut chunk) = (source?, vec![0; CHUNK_BYTES]);
+    let (mut time_left, mut bytes_left) = (LAST_OUTPUT, LAST_BYTES);
     loop {
-        let silence = async {
-            let _ = ended.changed().await;
-            tokio::time::sleep(LAST_OUTPUT).await;
-        };
-        let length = tokio::select! {
+        let read = tokio::select! {
             biased;
-            read = source.read(&mut chunk) => read.ok().filter(|length| *length > 0)?,
-            () = silence => return None,
+            _ = ended.changed() => None,
+            read = source.read(&mut chunk) => Some(read),
         };
+        let length = if let Some(read) = read {
+            read.ok()?
+        } else {
+            // Only the waits count, so a slow client loses nothing.
+            let began = tokio::time::Instant::now();
+            let length = tokio::time::timeout(time_left, source.read(&mut chunk))
+                .await
+                .ok()?
+                .ok()?;
+            time_left = time_left
+                .saturating_sub(began.elapsed())
+                .max(LAST_OUTPUT / 10);
+            bytes_left = bytes_left.checked_sub(length.max(1024))?;
+            length
+        };
+        if length == 0 {
+            return None;
+        }
         reports
             .send(Report::Output {
                 rank,

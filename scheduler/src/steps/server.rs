@@ -26,7 +26,7 @@ pub async fn serve() -> io::Result<u8> {
     let (key, peers) = (variable(GANG_KEY)?, variable("DBOS_GANG_PEERS")?);
     let rank: usize = variable("DBOS_GANG_RANK")?.parse().map_err(Error::other)?;
     let address = peers.split(',').nth(rank).unwrap_or_default();
-    rustix::thread::set_name(crate::runner::STEP_HOST)?;
+    rustix::thread::set_name(crate::runner::STEP_SERVER)?;
     let mut terminated = signal(SignalKind::terminate())?;
     let listener = TcpListener::bind(address).await;
     let listener =

@@ -91,3 +91,10 @@ def test_the_dropped_variables_are_those_of_the_command_line(root, constant):
     source = "".join(path.read_text() for path in (root / "scheduler/src").rglob("*.rs"))
     items = re.search(rf"const {constant}:.*?=(.*?)\];", source, re.DOTALL)[1]
     assert set(getattr(inherit, constant)) == set(re.findall(r'"(\w+)"', items))
+
+
+def test_a_result_is_the_whole_output_of_one_attempt(cluster):
+    second = ["sh", "-c", "echo $DBOS_ATTEMPT; [ $DBOS_ATTEMPT = 2 ]"]
+    assert cluster.jobs.submit(second, retries=1).result() == b"2\n"
+    with pytest.raises(JobFailed, match="truncated"):
+        cluster.jobs.submit(["head", "-c", "18000000", "/dev/zero"]).result()

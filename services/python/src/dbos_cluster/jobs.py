@@ -55,10 +55,21 @@ class Job:
         raise TimeoutError(f"job {self.id} is still {state}")
 
     def result(self, timeout: float | None = None) -> bytes:
-        """Waits, and returns the standard output. Raises JobFailed unless the job succeeds."""
+        """Waits, and returns the standard output of each task's last attempt.
+
+        Raises JobFailed unless the job succeeds, and its output is stored whole.
+        """
         if self.wait(timeout) != "succeeded":
             raise JobFailed(self.summary())
-        return self.output()
+        chunks = list(self.chunks())
+        # Every further attempt begins with a notice.
+        last = {chunk["task_index"]: chunk["attempt"] for chunk in chunks}
+        kept = [chunk for chunk in chunks if chunk["attempt"] == last[chunk["task_index"]]]
+        notices = [chunk["data"] for chunk in kept if chunk["stream"] == "notice"]
+        has_lost_oldest = bool(chunks) and chunks[0]["position"] > 1
+        if has_lost_oldest or any(text.startswith(b"output truncated") for text in notices):
+            raise JobFailed(f"job {self.id} succeeded, but its output was truncated")
+        return b"".join(chunk["data"] for chunk in kept if chunk["stream"] == "stdout")
 
     def summary(self) -> str:
         """The state, the first failure and the end of standard error, for a person to read."""

@@ -314,7 +314,6 @@ pub fn job_of(
     }
     // As Slurm's KillWait.
     spec.controls.grace_s = Some(30.0);
-    spec.user = Some(unix_user());
     spec.inherit()?;
     describe(&mut spec, options, partition);
     Ok(spec)
@@ -325,7 +324,7 @@ fn describe(spec: &mut JobSpec, options: &Options, partition: &Partition) {
     for (name, value) in [
         ("SLURM_CLUSTER_NAME", Some("dbos")),
         ("SLURM_JOB_PARTITION", Some(&*partition.name)),
-        ("SLURM_JOB_USER", spec.user.as_deref()),
+        ("SLURM_JOB_USER", Some(&*unix_user())),
         ("SLURM_JOB_ACCOUNT", options.get("account")),
         ("SLURM_JOB_QOS", options.get("qos")),
         ("SLURM_JOB_DEPENDENCY", options.get("dependency")),

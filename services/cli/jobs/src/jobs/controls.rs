@@ -81,7 +81,7 @@ pub enum ControlCommand {
     Release(Selection),
     /// Change a job that has not ended
     Update(Changes),
-    /// Run tasks again that are running or have run
+    /// Run tasks again that are running or have ended
     Requeue(Tasks),
     /// Send a signal to the commands of running tasks
     Signal {

@@ -193,6 +193,9 @@ pub async fn outcome(jobs: &Jobs, id: i64) -> Result<Outcome> {
                 format!(": job {cause} did not fail")
             }
             Some(cause) => format!(": job {cause} did not succeed"),
+            None if !job["max_failures"].is_null() => {
+                ": it has reached its limit of failures".to_owned()
+            }
             None => ": a job that it runs after did not succeed".to_owned(),
         };
     }

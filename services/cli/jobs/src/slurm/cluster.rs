@@ -89,13 +89,15 @@ impl Cluster {
     pub async fn connect() -> Result<Self> {
         #[derive(Deserialize)]
         struct Read {
-            role: Option<String>,
+            role: String,
+            has_rules: bool,
             partitions: Vec<Partition>,
             nodes: Vec<Node>,
         }
         let client = dbos_operation::service::client(&target()).await?;
         let text: String = first_field(&client.read_all(slurm::PARTITIONS, &[]).await?)?;
         let Read {
+            has_rules,
             role,
             mut partitions,
             nodes,
@@ -103,6 +105,9 @@ impl Cluster {
         if partitions.first().is_none_or(|first| first.pool != 0) {
             partitions.insert(0, Partition::default());
         }
+        // A submission without a user's name takes the role too.
+        let role =
+            (has_rules || variable("USER").or(variable("LOGNAME")).is_none()).then_some(role);
         let cluster = Self {
             client,
             partitions,

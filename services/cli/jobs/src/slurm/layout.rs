@@ -47,7 +47,10 @@ impl Allocation {
             key: variable(variables::GANG_KEY).unwrap_or_default(),
             size: [
                 number("DBOS_CPUS").unwrap_or(1),
-                number("SLURM_GPUS_ON_NODE").unwrap_or(0),
+                // Snakemake removes most of Slurm's variables.
+                number("SLURM_GPUS_ON_NODE")
+                    .or(variable("CUDA_VISIBLE_DEVICES").map(|all| all.split(',').count()))
+                    .unwrap_or(0),
             ],
             steps_file: variable(variables::STEPS_FILE).map(Into::into),
             variables: texts.filter(|own| own.0.starts_with("SLURM_")).collect(),

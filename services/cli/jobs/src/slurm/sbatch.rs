@@ -3,7 +3,7 @@
 use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, hostlist, job_of};
-use scheduler::jobs::spec::{Grants, JobSpec};
+use scheduler::jobs::spec::{Environment, Grants, JobSpec};
 use scheduler::jobs::{Jobs, failure, slurm};
 
 use super::cluster::{Cluster, Node, VARIABLE};
@@ -133,7 +133,15 @@ pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<
         )));
     }
     task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
-    task.env
-        .extend(variable(VARIABLE).map(|value| (VARIABLE.to_owned(), value)));
+    // Others may read the job, and under the access rules its tasks have a login of their own.
+    task.env.extend(variable(VARIABLE).map(|value| {
+        (
+            VARIABLE.to_owned(),
+            dbos_client::without_password(&value).to_string(),
+        )
+    }));
+    if let Environment::Given(inherited) = &mut spec.environment {
+        inherited.remove(VARIABLE);
+    }
     Ok((cluster.jobs(partition.pool), spec))
 }
