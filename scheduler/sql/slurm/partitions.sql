@@ -3,7 +3,7 @@ SELECT jsonb_build_object(
     'role', current_user::text, 'has_rules', to_regclass('sched.job_owner') IS NOT NULL,
     'partitions', (SELECT coalesce(jsonb_agg(jsonb_build_object('pool', p.pool, 'names', p.names)
                                              ORDER BY p.pool), '[]')
-                   FROM sched.pool p WHERE p.pool BETWEEN 0 AND 99),
+                   FROM sched.pool p WHERE p.pool {pools}),
     'nodes', (SELECT coalesce(jsonb_agg(to_jsonb(w) || jsonb_build_object('is_alive',
                   w.state IN ('ready', 'draining') AND w.lease_until >= now()) ORDER BY w.pool, w.worker_id), '[]')
-              FROM sched.worker w WHERE w.pool BETWEEN 0 AND 99))::text
+              FROM sched.worker w WHERE w.pool {pools}))::text

@@ -19,7 +19,7 @@ const FIRST_TASK_ID: i64 = 100 * IDS_PER_POOL;
 
 /// The query behind the listings of jobs.
 pub const TASKS: &str = include_str!("../../sql/slurm/tasks.sql");
-/// The query behind the listings of partitions and nodes.
+/// The query behind the listings of partitions and nodes. `{pools}` stands for a condition on the pool.
 pub const PARTITIONS: &str = include_str!("../../sql/slurm/partitions.sql");
 
 pub fn job_id(pool: i32, job_id: i64) -> i64 {

@@ -87,6 +87,11 @@ fn target() -> Target {
 
 impl Cluster {
     pub async fn connect() -> Result<Self> {
+        Self::read(true).await
+    }
+
+    /// Without `has_all_pools` it knows only pool 0, which takes one partition of the database.
+    pub async fn read(has_all_pools: bool) -> Result<Self> {
         #[derive(Deserialize)]
         struct Read {
             role: String,
@@ -95,7 +100,18 @@ impl Cluster {
             nodes: Vec<Node>,
         }
         let client = dbos_operation::service::client(&target()).await?;
-        let text: String = first_field(&client.read_all(slurm::PARTITIONS, &[]).await?)?;
+        let text: String = first_field(&if has_all_pools {
+            client
+                .read_all(
+                    &slurm::PARTITIONS.replace("{pools}", "BETWEEN 0 AND 99"),
+                    &[],
+                )
+                .await?
+        } else {
+            client
+                .read(0, &slurm::PARTITIONS.replace("{pools}", "= 0"), &[])
+                .await?
+        })?;
         let Read {
             has_rules,
             role,

@@ -78,7 +78,7 @@ pub async fn run(mut given: Options) -> Result<u8> {
 
 /// Refuses a job that the partition's nodes could never run. Without any node, the job waits for one.
 pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<(Jobs, JobSpec)> {
-    let cluster = Cluster::connect().await?;
+    let cluster = Cluster::read(options.has("partition")).await?;
     let Some(partition) = cluster.chosen(options).first().copied() else {
         let message = format!(
             "invalid partition specified: {}",
