@@ -183,7 +183,7 @@ fn plan_sizes(scale: Scale) -> Plan {
         }
     }
     let ours = format!(
-        "One durable node holds 10 MB or {large} MB before compression, in rows of 10 kB. Each branch changes 100 rows."
+        "One durable node stores 10 MB or {large} MB before compression, in rows of 10 kB. Each branch changes 100 rows."
     );
     Plan::new(&ours, points, 200)
 }
