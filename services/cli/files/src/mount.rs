@@ -56,7 +56,8 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         owner: args.owner,
         observes: args.print_inputs,
     };
-    let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options).await;
+    let mount = Mount::start_at(volume.clone(), &top, id, &args.directory, options);
+    let mount = unless_interrupted(mount, &mut interrupts).await?;
     let mount = mount.map_err(|error| Failure::of_file(&args.directory, &error))?;
     // The process must not keep its starter's directory busy.
     let _ = std::env::set_current_dir("/");
@@ -94,6 +95,20 @@ pub async fn mount(args: &MountArgs, target: &TargetArgs, user: Option<&str>) ->
         println!("{}", json!({"user": actor.user, "paths": paths}));
     }
     Ok(())
+}
+
+/// The start waits for a database that is away. A mount that comes about all the same is ended.
+async fn unless_interrupted(
+    start: impl Future<Output = std::io::Result<Mount>>,
+    interrupts: &mut Interrupts,
+) -> Result<std::io::Result<Mount>> {
+    let mut start = std::pin::pin!(start);
+    tokio::select! {
+        started = &mut start => return Ok(started),
+        () = interrupts.recv() => {}
+    }
+    let _ = tokio::time::timeout(RELEASE_WAIT, async { start.await?.serve(async {}).await }).await;
+    Err(Failure::interrupted())
 }
 
 async fn serve(
