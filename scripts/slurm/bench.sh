@@ -29,7 +29,7 @@ case ${1:-} in
     id=$(empty --wait)
     for table in job step task attempt; do
       echo "storing rows of sched.$table" >&2
-      columns=$(dbos sql --format csv -c "TABLE sched.$table LIMIT 1" | sed -n 1p | tr -d '\r')
+      columns=$(dbos sql --csv -c "TABLE sched.$table LIMIT 1" | sed -n 1p | tr -d '\r')
       for first in $(seq 1 5000 "${2:-1000000}"); do
         echo "INSERT INTO sched.$table SELECT ${columns/job_id/100000000 + n}
               FROM sched.$table, generate_series($first, $first + 4999) n WHERE pool = 0 AND job_id = $id;"
