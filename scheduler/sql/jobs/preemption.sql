@@ -20,7 +20,7 @@ BEGIN
            CASE WHEN x.is_restricted THEN sched.allowed_workers(in_pool, in_job_id, in_task_index) END AS usable
     INTO q FROM sched.queue x, sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
       AND x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index;
-    -- sched.reserve fills this table anew before a pass reads it.
+    -- sched.reserve fills this table again before a pass reads it.
     DELETE FROM sched.reservation r WHERE r.pool = in_pool;
     INSERT INTO sched.reservation (pool, worker_id, cpus, memory, resources)
     SELECT in_pool, coalesce(w.budget_id, w.worker_id), coalesce(m.cpus, w.free_cpus),

@@ -73,7 +73,7 @@ impl LockStore for BranchStore<'_> {
         let places = self.places(rows)?;
         let mut granted = self.trunk.lock_rows(&places, lock)?;
         for (at, (place, slot)) in places.iter().enumerate() {
-            // SKIP LOCKED has read the row without a lock. Whoever replaced it has just held it.
+            // SKIP LOCKED has read the row without a lock. Its last writer has just held it.
             if lock.wait == WaitPolicy::SkipLocked
                 && granted[at]
                 && self.unlocked.contains(&rows[at].0)

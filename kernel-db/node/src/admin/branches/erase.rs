@@ -111,7 +111,7 @@ fn erase(
         let Some(lane) = modes.of(table_of(&key)).lane(branch) else {
             continue;
         };
-        // The merge still checks the rights of whoever wrote the row before.
+        // The merge still checks the rights of the row's previous writer.
         let writer = store
             .get(&lane.key(&key), slot)?
             .and_then(|value| Writer::of(&value));

@@ -90,7 +90,7 @@ struct Change {
     any: Entry,
     before: Option<Entry>,
     after: Option<Entry>,
-    /// Somebody else changed the path between two of the actor's events.
+    /// Another actor changed the path between two of this actor's events.
     is_interleaved: bool,
 }
 
@@ -188,8 +188,8 @@ impl Files {
             let is_back = !is_untouched
                 && present.as_ref().map(Entry::look) == change.before.as_ref().map(Entry::look);
             let conflict = (!is_back && (!is_untouched || change.is_interleaved))
-                .then_some("somebody else has changed it too")
-                .or((is_back && row.get(3)).then_some("somebody else has moved it"));
+                .then_some("another actor has changed it too")
+                .or((is_back && row.get(3)).then_some("another actor has moved it"));
             let reverts = !is_back && (conflict.is_none() || on_conflict == OnConflict::Overwrite);
             steps.push(Step {
                 present,
