@@ -419,6 +419,10 @@ impl StateSnapshot for ReplaceableState {
         self.held().state.is_unchanged_since(table, ts)
     }
 
+    fn is_past_intact(&self, ts: u64) -> bool {
+        self.held().state.is_past_intact(ts)
+    }
+
     fn cached_rows(&self, table: u32) -> u64 {
         self.held().state.cached_rows(table)
     }

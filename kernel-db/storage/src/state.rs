@@ -361,6 +361,11 @@ pub trait StateSnapshot: Send + Sync {
     fn is_unchanged_since(&self, _table: u32, _ts: u64) -> bool {
         false
     }
+    /// True if a read at the applied time `ts` returns what each earlier read at `ts` has returned.
+    /// False if an erasure may have amended that time, or if its history is gone.
+    fn is_past_intact(&self, _ts: u64) -> bool {
+        false
+    }
     /// An estimate of the bytes of the table and its indexes. It may block.
     fn stored_bytes(&self, _table: u32) -> u64 {
         0

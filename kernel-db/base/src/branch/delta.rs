@@ -43,6 +43,11 @@ pub fn trunk_key(key: &Bytes) -> Bytes {
     key.slice(PREFIX_BYTES.min(key.len())..)
 }
 
+/// As [`trunk_key`], without a new reference to the key's memory.
+pub(super) fn strip_lane(key: &mut Bytes) {
+    bytes::Buf::advance(key, PREFIX_BYTES.min(key.len()));
+}
+
 impl Branch {
     pub fn users_lane(self) -> Lane {
         Lane(FIRST_LANE + 2 * self.number)

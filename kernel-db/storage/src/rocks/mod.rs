@@ -373,6 +373,10 @@ impl StateSnapshot for RocksState {
         self.watches.is_unchanged_since(table, ts)
     }
 
+    fn is_past_intact(&self, ts: u64) -> bool {
+        !self.may_be_amended(ts) && self.check_history(ts).is_ok()
+    }
+
     fn cached_rows(&self, table: u32) -> u64 {
         self.watches.cached_rows(table)
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::BranchStore;
-use crate::branch::{Branch, Lane, Mode, row_of, successor, trunk_key};
+use crate::branch::delta::strip_lane;
+use crate::branch::{Branch, Lane, Mode, row_of, successor};
 use crate::error::{Error, Result};
 use crate::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use crate::transaction::{Scan, Slot, StoreKind, TOO_LONG};
@@ -94,21 +95,31 @@ impl BranchStore<'_> {
         } else {
             self.trunk.scan(Scan { from, to, ..scan }, &mut own)?;
         }
-        own.iter_mut().for_each(|(key, _)| *key = trunk_key(key));
+        own.iter_mut().for_each(|(key, _)| strip_lane(key));
         narrow(&mut covered, &own, scan);
         let is_covered = |(key, _): &Row| covered.0[..] <= key[..] && key[..] < covered.1[..];
-        base.retain(is_covered);
+        for rows in [&mut base, &mut own] {
+            rows.truncate(rows.partition_point(is_covered));
+        }
+        out.reserve(base.len().max(own.len()));
         if self.trunk.reads_apart() {
             self.unlocked
                 .extend(base.iter().map(|(key, _)| key.clone()));
         }
-        let mut base = base.into_iter().peekable();
-        for (key, value) in own.into_iter().filter(is_covered) {
-            let is_due = |row: &Row| row.0 == key || (row.0 > key) == scan.reverse;
-            while let Some(row) = base.next_if(is_due) {
-                out.extend((row.0 != key).then_some(row));
+        let mut base = base.into_iter();
+        for (key, value) in own {
+            while let Some(order) = base.as_slice().first().map(|row| row.0.cmp(&key)) {
+                if order.is_eq() {
+                    base.next();
+                }
+                if order.is_eq() || order.is_gt() != scan.reverse {
+                    break;
+                }
+                out.extend(base.next());
             }
-            self.unlocked.remove(&key);
+            if !self.unlocked.is_empty() {
+                self.unlocked.remove(&key);
+            }
             out.extend(row_of(value).map(|row| (key, row)));
         }
         out.extend(base);

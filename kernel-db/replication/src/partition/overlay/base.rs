@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use super::base_cache::{BaseCache, Request};
 use super::{Overlay, table_of};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, TOO_LONG};
@@ -70,12 +71,23 @@ impl<S: StateStore> Overlay<S> {
                 return Ok(rows);
             }
         }
+        let (request, bytes_max) = (
+            Request::new(scan, (ts, heads)),
+            self.limits.overlay_bytes_max / 16,
+        );
+        let is_intact = self.store.is_past_intact(ts);
+        if !is_intact {
+            self.base_cache = BaseCache::default();
+        } else if let Some(rows) = self.base_cache.get(&request, bytes_max) {
+            return Ok(rows);
+        }
         count_search(searches)?;
         let mut rows = Vec::new();
         (self.store).scan_as(scan, Reading::at(ts, heads).brief(true), &mut rows)?;
-        Ok(rows
-            .into_iter()
-            .map(|(key, row)| (key, row.value))
-            .collect())
+        let rows = Vec::from_iter(rows.into_iter().map(|(key, row)| (key, row.value)));
+        if is_intact {
+            self.base_cache.insert(request, &rows, bytes_max);
+        }
+        Ok(rows)
     }
 }

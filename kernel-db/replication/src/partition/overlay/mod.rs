@@ -11,6 +11,7 @@
 //! Left out on purpose: ranges over several tables, which no access path needs.
 
 pub(crate) mod base;
+mod base_cache;
 mod close;
 mod complete;
 mod evict;
@@ -158,6 +159,7 @@ pub struct Overlay<S> {
     /// At least `bytes()`, which is a sum over all tables and too slow for each transaction.
     bytes_bound: usize,
     keys: KeyBuffer,
+    base_cache: base_cache::BaseCache,
     /// Keys of the open batch whose change has a commit timestamp of its own: those of settled transactions.
     pub(crate) stamped: foldhash::HashMap<Bytes, u64>,
     /// Keys that the batch closed last has written and left as they were, with timestamps of their own.
@@ -197,6 +199,7 @@ impl<S: StateStore> Overlay<S> {
             batch_bytes: 0,
             bytes_bound: 0,
             keys: KeyBuffer::default(),
+            base_cache: base_cache::BaseCache::default(),
             stamped: HashMap::default(),
             rewritten: Vec::new(),
             named: HashMap::new(),
