@@ -33,6 +33,11 @@ impl Account {
         Self::of(user).ok()
     }
 
+    /// The name of [`Self::own`], without the search for its groups.
+    pub fn own_name() -> Option<String> {
+        Some(User::from_uid(nix::unistd::geteuid()).ok()??.name)
+    }
+
     /// The user that owns no files.
     pub fn nobody() -> Self {
         const ID: u32 = 65534;

@@ -119,24 +119,38 @@ impl Client {
 
     /// Connects, and learns whether the target is a kernel cluster and who leads there.
     pub async fn connect_with(target: &Target, options: Options) -> Result<Self> {
-        Self::connect_boxed(target, options).await
+        Self::connect_boxed(target, options, true).await
+    }
+
+    /// Connects for a few calls, without asking who leads. The node forwards the calls, and
+    /// [`Self::topology`] is incomplete, until the client has refreshed it in the background.
+    pub async fn connect_briefly(target: &Target, options: Options) -> Result<Self> {
+        Self::connect_boxed(target, options, false).await
     }
 
     /// The future is large. Behind `dyn`, its code is compiled here and not in each caller.
-    fn connect_boxed(target: &Target, options: Options) -> BoxFuture<'_, Result<Self>> {
-        Box::pin(Self::open(target, options))
+    fn connect_boxed(
+        target: &Target,
+        options: Options,
+        routes: bool,
+    ) -> BoxFuture<'_, Result<Self>> {
+        Box::pin(Self::open(target, options, routes))
     }
 
-    async fn open(target: &Target, options: Options) -> Result<Self> {
+    async fn open(target: &Target, options: Options, routes: bool) -> Result<Self> {
         let seeds = target.endpoints(&options.application_name, options.connect_timeout);
+        let mut nodes = seeds.len();
         let cluster = Cluster::discover(seeds).await?;
-        let topology = cluster.topology();
+        if routes {
+            cluster.refresh().await?;
+            nodes = cluster.topology().nodes.len();
+        }
         let is_kernel = cluster.kind() == ServerKind::KernelDb;
         let shared = Arc::new(Shared {
             cluster: Arc::new(cluster),
             job: None,
             deadline: options.deadline,
-            attempt_timeout: (topology.nodes.len() > 1).then_some(options.attempt_timeout),
+            attempt_timeout: (nodes > 1).then_some(options.attempt_timeout),
             retries: AtomicU64::new(0),
             connects: AtomicU64::new(0),
         });

@@ -70,20 +70,19 @@ struct Control {
 }
 
 impl Cluster {
-    /// Connects to the first seed that answers and learns what it is.
+    /// Connects to the first seed that answers and learns what it is. The topology is one partition
+    /// without a leader until the first `refresh`.
     pub async fn discover(mut seeds: Vec<Endpoint>) -> Result<Self> {
         let attempts = seeds.iter().map(open_and_identify).collect();
         let (connection, version) = first_login(attempts).await?;
-        if kind_of(&version) == ServerKind::PostgreSql {
-            // New connections try the primary first.
-            let found = seeds.iter().position(|seed| seed == connection.endpoint());
-            seeds.rotate_left(found.unwrap_or(0));
-        }
+        // New connections try this server first. Of several PostgreSQL servers it is the primary.
+        let found = seeds.iter().position(|seed| seed == connection.endpoint());
+        seeds.rotate_left(found.unwrap_or(0));
         let control = Control {
             connection: Some(connection),
             refreshed: None,
         };
-        let cluster = Self {
+        Ok(Self {
             kind: kind_of(&version),
             version,
             topology: Mutex::new(Arc::new(Topology {
@@ -92,9 +91,7 @@ impl Cluster {
             })),
             seeds,
             control: tokio::sync::Mutex::new(control),
-        };
-        cluster.refresh().await?;
-        Ok(cluster)
+        })
     }
 
     pub fn kind(&self) -> ServerKind {
@@ -278,12 +275,11 @@ async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {
 
 async fn ask(connection: &Connection) -> Result<Topology> {
     let asked = async {
-        let nodes = connection
-            .simple_query("SELECT node_id, sql_address, alive FROM dbos.nodes")
-            .await?;
-        let partitions = connection
-            .simple_query("SELECT partition_id, leader FROM dbos.partitions")
-            .await?;
+        let (nodes, partitions) = futures::future::try_join(
+            connection.simple_query("SELECT node_id, sql_address, alive FROM dbos.nodes"),
+            connection.simple_query("SELECT partition_id, leader FROM dbos.partitions"),
+        )
+        .await?;
         Ok::<_, Failure>((rows_of(nodes), rows_of(partitions)))
     };
     let (nodes, partitions) = tokio::time::timeout(ASK_TIMEOUT, asked)

@@ -43,10 +43,20 @@ pub async fn connect_to(
     options: Options,
 ) -> Result<Client> {
     let connected = Client::connect_with(servers, options).await;
-    connected.map_err(|error| match error.class() {
+    connected.map_err(|error| not_connected(error, target))
+}
+
+/// A client for a few calls. See [`Client::connect_briefly`].
+pub async fn brief_client(target: &dyn Servers) -> Result<Client> {
+    let connected = Client::connect_briefly(&servers(&target.urls()?)?, options()).await;
+    connected.map_err(|error| not_connected(error, target))
+}
+
+fn not_connected(error: Error, target: &dyn Servers) -> Failure {
+    match error.class() {
         Class::Environment => target.unanswered(error.into()),
         _ => error.into(),
-    })
+    }
 }
 
 /// Class, SQLSTATE and hint of a client error, as an exit code and a message.

@@ -68,7 +68,7 @@ pub struct Partition {
 }
 
 pub fn unix_user() -> String {
-    let name = submission::user_name().or_else(|| Some(Account::own()?.name));
+    let name = submission::user_name().or_else(Account::own_name);
     name.unwrap_or_else(|| "dbos".into())
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dbos_client::{Client, first_field};
 use dbos_cluster::Target;
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, service};
 use scheduler::jobs::spec::sbatch::{Options, unix_user};
 use scheduler::jobs::{Jobs, slurm};
 use serde::Deserialize;
@@ -99,7 +99,11 @@ impl Cluster {
             partitions: Vec<Partition>,
             nodes: Vec<Node>,
         }
-        let client = dbos_operation::service::client(&target()).await?;
+        let client = if has_all_pools {
+            service::client(&target()).await?
+        } else {
+            service::brief_client(&target()).await?
+        };
         let text: String = first_field(&if has_all_pools {
             client
                 .read_all(
