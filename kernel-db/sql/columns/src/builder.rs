@@ -93,7 +93,7 @@ impl Builder {
         static NO_BYTES: Bytes = Bytes::new();
         self.push(match data_type {
             // Byte strings share the memory that they are decoded from.
-            DataType::Bytea | DataType::Array(_) | DataType::Record => {
+            DataType::Bytea | DataType::Array(_) | DataType::Record | DataType::Composite(_) => {
                 let copy = Bytes::copy_from_slice(field);
                 row::decode_column(&copy, &mut &copy[..], data_type)?
             }

@@ -88,6 +88,7 @@ pub(super) fn run(
     let (tag, read) = Dependencies::record(&before, || {
         let tag = statement.apply(&mut change)?;
         follow_changes(&mut change, &before)?;
+        crate::types::follow_types(&mut change, &before)?;
         note_former_columns(&mut change, &before);
         check_personal_tables(&change.catalog)?;
         check_no_personal_source(&change.catalog)?;
@@ -250,6 +251,23 @@ impl Change<'_> {
     /// The protocol version that all nodes use.
     pub(super) fn protocol(&self) -> u32 {
         self.access.protocol
+    }
+
+    /// Whether all nodes read the formats of protocol 14.
+    pub(super) fn has_new_formats(&self) -> bool {
+        self.protocol() >= 14
+    }
+
+    /// 55000 until all nodes read the format that `what` needs.
+    pub(super) fn require_new_formats(&self, what: &str) -> Result<()> {
+        if self.has_new_formats() {
+            return Ok(());
+        }
+        let message = format!("{what} needs protocol version 14");
+        Err(
+            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .hint("finish the upgrade of all nodes first"),
+        )
     }
 
     pub(super) fn is_read_only(&self) -> bool {

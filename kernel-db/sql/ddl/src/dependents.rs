@@ -11,6 +11,7 @@ use super::tables::{
 };
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Catalog, Object, Table};
+use std::sync::Arc;
 
 /// An object, or a part of the relation with the given oid, that needs another object.
 pub(super) enum Dependent {
@@ -24,6 +25,9 @@ pub(super) enum Dependent {
     ForeignKey(u32, u16),
     Trigger(u32, String),
     Policy(u32, String),
+    /// Of a composite type, by number.
+    Field(u32, u16),
+    DomainCheck(u32, String),
 }
 
 impl Dependent {
@@ -36,6 +40,8 @@ impl Dependent {
             | Self::Index(oid, _)
             | Self::Trigger(oid, _)
             | Self::Policy(oid, _)
+            | Self::Field(oid, _)
+            | Self::DomainCheck(oid, _)
             | Self::ForeignKey(oid, _) => oid,
         }
     }
@@ -57,6 +63,27 @@ pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
                 let calling = view.triggers.iter().filter(|own| own.function == oid);
                 found
                     .extend(calling.map(|own| Dependent::Trigger(view.meta.oid, own.name.clone())));
+            }
+            Object::Composite(def) => {
+                let fields = def
+                    .numbered()
+                    .into_iter()
+                    .filter(|(_, own)| own.declared_type().user_id() == Some(oid));
+                found.extend(fields.map(|(number, _)| Dependent::Field(def.meta.oid, number)));
+            }
+            Object::Domain(def) => {
+                let (table, catalog) = (def.as_table(), change.shared());
+                let checks = def.checks.iter().filter(|own| {
+                    References::of_text(&catalog, &table, &own.expr)
+                        .objects
+                        .contains(&oid)
+                });
+                found.extend(
+                    checks.map(|own| Dependent::DomainCheck(def.meta.oid, own.name.clone())),
+                );
+                if crate::tables::texts::dependencies(&catalog, &table).contains(&oid) {
+                    found.push(Dependent::Object(def.meta.oid));
+                }
             }
             Object::Sequence(_) => {}
             other => found.push(Dependent::Object(other.oid())),
@@ -135,6 +162,20 @@ fn remove_dependent(change: &mut Change<'_>, dependent: &Dependent, shown: &str)
             change.catalog.remove(*oid);
             return Ok(());
         }
+        Dependent::Field(oid, _) | Dependent::DomainCheck(oid, _) => {
+            let mut object = crate::namespace::stored(&change.catalog, *oid)?;
+            match (dependent, &mut object) {
+                (Dependent::Field(_, number), Object::Composite(def)) => {
+                    Arc::make_mut(def).fields[usize::from(*number) - 1] = None
+                }
+                (Dependent::DomainCheck(_, name), Object::Domain(def)) => {
+                    Arc::make_mut(def).checks.retain(|own| own.name != *name)
+                }
+                _ => {}
+            }
+            crate::types::put_type(change, object);
+            return Ok(());
+        }
         Dependent::Column(_, number) => drop_column(change, target, *number, true)?,
         Dependent::Default(oid, number) => change.revise(*oid, |table| {
             if let Some(position) = table.position_of(*number) {
@@ -170,7 +211,13 @@ fn describe(catalog: &Catalog, dependent: &Dependent) -> Option<String> {
         Dependent::Default(_, number) => {
             format!("default value for column {} of {whole}", column(*number)?)
         }
-        Dependent::Check(_, name) => format!("constraint {name} on {whole}"),
+        Dependent::Field(_, number) => format!(
+            "column {} of composite {whole}",
+            object.fields().iter().find(|own| own.0 == *number)?.1.name
+        ),
+        Dependent::Check(_, name) | Dependent::DomainCheck(_, name) => {
+            format!("constraint {name} on {whole}")
+        }
         Dependent::Trigger(_, name) => format!("trigger {name} on {whole}"),
         Dependent::Policy(_, name) => format!("policy {name} on {whole}"),
         Dependent::Index(_, id) => {

@@ -1,4 +1,4 @@
-//! CREATE TYPE ... AS ENUM, DROP TYPE, and the changes of an enum's labels.
+//! CREATE TYPE ... AS ENUM, and the changes of an enum's labels.
 
 use sqlparser::ast::ObjectName;
 
@@ -15,7 +15,7 @@ impl DdlStatement for Statement {
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let (tag, done) = match self {
             Self::Create(name, labels) => ("CREATE TYPE", create_enum(change, name, labels)),
-            Self::CreateOther => return Err(Error::unsupported("CREATE TYPE other than AS ENUM")),
+            Self::CreateOther => return Err(Error::unsupported("a range, base or shell type")),
             Self::Add {
                 name,
                 label,
@@ -26,14 +26,6 @@ impl DdlStatement for Statement {
                 add_label(change, name, label, *if_not_exists, neighbor.as_ref()),
             ),
             Self::Rename { name, old, new } => ("ALTER TYPE", rename_label(change, name, old, new)),
-            Self::Drop {
-                names,
-                if_exists,
-                cascade,
-            } => {
-                let drop = |name| drop_enum(change, name, *if_exists, *cascade);
-                ("DROP TYPE", names.iter().try_for_each(drop))
-            }
         };
         done.map(|()| tag.to_string())
     }
@@ -46,21 +38,7 @@ fn existing_label(def: &EnumDef, label: &str) -> Result<usize> {
 }
 
 fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) -> Result<()> {
-    let (schema, name) = object_name(name)?;
-    let schema = change.catalog.creation_schema(schema.as_deref())?;
-    // A table or a view has a row type of its name.
-    let within = Some(schema.name.as_str());
-    if change.catalog.enum_type(within, &name).is_some()
-        || change.catalog.table(within, &name).is_some()
-        || change.catalog.view(within, &name).is_some()
-    {
-        return Err(Error::new(
-            sqlstate::DUPLICATE_OBJECT,
-            format!("type \"{name}\" already exists"),
-        ));
-    }
-    let oid = change.catalog.take_id();
-    let meta = change.catalog.new_meta(oid, schema.meta.oid, AclKind::Type);
+    let (meta, name) = crate::types::new_type(change, name)?;
     let mut def = EnumDef {
         meta,
         name,
@@ -80,7 +58,9 @@ fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) ->
 
 fn named_enum(catalog: &Catalog, name: &ObjectName) -> Result<EnumDef> {
     let (schema, plain) = object_name(name)?;
-    let found = catalog.enum_type(schema.as_deref(), &plain);
+    let found = catalog
+        .user_type(schema.as_deref(), &plain)
+        .and_then(Object::as_enum);
     let missing = || no_type(&plain);
     found.map(|def| EnumDef::clone(def)).ok_or_else(missing)
 }
@@ -155,26 +135,9 @@ fn rename_label(change: &mut Change<'_>, name: &ObjectName, old: &str, new: &str
             change.execute_on(table, &relabeling(table, column, &new))?;
         }
     }
-    Ok(())
-}
-
-fn drop_enum(
-    change: &mut Change<'_>,
-    name: &ObjectName,
-    if_exists: bool,
-    cascade: bool,
-) -> Result<()> {
-    let def = match named_enum(&change.catalog, name) {
-        Err(error) if if_exists && error.sqlstate() == sqlstate::UNDEFINED_OBJECT => {
-            change.skip_missing(&error);
-            return Ok(());
-        }
-        found => found?,
-    };
-    change.catalog.require_droppable(def.secured())?;
-    release(change, def.meta.oid, &format!("type {}", def.name), cascade)?;
-    change.catalog.remove(def.meta.oid);
-    Ok(())
+    data_type
+        .user_id()
+        .map_or(Ok(()), |id| crate::types::refresh_values(change, id))
 }
 
 /// Views, checks and index predicates are stored as text, in which a renamed label would go stale.

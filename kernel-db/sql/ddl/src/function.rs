@@ -6,11 +6,12 @@ use super::Change;
 use super::dependents::release;
 use super::namespace::{checked_clause, find_overload};
 use super::options::function_options;
+use crate::types::result_columns;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
-    AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnType, DO_BLOCK, FunctionArg, FunctionDef,
-    Language, Meta, PUBLIC, Returns,
+    AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnDef, ColumnType, DO_BLOCK, FunctionArg,
+    FunctionDef, Language, Meta, PUBLIC, Returns,
 };
 use kernel_sql_engine::functions::is_built_in;
 use kernel_sql_syntax::{ident, object_name, parser};
@@ -35,38 +36,7 @@ pub(super) fn create_function(
     let schema = change.catalog.schema_name(&def.meta);
     let overloads = change.catalog.functions_in(Some(schema), &def.name);
     if let Some(existing) = overloads.iter().find(|f| f.arg_types() == types) {
-        if !create.or_replace {
-            let shown: Vec<&str> = types.iter().map(|t| t.name()).collect();
-            return Err(Error::new(
-                sqlstate::DUPLICATE_FUNCTION,
-                format!(
-                    "function \"{}({})\" already exists with same argument types",
-                    def.name,
-                    shown.join(", ")
-                ),
-            ));
-        }
-        change.catalog.require_owner(existing.secured())?;
-        if existing.returns != def.returns || existing.options.is_trigger != def.options.is_trigger
-        {
-            return Err(Error::new(
-                sqlstate::INVALID_FUNCTION_DEFINITION,
-                "cannot change return type of existing function",
-            )
-            .hint(format!("Use DROP FUNCTION {} first.", def.name)));
-        }
-        def.options.is_recorded = existing.options.is_recorded;
-        let depends = std::mem::take(&mut def.meta.depends);
-        (def.id, def.meta) = (
-            existing.id,
-            Meta {
-                depends,
-                ..existing.meta.clone()
-            },
-        );
-        if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
-            def.options.owner.clone_from(&existing.options.owner);
-        }
+        replace(change, existing, &mut def, create.or_replace)?;
     }
     let is_new = change.catalog.object(def.meta.oid).is_none();
     let before = (is_new && !overloads.is_empty()).then(|| change.shared());
@@ -82,6 +52,66 @@ pub(super) fn create_function(
                 kernel_sql_engine::plpgsql::check_shadowing(&def, change.env.context.as_deref())?;
             change.notices.extend(warnings);
         }
+    }
+    Ok(())
+}
+
+/// Makes `def` take the place of the function with its argument types.
+fn replace(
+    change: &Change<'_>,
+    existing: &FunctionDef,
+    def: &mut FunctionDef,
+    or_replace: bool,
+) -> Result<()> {
+    if existing
+        .inputs()
+        .map(|arg| arg.domain)
+        .ne(def.inputs().map(|arg| arg.domain))
+    {
+        return Err(Error::unsupported(
+            "overloading a function by domains of one base type",
+        ));
+    }
+    if !or_replace {
+        let shown: Vec<&str> = def.arg_types().iter().map(|t| t.name()).collect();
+        return Err(Error::new(
+            sqlstate::DUPLICATE_FUNCTION,
+            format!(
+                "function \"{}({})\" already exists with same argument types",
+                def.name,
+                shown.join(", ")
+            ),
+        ));
+    }
+    change.catalog.require_owner(existing.secured())?;
+    require_kind(existing, false)?;
+    let declared = existing
+        .returns
+        .declared
+        .or(def.returns.declared.filter(|_| existing.has_row_type()));
+    if (Returns {
+        declared,
+        ..existing.returns.clone()
+    }) != def.returns
+        || existing.options.is_trigger != def.options.is_trigger
+    {
+        return Err(Error::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "cannot change return type of existing function",
+        )
+        .hint(format!("Use DROP FUNCTION {} first.", def.name)));
+    }
+    def.options.is_recorded = existing.options.is_recorded;
+    let depends = std::mem::take(&mut def.meta.depends);
+    (def.id, def.meta) = (
+        existing.id,
+        Meta {
+            depends,
+            ..existing.meta.clone()
+        },
+    );
+    if existing.options.owner.is_some() || existing.meta.owner != BOOTSTRAP_ROLE {
+        def.options.owner.clone_from(&existing.options.owner);
     }
     Ok(())
 }
@@ -104,7 +134,8 @@ fn function_def(
     for arg in create.args.iter().flatten() {
         args.push(argument(change, arg)?);
     }
-    let returns = returns(&change.catalog, create.return_type.as_ref(), &mut args)?;
+    let mut returns = returns(&change.catalog, create.return_type.as_ref(), &mut args)?;
+    returns.declared = returns.declared.filter(|_| change.has_new_formats());
     let language = language(create)?;
     let body = body(create.function_body.as_ref())?;
     parser::check_body(&body).map_err(|e| parser::position_in(text, &body, e))?;
@@ -126,13 +157,19 @@ fn function_def(
         *default = text;
         def.meta.depends.extend(named);
     }
-    let columns = def.returns.columns.iter().map(|column| column.1.0);
-    let types = def.args.iter().map(|arg| arg.data_type).chain(columns);
-    for data_type in types.chain([def.returns.data_type]) {
-        if let DataType::Enum(oid) = data_type.scalar() {
-            def.meta.depends.push(oid);
-        }
-    }
+    let columns = def
+        .returns
+        .columns
+        .iter()
+        .filter(|_| def.returns.declared.is_none())
+        .map(|column| column.1.0);
+    let types = def
+        .args
+        .iter()
+        .map(FunctionArg::declared_type)
+        .chain(columns)
+        .chain([def.returns.declared_type()]);
+    def.meta.depends.extend(types.filter_map(DataType::user_id));
     def.meta.depends.sort_unstable();
     def.meta.depends.dedup();
     let has_no_role = change.catalog.scope().actor.is_anonymous();
@@ -177,16 +214,19 @@ fn argument(change: &Change<'_>, arg: &ast::OperateFunctionArg) -> Result<Functi
         Some(ast::ArgMode::Out) => ArgMode::Out,
         Some(ast::ArgMode::InOut) => ArgMode::InOut,
     };
-    let (data_type, _) = change.catalog.data_type(&arg.data_type)?;
+    let ColumnDef {
+        data_type, domain, ..
+    } = change.catalog.column_of_type("", &arg.data_type)?;
     let default = arg.default_expr.as_ref().map(ToString::to_string);
     if let Some(default) = &default {
-        let mut value = kernel_sql_engine::catalog::ColumnDef::new("default", data_type);
+        let mut value = ColumnDef::new("default", data_type);
         value.default = Some(default.clone());
         bind_default(&change.shared(), &value)?;
     }
     Ok(FunctionArg {
         name: arg.name.as_ref().map(argument_name).unwrap_or_default(),
         data_type,
+        domain,
         mode,
         default,
     })
@@ -215,11 +255,14 @@ fn returns(
     if let ast::DataType::Table(Some(columns)) = sql {
         let mut list = Vec::with_capacity(columns.len());
         for column in columns {
-            let (data_type, _) = catalog.data_type(&column.data_type)?;
+            let ColumnDef {
+                data_type, domain, ..
+            } = catalog.column_of_type("", &column.data_type)?;
             let name = ident(&column.name);
             args.push(FunctionArg {
                 name: name.clone(),
                 data_type,
+                domain,
                 mode: ArgMode::Table,
                 default: None,
             });
@@ -227,36 +270,61 @@ fn returns(
         }
         return Ok(row_type(list, true));
     }
+    let named = named_result(catalog, sql, set)?;
+    if !outs.is_empty() && (named.columns.is_empty() || outs.len() == 1) {
+        return Ok(row_type(outs, set));
+    }
+    if named.data_type == DataType::Record && named.columns.is_empty() {
+        return Err(Error::unsupported("RETURNS record without OUT parameters")
+            .hint("use RETURNS TABLE (...)"));
+    }
+    Ok(named)
+}
+
+/// The result of a function that returns the type `sql`.
+fn named_result(catalog: &Catalog, sql: &ast::DataType, set: bool) -> Result<Returns> {
+    let of = |data_type, declared, columns| {
+        Ok(Returns {
+            data_type,
+            declared,
+            set,
+            columns,
+        })
+    };
     if let ast::DataType::Custom(name, _) = sql
         && let Ok((schema, plain)) = object_name(name)
         && let Some(table) = catalog.table(schema.as_deref(), &plain)
     {
-        let columns = table
-            .visible_columns()
-            .iter()
-            .map(|c| (c.name.clone(), ColumnType(c.data_type)));
-        return Ok(Returns {
-            data_type: DataType::Record,
-            set,
-            columns: columns.collect(),
-        });
+        let declared = (!table.is_system).then_some(DataType::Composite(table.meta.oid));
+        return of(
+            DataType::Record,
+            declared,
+            result_columns((1..).zip(table.visible_columns()).collect()),
+        );
+    } else if names_trigger(sql) && !set {
+        return of(DataType::Void, None, Vec::new());
     }
-    let data_type = match names_trigger(sql) && !set {
-        true => DataType::Void,
-        false => catalog.data_type(sql)?.0,
-    };
-    if !outs.is_empty() {
-        return Ok(row_type(outs, set));
+    let own = catalog.column_of_type("", sql)?;
+    if own.declared_type().is_composite() {
+        return of(
+            DataType::Record,
+            Some(own.data_type),
+            result_columns(catalog.fields(own.data_type)?),
+        );
     }
-    if data_type == DataType::Record {
-        return Err(Error::unsupported("RETURNS record without OUT parameters")
-            .hint("use RETURNS TABLE (...)"));
+    of(own.data_type, own.domain, Vec::new())
+}
+
+/// 42809 if an aggregate is used as a function, or the reverse.
+pub(crate) fn require_kind(def: &FunctionDef, is_aggregate: bool) -> Result<()> {
+    if def.options.aggregate.is_some() == is_aggregate {
+        return Ok(());
     }
-    Ok(Returns {
-        data_type,
-        set,
-        columns: Vec::new(),
-    })
+    let not = if is_aggregate { "not " } else { "" };
+    Err(Error::new(
+        sqlstate::WRONG_OBJECT_TYPE,
+        format!("\"{}\" is {not}an aggregate function", def.name),
+    ))
 }
 
 pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -> Result<()> {
@@ -277,6 +345,7 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
         let shown: Vec<&str> = def.arg_types().iter().map(|t| t.name()).collect();
         let what = format!("function {name}({})", shown.join(", "));
         let cascade = drop.drop_behavior == Some(ast::DropBehavior::Cascade);
+        require_kind(&def, false)?;
         change.catalog.require_droppable(def.secured())?;
         release(change, def.id, &what, cascade)?;
         change.catalog.remove(def.id);
@@ -301,6 +370,7 @@ fn row_type(columns: Vec<(String, ColumnType)>, set: bool) -> Returns {
     };
     Returns {
         data_type,
+        declared: None,
         set,
         columns,
     }

@@ -23,6 +23,7 @@ mod restore;
 pub mod schema;
 mod statement;
 mod tables;
+mod types;
 
 use access::role_uses;
 use change::Change;

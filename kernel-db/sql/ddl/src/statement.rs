@@ -32,6 +32,7 @@ impl DdlStatement for Syntax {
             Ddl::Table(statement) => statement.apply(change),
             Ddl::Namespace(statement) => statement.apply(change),
             Ddl::Enum(statement) => statement.apply(change),
+            Ddl::Type(statement) => statement.apply(change),
             Ddl::Role(statement) => statement.apply(change),
             Ddl::Membership(statement) => statement.apply(change),
             Ddl::Grant(statement) => statement.apply(change),

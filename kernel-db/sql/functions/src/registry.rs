@@ -7,6 +7,7 @@ use super::overload::Overload;
 
 static SUBJECTS: &[&[Overload]] = &[
     super::array::FUNCTIONS,
+    super::bits::FUNCTIONS,
     super::bytes::FUNCTIONS,
     super::datetime::FUNCTIONS,
     super::datetime::clocks::FUNCTIONS,
@@ -18,14 +19,18 @@ static SUBJECTS: &[&[Overload]] = &[
     super::json::build::FUNCTIONS,
     super::math::FUNCTIONS,
     super::misc::FUNCTIONS,
+    super::network::FUNCTIONS,
     super::number_template::FUNCTIONS,
     super::operators::FUNCTIONS,
+    super::records::FUNCTIONS,
     super::regex::FUNCTIONS,
     super::sizes::FUNCTIONS,
     super::split::FUNCTIONS,
     super::statistics::FUNCTIONS,
     super::statistics::SPREADS,
     super::string::FUNCTIONS,
+    super::text_search::FUNCTIONS,
+    super::trigram::FUNCTIONS,
     super::trigonometry::FUNCTIONS,
 ];
 

@@ -56,11 +56,12 @@ pub fn to_binary(value: &Value, out: &mut BytesMut) {
         Value::Oid(oid) | Value::Reg { oid, .. } => out.put_u32(*oid),
         Value::Record(fields) => {
             out.put_i32(fields.len() as i32);
-            for field in fields.iter() {
-                out.put_u32(field.data_type().oid());
+            for (index, field) in fields.iter().enumerate() {
+                out.put_u32(fields.type_of(index).oid());
                 put_with_length(field, out);
             }
         }
+        Value::Packed(packed) => packed.send(out),
         Value::Array { .. } => array::send(value, out),
     }
 }

@@ -48,6 +48,7 @@ fn compare_rare(a: &Value, b: &Value) -> Ordering {
         (Value::Interval { .. }, Value::Interval { .. }) => length(a).cmp(&length(b)),
         (Value::Uuid(x), Value::Uuid(y)) => x.cmp(y),
         (Value::Json(x), Value::Json(y)) => x.cmp(y),
+        (Value::Packed(x), Value::Packed(y)) => x.sort_key().cmp(&y.sort_key()),
         (Value::Jsonb(x), Value::Jsonb(y)) => json::compare(x, y),
         (Value::Record(x), Value::Record(y)) => compare_rows(x, y),
         (Value::Array { items: x, .. }, Value::Array { items: y, .. }) => {

@@ -1,39 +1,117 @@
-//! The value of a row: its fields, and their names where the row comes from a table or a variable.
+//! The value of a row: its fields, and their description if the row has names or a type.
+//!
+//! A value of a composite type carries that description, also where it is stored. So output and the
+//! conversion to JSON need no catalogue, and a change of the type rewrites the stored values.
 
 use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::Value;
+use crate::{DataType, Value};
 
-/// Only the conversion to JSON reads the names. They are neither compared nor encoded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Field {
+    pub name: String,
+    /// PostgreSQL's `attnum`. It stays when other fields are added or dropped.
+    pub number: u16,
+    /// In a composite type it is the declared type, which may be a domain.
+    pub data_type: DataType,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowKind {
+    /// The type is `record`, and the description is not encoded. The id is that of the table whose
+    /// whole row it is.
+    Record(Option<u32>),
+    Composite(u32),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct RowType {
+    pub kind: RowKind,
+    pub fields: Vec<Field>,
+}
+
+/// Comparisons ignore the description.
 #[derive(Clone, Debug)]
 pub struct Record {
     fields: Arc<[Value]>,
-    /// A thin pointer, which keeps `Value` small.
-    names: Option<Arc<Vec<String>>>,
+    row_type: Option<Arc<RowType>>,
 }
 
 impl Record {
-    /// A record without fields that only carries names, for [`Self::named_like`].
-    pub fn of_names(names: Vec<String>) -> Self {
+    pub fn new(fields: Vec<Value>, row_type: Arc<RowType>) -> Self {
         Self {
-            fields: Arc::default(),
-            names: Some(Arc::new(names)),
+            fields: fields.into(),
+            row_type: Some(row_type),
         }
+    }
+
+    /// A record without values that only carries a description, for [`Self::named_like`].
+    pub fn describing(columns: Vec<(String, DataType)>, table: Option<u32>) -> Self {
+        let fields = columns
+            .into_iter()
+            .map(|(name, data_type)| Field {
+                name,
+                number: 0,
+                data_type,
+            })
+            .collect();
+        Self::new(
+            Vec::new(),
+            Arc::new(RowType {
+                kind: RowKind::Record(table),
+                fields,
+            }),
+        )
     }
 
     pub fn named_like(&self, other: &Self) -> Self {
         Self {
             fields: self.fields.clone(),
-            names: other.names.clone(),
+            row_type: other.row_type.clone(),
         }
+    }
+
+    /// A copy with another value in one field.
+    pub fn with_field(&self, index: usize, value: Value) -> Self {
+        let mut fields = self.to_vec();
+        if let Some(field) = fields.get_mut(index) {
+            *field = value;
+        }
+        Self::from(fields).named_like(self)
+    }
+
+    pub fn row_type(&self) -> Option<&RowType> {
+        self.row_type.as_deref()
+    }
+
+    /// The id and the fields of its composite type.
+    pub fn composite(&self) -> Option<(u32, &[Field])> {
+        match self.row_type()? {
+            RowType {
+                kind: RowKind::Composite(id),
+                fields,
+            } => Some((*id, fields)),
+            _ => None,
+        }
+    }
+
+    pub fn data_type(&self) -> DataType {
+        self.composite()
+            .map_or(DataType::Record, |(id, _)| DataType::Composite(id))
+    }
+
+    /// The type that the binary format names for a field.
+    pub(crate) fn type_of(&self, index: usize) -> DataType {
+        let declared = self.composite().and_then(|(_, fields)| fields.get(index));
+        declared.map_or_else(|| self[index].data_type(), |field| field.data_type)
     }
 
     /// The fields of an anonymous record are called `f1`, `f2` and so on.
     pub fn name(&self, index: usize) -> Cow<'_, str> {
-        match self.names.as_ref().and_then(|names| names.get(index)) {
-            Some(name) => Cow::Borrowed(name),
+        match self.row_type().and_then(|own| own.fields.get(index)) {
+            Some(field) => Cow::Borrowed(&field.name),
             None => Cow::Owned(format!("f{}", index + 1)),
         }
     }
@@ -57,7 +135,7 @@ impl From<Vec<Value>> for Record {
     fn from(fields: Vec<Value>) -> Self {
         Self {
             fields: fields.into(),
-            names: None,
+            row_type: None,
         }
     }
 }
@@ -66,7 +144,7 @@ impl FromIterator<Value> for Record {
     fn from_iter<I: IntoIterator<Item = Value>>(fields: I) -> Self {
         Self {
             fields: fields.into_iter().collect(),
-            names: None,
+            row_type: None,
         }
     }
 }

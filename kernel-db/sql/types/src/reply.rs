@@ -33,6 +33,8 @@ pub struct Origin {
     pub type_modifier: i32,
     /// The column is computed from others, so COPY leaves it out.
     pub is_generated: bool,
+    /// The column's domain, or array of a domain.
+    pub domain: Option<crate::DataType>,
 }
 
 /// Bytes of a row's values, roughly.

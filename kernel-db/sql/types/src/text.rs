@@ -52,6 +52,7 @@ pub fn write_text(value: &Value, out: &mut String) {
         }
         Value::Numeric(number) => number.with_text(|text| out.push_str(text)),
         Value::Record(fields) => write_record(fields, out),
+        Value::Packed(packed) => packed.write_text(out),
         Value::Array { .. } => array::write_text(value, out),
     }
 }

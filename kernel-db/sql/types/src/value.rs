@@ -65,6 +65,7 @@ pub enum Value {
         label: Arc<str>,
     },
     Record(Record),
+    Packed(super::packed::Packed),
     Array {
         element: DataType,
         /// Values of type `element` or NULLs. The last subscript varies fastest.
@@ -88,6 +89,7 @@ impl Value {
             | Value::Reg { name: text, .. }
             | Value::Enum { label: text, .. } => text.len(),
             Value::Bytea(bytes) => bytes.len(),
+            Value::Packed(packed) => packed.bytes.len(),
             Value::Numeric(number) => (number.bits() / 3)
                 .max(number.scale().unsigned_abs())
                 .max(8) as usize,
@@ -138,7 +140,8 @@ impl Value {
             Value::Oid(_) => DataType::Oid,
             Value::Reg { kind, .. } => *kind,
             Value::Enum { type_id, .. } => DataType::Enum(*type_id),
-            Value::Record(_) => DataType::Record,
+            Value::Record(record) => record.data_type(),
+            Value::Packed(packed) => packed.data_type,
             Value::Array { element, shape, .. } => {
                 super::array::type_of(*element, shape.as_deref())
             }
@@ -151,6 +154,7 @@ impl Value {
         match (self, data_type) {
             (Value::Null, _)
             | (Value::Text(_), DataType::Varchar | DataType::Name | DataType::Char)
+            | (Value::Record(_), DataType::Record)
             | (Value::Oid(_), DataType::Xid) => true,
             _ => self.data_type() == data_type,
         }

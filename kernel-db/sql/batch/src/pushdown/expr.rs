@@ -175,7 +175,7 @@ fn attributes(expr: &Expr) -> Option<Vec<Value>> {
 /// True if a value of the type can be made without the catalogue.
 fn needs_no_catalog(data_type: DataType) -> bool {
     let scalar = data_type.element().unwrap_or(data_type);
-    let is_plain = !matches!(scalar, DataType::Enum(_) | DataType::Record) && !scalar.is_reg();
+    let is_plain = scalar != DataType::Record && !scalar.needs_catalog();
     is_plain && DataType::from_oid(data_type.oid()) == Some(data_type)
 }
 

@@ -277,8 +277,10 @@ pub(super) fn put_under_free_name(change: &mut Change<'_>, object: Object) -> Re
             let is_taken = overloads.iter().any(|f| f.arg_types() == def.arg_types());
             (is_taken, sqlstate::DUPLICATE_FUNCTION, "function")
         }
-        Object::Enum(_) => (
-            change.catalog.enum_type(schema, name).is_some(),
+        _ if object.is_type() => (
+            change.catalog.user_type(schema, name).is_some()
+                || object.as_composite().is_some()
+                    && change.catalog.relation(schema, name).is_some(),
             sqlstate::DUPLICATE_OBJECT,
             "type",
         ),

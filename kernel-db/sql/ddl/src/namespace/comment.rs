@@ -28,6 +28,12 @@ pub(super) fn comment(
             let found = columns.iter_mut().find(|column| column.name == name);
             found.map(|column| &mut column.comment)
         }
+        (Kind::Column, Object::Composite(def)) => {
+            let mut fields = Arc::make_mut(def).fields.iter_mut().flatten();
+            fields
+                .find(|own| own.name == name)
+                .map(|own| &mut own.comment)
+        }
         (Kind::Index, Object::Table(table)) => of_index(Arc::make_mut(table), name),
         (Kind::Constraint, Object::Table(table)) => of_constraint(Arc::make_mut(table), name),
         (Kind::Table, Object::View(_) | Object::Sequence(_)) => {

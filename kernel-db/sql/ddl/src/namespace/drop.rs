@@ -148,13 +148,14 @@ fn drop_views(
     Ok(())
 }
 
-/// Apart from other views, only policies, materialized views and `regclass` constants can depend on
-/// a view.
+/// A `regclass` constant in a default or a check does not keep a view.
 fn release_view(change: &mut Change<'_>, view: &Object, cascade: bool) -> Result<()> {
     let mut users = dependents_of(change, view.oid());
-    users.retain(|own| match own {
-        crate::dependents::Dependent::Object(oid) => change.catalog.table_by_oid(*oid).is_some(),
-        other => matches!(other, crate::dependents::Dependent::Policy(..)),
+    users.retain(|own| {
+        !matches!(
+            own,
+            crate::dependents::Dependent::Default(..) | crate::dependents::Dependent::Check(..)
+        )
     });
     remove_dependents(change, users, &describe(&change.catalog, view), cascade)
 }

@@ -59,8 +59,12 @@ fn check_new_types(catalog: &Catalog, before: &Catalog, oid: u32) -> Result<()> 
     let old = depends(before).unwrap_or_default();
     let new = depends(catalog).into_iter().flatten();
     for used in new.filter(|used| !old.contains(used)) {
-        if let Some(def) = catalog.object(used).and_then(Object::as_enum) {
-            catalog.require(def.secured(), Privileges::USAGE)?;
+        if let Some(secured) = catalog
+            .object(used)
+            .filter(|own| own.is_type())
+            .and_then(Object::secured)
+        {
+            catalog.require(secured, Privileges::USAGE)?;
         }
     }
     Ok(())

@@ -6,7 +6,7 @@ mod comment;
 mod database;
 mod drop;
 mod follow;
-mod target;
+pub(crate) mod target;
 mod temporary;
 mod view;
 

@@ -62,19 +62,20 @@ pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Ob
             let found = change.catalog.schema(name).cloned();
             found.map(Object::Schema).ok_or_else(|| no_schema(name))
         }
-        Kind::Type => {
-            let found = change.catalog.enum_type(schema, name).cloned();
-            let missing = || no_type(name);
-            found.map(Object::Enum).ok_or_else(missing)
+        Kind::Type | Kind::Domain => find_type(&change.catalog, target.kind, schema, name),
+        Kind::Function | Kind::Aggregate => {
+            let def = find_overload(&change.catalog, schema, name, target.args.as_deref())?;
+            if target.kind == Kind::Aggregate {
+                crate::function::require_kind(&def, true)?;
+            }
+            Ok(Object::Function(def))
         }
-        Kind::Function => find_overload(&change.catalog, schema, name, target.args.as_deref())
-            .map(Object::Function),
         kind => find_relation(&change.catalog, kind, schema, name),
     }
 }
 
 /// As `find_target`; 42501 unless the current role owns the object.
-pub(super) fn owned_target(change: &mut Change<'_>, target: &Target) -> Result<Object> {
+pub(crate) fn owned_target(change: &mut Change<'_>, target: &Target) -> Result<Object> {
     let object = find_target(change, target)?;
     if let Some(secured) = object.secured() {
         change.catalog.require_owner(secured)?;
@@ -103,6 +104,23 @@ pub(crate) fn find_overload(
             format!("function name \"{name}\" is not unique"),
         )
         .hint("Specify the argument list to select the function unambiguously.")),
+    }
+}
+
+pub(crate) const ROW_TYPE_HINT: &str = "name the table or the view instead";
+
+fn find_type(catalog: &Catalog, kind: Kind, schema: Option<&str>, name: &str) -> Result<Object> {
+    match catalog.user_type(schema, name) {
+        None => Err(no_type(name)),
+        Some(found) if kind == Kind::Domain && found.as_domain().is_none() => {
+            Err(wrong_kind(name, kind))
+        }
+        Some(found) if found.is_type() => Ok(found.clone()),
+        Some(_) => Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("{name} is a relation's row type"),
+        )
+        .hint(ROW_TYPE_HINT)),
     }
 }
 
@@ -137,6 +155,7 @@ fn find_relation(
         (Relation::Sequence(sequence), Kind::Sequence | Kind::Table) => {
             Ok(Object::Sequence(sequence.clone()))
         }
+        (Relation::Composite(def), Kind::Column) => Ok(Object::Composite(def.clone())),
         _ => Err(wrong_kind(name, kind)),
     }
 }
@@ -145,6 +164,7 @@ pub(super) fn wrong_kind(name: &str, kind: Kind) -> Error {
     let what = match kind {
         Kind::Index => "an index",
         Kind::View => "a view",
+        Kind::Domain => "a domain",
         Kind::MaterializedView => "a materialized view",
         Kind::Sequence => "a sequence",
         _ => "a table",
@@ -169,7 +189,10 @@ pub(crate) fn describe(catalog: &Catalog, object: &Object) -> String {
         name = format!("{}.{name}", quoted_identifier(schema));
     }
     if let Object::Function(def) = object {
-        let types: Vec<&str> = def.inputs().map(|arg| arg.data_type.name()).collect();
+        let types = Vec::from_iter(
+            def.inputs()
+                .map(|arg| catalog.type_name(arg.declared_type())),
+        );
         name = format!("{name}({})", types.join(","));
     }
     format!("{} {name}", kind_of(object))

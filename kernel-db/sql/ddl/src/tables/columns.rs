@@ -15,7 +15,7 @@ use kernel_sql_types::errors::repeated_column;
 use kernel_sql_types::{DataType, codec};
 
 /// Columns of one table, including the dropped ones.
-const COLUMNS_MAX: usize = 1_600;
+pub(crate) const COLUMNS_MAX: usize = 1_600;
 
 /// The integer type that a serial type stands for.
 fn serial(data_type: &ast::DataType) -> Option<DataType> {
@@ -27,7 +27,7 @@ fn serial(data_type: &ast::DataType) -> Option<DataType> {
     }
 }
 
-pub(super) fn check_storable(column: &ColumnDef) -> Result<()> {
+pub(crate) fn check_storable(column: &ColumnDef) -> Result<()> {
     let data_type = column.data_type;
     if data_type.is_storable() {
         Ok(())
@@ -92,9 +92,9 @@ pub(super) fn add_row_id(table: &mut Table) {
 pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<ColumnDef> {
     let name = &spec.name;
     let serial = serial(&spec.data_type);
-    let (data_type, max_len) = match serial {
-        Some(data_type) => (data_type, None),
-        None => bind::named_type(&change.shared(), &spec.data_type)?,
+    let typed = match serial {
+        Some(data_type) => ColumnDef::new(name, data_type),
+        None => change.catalog.column_of_type(name, &spec.data_type)?,
     };
     let is_counted = serial.is_some() || matches!(spec.value, Some(ValueSource::Identity(..)));
     let conflict = |what: &str| Err(Error::syntax(format!("{what} for column \"{name}\"")));
@@ -105,12 +105,14 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
         return conflict("conflicting NULL/NOT NULL declarations");
     }
     let mut column = ColumnDef {
-        max_len,
         not_null: is_counted || spec.not_null == Some(true),
-        ..ColumnDef::new(name, data_type)
+        ..typed
     };
     check_storable(&column)?;
     match &spec.value {
+        Some(ValueSource::Default(expr)) if column.domain.is_some() => {
+            column.default = Some(stored_text(&change.catalog, expr))
+        }
         Some(ValueSource::Default(expr)) => column.default = default_text(&change.catalog, expr),
         Some(ValueSource::Generated(expr)) => {
             column.generated = Some(stored_text(&change.catalog, expr))
@@ -190,7 +192,10 @@ pub(super) fn add_column(
     check_values(change, &table)?;
     let column = &table.columns[position];
     let default = bind::bind_default(&change.shared(), column)?;
-    if default.is_volatile() || column.generated.is_some() {
+    if default.is_volatile()
+        || column.generated.is_some()
+        || !bind::domain_check(&change.shared(), column.declared_type())?.is_empty()
+    {
         let mut columns = same_columns(&table);
         columns[position] = default.expr;
         return rewrite(change, target, table, &columns).map(|()| true);

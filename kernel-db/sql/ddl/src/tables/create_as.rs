@@ -34,6 +34,10 @@ pub(super) fn create_from_query(
             Some(origin) => column.data_type.modifier_of(origin.type_modifier),
             None => cast_modifier(query, i),
         };
+        def.domain = origin.and_then(|own| own.domain);
+        if let Some(domain) = change.catalog.domain_of(def.declared_type().scalar()) {
+            def.max_len = domain.value.max_len;
+        }
         push_column(&mut table, def)?;
     }
     add_row_id(&mut table);

@@ -28,6 +28,7 @@ mod trigger;
 mod truncate;
 mod view_trigger;
 
+pub(crate) use columns::{COLUMNS_MAX, check_storable};
 pub(crate) use constraints::drop_index_of;
 pub(crate) use create_as::select_into;
 pub(crate) use drop::{drop_column, drop_sequence, remove_tables};
@@ -35,6 +36,7 @@ pub(crate) use foreign_keys::{drop_replaced_key_indexes, remove_foreign_key};
 pub(crate) use materialized::{check_no_personal_source, create_materialized, refresh};
 pub(crate) use personal::{check_personal_tables, note_former_columns};
 pub(crate) use sequence::owned_sequences;
+pub(crate) use storage::{rewrite, validate_rows};
 pub(crate) use trigger::revise_triggers;
 
 use std::sync::Arc;

@@ -72,10 +72,10 @@ pub(crate) fn check_personal_tables(catalog: &Catalog) -> Result<()> {
     let changed = catalog.changed();
     let tables = changed.filter_map(|oid| catalog.table_by_oid(oid));
     let mut marked = tables.filter(|table| table.personal.is_some());
-    marked.try_for_each(|table| check(table))
+    marked.try_for_each(|table| check(catalog, table))
 }
 
-fn check(table: &Table) -> Result<()> {
+fn check(catalog: &Catalog, table: &Table) -> Result<()> {
     let refuse = |what: String, hint: &str| {
         let message = format!("{what} (table \"{}\")", table.name);
         Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).hint(hint.to_string()))
@@ -102,7 +102,11 @@ fn check(table: &Table) -> Result<()> {
             return refuse(cannot("the subject column"), by_id);
         } else if table.primary_key.contains(&position) {
             return refuse(cannot("in the primary key"), by_id);
-        } else if column.not_null {
+        } else if std::iter::successors(Some(column), |own| {
+            Some(&catalog.domain_of(own.domain?)?.value)
+        })
+        .any(|own| own.not_null)
+        {
             let hint =
                 "erasure sets it to NULL: use ALTER TABLE ... ALTER COLUMN ... DROP NOT NULL";
             return refuse(cannot("NOT NULL"), hint);

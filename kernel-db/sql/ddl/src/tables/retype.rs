@@ -117,7 +117,10 @@ pub(super) fn retype_columns(
         }
         changed.push(position);
         let column = &mut new.columns[position];
-        (column.data_type, column.max_len) = bind::named_type(&change.shared(), sql)?;
+        let typed = change.catalog.column_of_type(name, sql)?;
+        must_rewrite |= typed.domain.is_some() && typed.domain != column.domain;
+        (column.data_type, column.max_len, column.domain) =
+            (typed.data_type, typed.max_len, typed.domain);
         check_storable(column)?;
         values[position] = conversion(change, &old, column, using.as_ref())?;
         must_rewrite |= !keeps_value(&values[position], &old, position);
@@ -192,7 +195,7 @@ fn convert_default(
     let keeps_type = before == column.data_type || is_text(before) && is_text(column.data_type);
     if let Some(text) = &mut column.default
         && !keeps_type
-        && !matches!(before.scalar(), DataType::Enum(_))
+        && before.user_id().is_none()
         && text.starts_with('\'')
         && matches!(parse_expression(text)?, ast::Expr::Value(_))
     {

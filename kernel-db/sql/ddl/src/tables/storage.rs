@@ -36,7 +36,7 @@ pub(super) fn assign_storage(change: &mut Change<'_>, table: &mut Table) {
 
 /// Replaces the target's definition by `new`, and its rows by those that `columns` computes
 /// from them.
-pub(super) fn rewrite(
+pub(crate) fn rewrite(
     change: &mut Change<'_>,
     target: Target,
     mut new: Table,
@@ -58,9 +58,9 @@ pub(super) fn rewrite(
     change.catalog.put(new);
     let mut rules = current_rules(change, target)?;
     let table = Arc::clone(&rules.table);
-    rules
-        .checks
-        .retain(|(name, _)| table.checks.iter().any(|c| c.name == *name && !c.not_valid));
+    rules.checks.retain(|(name, _)| {
+        name.is_empty() || table.checks.iter().any(|c| c.name == *name && !c.not_valid)
+    });
     as_owner(change, &rules, |ctx| {
         rebuild::copy_rows(&old, columns, &rules, ctx)
     })
@@ -79,8 +79,9 @@ fn as_owner(
     change.with_executor_in(&change.shared().as_owner_of(&rules.table), work)
 }
 
-/// Checks the existing rows against the NOT NULL constraints, and against one check.
-pub(super) fn validate_rows(
+/// Checks the existing rows against the NOT NULL constraints, and against one check. The empty
+/// name stands for the checks of domains.
+pub(crate) fn validate_rows(
     change: &mut Change<'_>,
     target: Target,
     check: Option<&str>,

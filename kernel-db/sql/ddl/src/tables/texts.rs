@@ -73,9 +73,7 @@ impl References {
     pub fn of_column(catalog: &Arc<Catalog>, table: &Table, column: &ColumnDef) -> Self {
         let text = column.generated.as_deref();
         let mut found = text.map_or_else(Self::default, |t| Self::of_text(catalog, table, t));
-        if let DataType::Enum(oid) = column.data_type.scalar() {
-            found.objects.push(oid);
-        }
+        found.objects.extend(column.declared_type().user_id());
         found
     }
 
@@ -218,7 +216,7 @@ pub(super) fn immutable(
 }
 
 /// 42804 unless `bound`, the argument of `clause`, is a condition.
-pub(super) fn require_boolean(bound: &Definition, clause: &str) -> Result<()> {
+pub(crate) fn require_boolean(bound: &Definition, clause: &str) -> Result<()> {
     if bound.data_type == DataType::Bool {
         return Ok(());
     }

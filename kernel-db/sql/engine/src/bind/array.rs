@@ -38,7 +38,7 @@ impl Binder<'_> {
         each_item(self, list, &mut |binder, item| {
             bound.push(match item {
                 ast::Expr::Array(inner) => binder.nested(|b| b.array_as(&inner.elem, to))?,
-                other => binder.expr(other)?,
+                other => binder.expr_for(other, to.scalar())?,
             });
             Ok(())
         })?;
@@ -156,25 +156,38 @@ impl Binder<'_> {
 
     /// `array[i][j]`, `array[i:j]` and `jsonb['key']`. The root may be a qualified name.
     pub(super) fn subscript(&mut self, root: &ast::Expr, chain: &[AccessExpr]) -> Result<Typed> {
-        let unsupported = || Error::unsupported("a field selected after a subscript");
-        let (mut fields, mut subscripts) = (Vec::new(), Vec::new());
-        for access in chain {
-            match access {
-                AccessExpr::Subscript(subscript) => subscripts.push(subscript),
-                AccessExpr::Dot(ast::Expr::Identifier(field)) if subscripts.is_empty() => {
-                    fields.push(field.clone());
-                }
-                AccessExpr::Dot(_) => return Err(unsupported()),
-            }
-        }
-        let root = match (root, &fields[..]) {
-            (_, []) => self.expr(root)?,
-            (ast::Expr::Identifier(first), _) => {
-                self.qualified_name(&[std::slice::from_ref(first), &fields].concat())?
-            }
-            (_, [field]) => self.field(root, field)?,
-            _ => return Err(unsupported()),
+        let field = |access: &AccessExpr| match access {
+            AccessExpr::Dot(ast::Expr::Identifier(field)) => Some(field.clone()),
+            _ => None,
         };
+        let leading = Vec::from_iter(chain.iter().map_while(field));
+        let (mut value, rest) = match (root, &leading[..]) {
+            (_, []) => (self.expr(root)?, chain),
+            (ast::Expr::Identifier(first), _) => (
+                self.qualified_name(&[std::slice::from_ref(first), &leading].concat())?,
+                &chain[leading.len()..],
+            ),
+            (_, [first, ..]) => (self.field(root, first)?, &chain[1..]),
+        };
+        for run in rest
+            .chunk_by(|a, b| matches!((a, b), (AccessExpr::Subscript(_), AccessExpr::Subscript(_))))
+        {
+            let subscripts = Vec::from_iter(run.iter().filter_map(|own| match own {
+                AccessExpr::Subscript(subscript) => Some(subscript),
+                AccessExpr::Dot(_) => None,
+            }));
+            value = match field(&run[0]) {
+                Some(field) => self.select_field(value, &field)?,
+                None if subscripts.is_empty() => {
+                    return Err(Error::syntax("a field name is expected after \".\""));
+                }
+                None => self.subscripts_of(value, subscripts)?,
+            };
+        }
+        Ok(value)
+    }
+
+    fn subscripts_of(&mut self, root: Typed, subscripts: Vec<&Subscript>) -> Result<Typed> {
         if root.data_type == DataType::Jsonb {
             return subscripts
                 .into_iter()

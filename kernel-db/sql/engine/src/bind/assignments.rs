@@ -26,6 +26,23 @@ impl Binder<'_> {
                 ast::AssignmentTarget::ColumnName(name) => std::slice::from_ref(name),
                 ast::AssignmentTarget::Tuple(names) => names,
             };
+            if let [name] = names
+                && let Some((position, path)) = field_path(table, name)
+            {
+                check_assignable(&table.columns[position])?;
+                if seen.contains(&position) && !by_element.contains(&position) {
+                    return Err(assigned_twice(&table.columns[position]));
+                }
+                let earlier = made.extract_if(.., |made| made.column == position).next();
+                let old = earlier.map_or(Expr::Column(position), |earlier| earlier.value);
+                made.push(Assignment::new(
+                    position,
+                    self.with_field(old, &table.columns[position], &path, &assignment.value)?,
+                ));
+                seen.push(position);
+                by_element.push(position);
+                continue;
+            }
             let element = assigned_element(&assignment.value);
             let first = seen.len();
             for name in names {
@@ -33,9 +50,7 @@ impl Binder<'_> {
                 if seen.contains(&position)
                     && !(element.is_some() && by_element.contains(&position))
                 {
-                    let name = &table.columns[position].name;
-                    let message = format!("multiple assignments to same column \"{name}\"");
-                    return Err(Error::syntax(message));
+                    return Err(assigned_twice(&table.columns[position]));
                 }
                 seen.push(position);
             }
@@ -50,29 +65,47 @@ impl Binder<'_> {
                 continue;
             }
             let is_list = matches!(assignment.target, ast::AssignmentTarget::Tuple(_));
-            let values = match (row_fields(value), unnested(value)) {
-                (Some(values), _) if is_list => values,
-                (_, ast::Expr::Subquery(query)) if columns.len() > 1 => {
-                    made.push(self.row_assignment(table, columns, query)?);
-                    continue;
-                }
-                _ if columns.len() == 1 => vec![value],
-                _ => {
-                    let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                    return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-                }
-            };
-            check_width(columns.len(), values.len())?;
-            for (position, value) in columns.iter().zip(values) {
-                let value = self.assigned_value(&table.columns[*position], value)?;
-                made.push(Assignment::new(*position, value));
-            }
+            made.extend(self.whole_columns(table, columns, value, is_list)?);
         }
         Ok(made)
     }
 
+    fn whole_columns(
+        &mut self,
+        table: &Table,
+        columns: &[usize],
+        value: &ast::Expr,
+        is_list: bool,
+    ) -> Result<Vec<Assignment>> {
+        let values = match (row_fields(value), unnested(value)) {
+            (Some(values), _) if is_list => values,
+            (_, ast::Expr::Subquery(query)) if columns.len() > 1 => {
+                return Ok(vec![self.row_assignment(table, columns, query)?]);
+            }
+            _ if columns.len() == 1 => vec![value],
+            _ => {
+                let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+        };
+        check_width(columns.len(), values.len())?;
+        let assign = |(at, value): (&usize, _)| {
+            Ok(Assignment::new(
+                *at,
+                self.assigned_value(&table.columns[*at], value)?,
+            ))
+        };
+        columns.iter().zip(values).map(assign).collect()
+    }
+
     /// The position of a column that INSERT or UPDATE names.
     pub(super) fn written_column(&self, table: &Table, name: &ast::ObjectName) -> Result<usize> {
+        if field_path(table, name).is_some() {
+            return Err(
+                Error::unsupported("a field of a column in a list of columns")
+                    .hint("assign the whole column"),
+            );
+        }
         let (_, column) = object_name(name)?;
         let position = table.visible_column(&column);
         position.ok_or_else(|| self.at(no_column_in(&column, &table.name), name_span(name)))
@@ -83,7 +116,7 @@ impl Binder<'_> {
             return self.column_default(column);
         }
         check_assignable(column)?;
-        let bound = self.expr(value)?;
+        let bound = self.expr_for(value, column.data_type)?;
         let assigned = self.assign_column(bound, column);
         assigned.map_err(|e| self.at(e, ast::Spanned::span(value)))
     }
@@ -114,6 +147,27 @@ impl Binder<'_> {
             ..Assignment::new(columns[0], Expr::subquery(SubqueryKind::Scalar, query))
         })
     }
+}
+
+/// For `column.field`, the position of the composite column and the names after it.
+fn field_path(table: &Table, name: &ast::ObjectName) -> Option<(usize, Vec<String>)> {
+    name.0.get(1)?;
+    let mut parts = name
+        .0
+        .iter()
+        .filter_map(|part| part.as_ident().map(kernel_sql_syntax::ident));
+    let position = table.visible_column(&parts.next()?)?;
+    table.columns[position]
+        .data_type
+        .is_composite()
+        .then(|| (position, parts.collect()))
+}
+
+fn assigned_twice(column: &ColumnDef) -> Error {
+    Error::syntax(format!(
+        "multiple assignments to same column \"{}\"",
+        column.name
+    ))
 }
 
 fn check_width(columns: usize, values: usize) -> Result<()> {

@@ -2,6 +2,7 @@
 
 mod patterns;
 mod sequences;
+mod user_aggregate;
 
 use std::sync::Arc;
 
@@ -131,6 +132,9 @@ impl Binder<'_> {
             return self.qualified_name(&parts);
         }
         let call_parts = parts(call)?;
+        if let Some(folded) = self.user_aggregate(&call_parts, call.over.as_ref())? {
+            return Ok(folded);
+        }
         let is_special = call.over.is_some() || is_aggregate(&call_parts.name);
         let bound = match &call.over {
             _ if is_special && !call_parts.is_positional() => Err(self.unknown_call(&call_parts)?),
@@ -172,10 +176,23 @@ impl Binder<'_> {
         }
         if let Some(chosen) = self.overload(&call, &args)? {
             let made = self.routine(&chosen, args)?;
-            return match chosen.def.returns.set {
-                true => self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type)),
-                false => Ok(made),
+            let made = if chosen.def.returns.set {
+                self.set_call(expression_call(&chosen.def.name, made.expr, made.data_type))?
+            } else {
+                made
             };
+            let declared = chosen.def.returns.declared_type();
+            return Ok(match self.catalog.type_object(declared) {
+                Some(crate::catalog::Object::Composite(_))
+                    if made.data_type == DataType::Record =>
+                {
+                    Typed::new(
+                        super::cast_expr(made.expr, declared, false, None)?,
+                        declared,
+                    )
+                }
+                _ => made,
+            });
         }
         let args = arguments::positional(&call, args)?;
         self.built_in_call(&call, args)
@@ -183,6 +200,12 @@ impl Binder<'_> {
 
     /// A call that no stored function answers: a built-in function or a cast.
     fn built_in_call(&mut self, call: &Call<'_>, args: Vec<Typed>) -> Result<Typed> {
+        if matches!(
+            call.name.split_once('_'),
+            Some(("json" | "jsonb", "populate_record" | "populate_recordset"))
+        ) {
+            return self.populate(&call.name, args);
+        }
         if returns_rows(&call.name) {
             let rows = self.built_in_rows(&call.name, args)?;
             return self.set_call(rows);
@@ -191,8 +214,8 @@ impl Binder<'_> {
             return self.lookup_call(lookup, args);
         }
         let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
-        if let ("pg_typeof", [of]) = (call.name.as_str(), &types[..]) {
-            return self.type_of(*of, args);
+        if let ("pg_typeof", [of]) = (call.name.as_str(), &args[..]) {
+            return self.type_of(self.declared_type(of), args);
         }
         let literal = args.first().and_then(|arg| match &arg.expr {
             Expr::Const(value) => value.as_str(),
@@ -455,7 +478,10 @@ impl Binder<'_> {
             return Err(no_schema(schema));
         }
         let mut named = self.catalog.functions_in(schema, plain);
-        let types: Vec<DataType> = args.iter().map(|a| a.data_type).collect();
+        let types = Vec::from_iter(
+            args.iter()
+                .map(|arg| self.catalog.base_type(self.declared_type(arg))),
+        );
         // Only a superuser's function may come before a built-in one. Otherwise any role could
         // change the meaning of a policy or a view by its search path.
         let is_built_in = || {

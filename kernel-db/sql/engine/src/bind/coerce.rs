@@ -24,6 +24,14 @@ impl Binder<'_> {
         if data_type == to || is_text && matches!(to, DataType::Text | DataType::Varchar) {
             return Ok(Some(expr));
         }
+        if data_type.is_composite() && to == DataType::Record {
+            return Ok(Some(expr));
+        }
+        if to.scalar().is_composite() && can_cast(data_type, to, context) {
+            return self
+                .composite(Typed::new(expr, data_type), to, context)
+                .map(Some);
+        }
         if data_type == DataType::Unknown {
             return self.adopt(expr, to).map(Some);
         }
@@ -77,6 +85,9 @@ impl Binder<'_> {
         let (to, modifier) = match typed.data_type {
             // Here `char` without a length does not mean `char(1)`.
             ast::DataType::Char(None) | ast::DataType::Character(None) => (DataType::Bpchar, None),
+            ast::DataType::Custom(..) => {
+                return self.cast(&ast::Expr::Value(typed.value.clone()), &typed.data_type);
+            }
             _ => self.data_type(&typed.data_type)?,
         };
         let text = self.literal(&typed.value)?;
@@ -92,10 +103,21 @@ impl Binder<'_> {
 
     /// CAST (x AS type), x::type.
     pub(super) fn cast(&mut self, inner: &ast::Expr, to: &ast::DataType) -> Result<Typed> {
-        let (to, max_len) = self.data_type(to)?;
+        let declared = self.catalog.column_of_type("", to)?;
+        let cast = self.cast_to(inner, declared.data_type, declared.max_len)?;
+        match declared.domain {
+            Some(domain) => Ok(Typed::new(
+                self.in_domain(cast.expr, domain)?,
+                cast.data_type,
+            )),
+            None => Ok(cast),
+        }
+    }
+
+    fn cast_to(&mut self, inner: &ast::Expr, to: DataType, max_len: Option<u32>) -> Result<Typed> {
         let bound = match (inner, to) {
             (ast::Expr::Array(list), DataType::Array(_)) => self.array_as(&list.elem, to)?,
-            _ => self.expr(inner)?,
+            _ => self.expr_for(inner, to)?,
         };
         if let (
             DataType::Unknown,
@@ -118,7 +140,11 @@ impl Binder<'_> {
         let Some(expr) = coerced.map_err(|e| self.at(e, span))? else {
             return Err(Error::new(
                 sqlstate::CANNOT_COERCE,
-                format!("cannot cast type {} to {}", from.name(), to.name()),
+                format!(
+                    "cannot cast type {} to {}",
+                    self.catalog.type_name(from),
+                    self.catalog.type_name(to)
+                ),
             ));
         };
         match max_len {
@@ -150,10 +176,14 @@ impl Binder<'_> {
         let message = match column {
             Some(column) => format!(
                 "column \"{column}\" is of type {} but expression is of type {}",
-                to.name(),
-                from.name()
+                self.catalog.type_name(to),
+                self.catalog.type_name(from)
             ),
-            None => format!("cannot cast type {} to {}", from.name(), to.name()),
+            None => format!(
+                "cannot cast type {} to {}",
+                self.catalog.type_name(from),
+                self.catalog.type_name(to)
+            ),
         };
         let code = if column.is_some() {
             sqlstate::DATATYPE_MISMATCH
@@ -170,10 +200,11 @@ impl Binder<'_> {
         column: &crate::catalog::ColumnDef,
     ) -> Result<Expr> {
         let expr = self.assign(typed, column.data_type, Some(&column.name))?;
-        match column.max_len {
-            Some(_) => cast_expr(expr, column.data_type, false, column.max_len),
-            None => Ok(expr),
-        }
+        let fitted = match column.max_len {
+            Some(_) => cast_expr(expr, column.data_type, false, column.max_len)?,
+            None => expr,
+        };
+        self.in_column(fitted, column)
     }
 
     /// A condition: boolean, or 42804.
@@ -185,7 +216,7 @@ impl Binder<'_> {
                 sqlstate::DATATYPE_MISMATCH,
                 format!(
                     "argument of {what} must be type boolean, not type {}",
-                    from.name()
+                    self.catalog.type_name(from)
                 ),
             )),
         }
@@ -206,7 +237,7 @@ impl Binder<'_> {
                 None => {
                     let message = format!(
                         "{what} could not convert type {} to {}",
-                        from.name(),
+                        self.catalog.type_name(from),
                         common.name()
                     );
                     return Err(Error::new(sqlstate::CANNOT_COERCE, message));
@@ -260,6 +291,7 @@ pub fn compared_as(left: DataType, right: DataType) -> Option<DataType> {
         (Unknown, Unknown) => Some(Text),
         (Unknown, known) | (known, Unknown) => Some(known),
         _ if left == right || left.is_int() && right.is_int() => Some(left),
+        (Record, named @ Composite(_)) | (named @ Composite(_), Record) => Some(named),
         (Record, _) | (_, Record) => None,
         (Bpchar, Varchar) | (Varchar, Bpchar) => Some(Bpchar),
         _ if is_text(left) && is_text(right) => Some(Text),

@@ -24,7 +24,7 @@ impl Binder<'_> {
         match e {
             E::Identifier(id) => self.name(id),
             E::CompoundIdentifier(parts) => self.qualified_name(parts),
-            E::QualifiedWildcard(name, _) if self.spread(name).is_some() => {
+            E::QualifiedWildcard(name, _) => {
                 let record = kernel_sql_syntax::object_name(name)?.1;
                 self.name(&ast::Ident::with_quote('"', record))
             }
@@ -288,6 +288,13 @@ impl Binder<'_> {
     fn is_null(&mut self, x: &ast::Expr, negated: bool) -> Result<Typed> {
         let bound = self.expr(x)?;
         let bound = self.settle(bound)?;
+        if bound.data_type.is_composite() {
+            let args = vec![bound.expr, Expr::Const(negated.into())];
+            return Ok(Typed::new(
+                Expr::call(crate::functions::records::row_is_null(), args),
+                DataType::Bool,
+            ));
+        }
         Ok(Typed::new(
             Expr::IsNull {
                 expr: Box::new(bound.expr),

@@ -155,6 +155,11 @@ impl Binder<'_> {
         let row_names = factor.row_names.map(|names| (factor.alias.clone(), names));
         scope.row_names.extend(row_names);
         scope.add(ScopeTable {
+            table: match &step.source {
+                Source::Table { table, .. } => Some(table.meta.oid),
+                _ => None,
+            },
+            domains: crate::plan::domains_of(&step, &factor.columns),
             alias: factor.alias,
             columns: factor.columns,
             visible: factor.visible,
@@ -253,6 +258,12 @@ impl Binder<'_> {
             Some(Relation::Sequence(sequence)) => {
                 self.require_select(sequence.secured())?;
                 return self.expanded(plain, alias, |b| b.sequence_query(sequence));
+            }
+            Some(Relation::Composite(_)) => {
+                return Err(Error::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{plain}\" is a composite type"),
+                ));
             }
             _ => return Err(self.no_table(name, schema.as_deref(), &plain)),
         };
@@ -409,6 +420,13 @@ impl Binder<'_> {
     /// Scope of the table a statement writes to.
     pub(super) fn target_scope(table: &Table, alias: String, offset: usize) -> ScopeTable {
         ScopeTable {
+            table: Some(table.meta.oid),
+            domains: table
+                .columns
+                .iter()
+                .enumerate()
+                .filter_map(|(at, own)| Some((at, own.domain?)))
+                .collect(),
             alias,
             columns: table
                 .columns

@@ -13,9 +13,11 @@ mod between;
 mod branch;
 mod call;
 mod coerce;
+mod composites;
 mod conflict;
 mod ddl;
 mod do_block;
+mod domains;
 mod element_assignment;
 mod explain;
 mod expr;
@@ -72,6 +74,7 @@ use super::{DataType, Value};
 pub use as_of::stamp;
 pub use branch::{merged_rules, select_guard};
 pub(crate) use coerce::cast_expr;
+pub use domains::{domain_check, domain_rules};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
 use kernel_sql_syntax::long_lists::{Condensed, condense};
@@ -81,8 +84,7 @@ pub use names::column_name;
 pub use policies::policy_condition;
 use recursive::Cte;
 pub use rules::{
-    Definition, action_rules, bind_default, bind_definition, column_defaults, named_type,
-    table_rules,
+    Definition, action_rules, bind_default, bind_definition, column_defaults, table_rules,
 };
 use scope::Scope;
 
@@ -316,7 +318,11 @@ impl<'a> Binder<'a> {
         positional: Vec<usize>,
     ) -> Self {
         // A parameter that is declared as `unknown` takes the type of its surroundings.
-        let declared = |param: Option<DataType>| param.filter(|t| *t != DataType::Unknown);
+        let declared = |param: Option<DataType>| {
+            param
+                .filter(|t| *t != DataType::Unknown)
+                .map(|t| catalog.base_type(t))
+        };
         Self {
             catalog,
             text: None,

@@ -1,4 +1,4 @@
-//! The fields of a record value. Its type does not name them, so they are traced to the function
+//! The fields of a record value. The type `record` does not name them, so they are traced to the function
 //! that made the record.
 
 use sqlparser::ast;
@@ -6,8 +6,11 @@ use sqlparser::ast;
 use super::rows::{field_of, unnested};
 use super::{Binder, Typed};
 use crate::DataType;
+use crate::Value;
+use crate::functions::NAMED_RECORD;
 use crate::functions::set::Columns;
 use crate::plan::{Expr, Query, QueryBody, Source, Step};
+use crate::record::{RowKind, RowType};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_all_fields;
 
@@ -26,13 +29,16 @@ pub(super) fn expanded_record(e: &ast::Expr) -> Option<&ast::Expr> {
 
 impl Binder<'_> {
     /// 0A000 if the fields are not known.
-    pub(super) fn fields_of(&self, record: &Expr) -> Result<Columns> {
+    pub(super) fn fields_of(&self, record: &Typed) -> Result<Columns> {
+        if record.data_type.is_composite() {
+            return self.columns_of(record.data_type);
+        }
         let in_scope = |depth: usize, place: usize| {
             let scope = self.scopes.iter().rev().nth(depth)?;
             let found = scope.records.iter().find(|(at, _)| *at == place);
             found.map(|(_, fields)| fields.clone())
         };
-        let fields = match record {
+        let fields = match &record.expr {
             Expr::Column(place) => {
                 let call = self.aggregates.last().and_then(|l| l.set_calls.at(*place));
                 let fields = call.map(|call| call.columns.clone());
@@ -50,21 +56,51 @@ impl Binder<'_> {
     /// The columns of `(record).*`.
     pub(super) fn all_fields(&mut self, record: &ast::Expr) -> Result<Vec<(String, Typed)>> {
         let record = self.expr(record)?;
-        if record.data_type != DataType::Record {
+        if !record.data_type.is_row() {
             let message = format!("type {} is not composite", record.data_type);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        let fields = self.fields_of(&record.expr)?.into_iter().enumerate();
+        let fields = self.fields_of(&record)?.into_iter().enumerate();
         let field = |(index, (name, t))| (name, field_of(record.expr.clone(), index, t));
         Ok(fields.map(field).collect())
     }
 }
 
+/// The description of the whole row of a table or of a variable.
+fn description(expr: &Expr) -> Option<&RowType> {
+    let Expr::Function { function, args } = expr else {
+        return None;
+    };
+    match args.get(1)? {
+        Expr::Const(Value::Record(names)) if function.name == NAMED_RECORD => names.row_type(),
+        _ => None,
+    }
+}
+
+/// The id of the table whose whole row `expr` is.
+pub(super) fn table_of(expr: &Expr) -> Option<u32> {
+    match description(expr)?.kind {
+        RowKind::Record(table) => table,
+        RowKind::Composite(_) => None,
+    }
+}
+
 fn of_routine(expr: &Expr) -> Option<Columns> {
     match expr {
-        Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
+        Expr::Routine(call) if call.def.returns.data_type == DataType::Record => {
             Some(call.def.result_columns())
         }
+        Expr::Function { function, args } if function.name.ends_with("_populate_record") => {
+            of_routine(&args[0])
+        }
+        Expr::Subquery { query, .. } => of_query(query, 0),
+        Expr::Function { .. } => Some(
+            description(expr)?
+                .fields
+                .iter()
+                .map(|own| (own.name.clone(), own.data_type))
+                .collect(),
+        ),
         _ => None,
     }
 }

@@ -50,6 +50,18 @@ impl Binder<'_> {
     pub(super) fn row<'e>(&mut self, list: impl Iterator<Item = &'e ast::Expr>) -> Result<Typed> {
         let mut fields = Vec::new();
         for item in list {
+            let whole = match item {
+                ast::Expr::QualifiedWildcard(..) => Some(item),
+                _ => super::record_fields::expanded_record(item),
+            };
+            if let Some(record) = whole {
+                fields.extend(
+                    self.all_fields(record)?
+                        .into_iter()
+                        .map(|(_, own)| own.expr),
+                );
+                continue;
+            }
             let bound = self.expr(item)?;
             fields.push(self.settle(bound)?.expr);
         }
@@ -209,22 +221,29 @@ impl Binder<'_> {
     /// `(record).field`, where the record is a table's row, a variable or a function's result.
     pub(super) fn field(&mut self, record: &ast::Expr, field: &ast::Ident) -> Result<Typed> {
         let bound = self.expr(record)?;
+        if let ast::Expr::Identifier(table) = unnested(record)
+            && is_whole_row(&bound.expr)
+        {
+            return self.qualified_name(&[table.clone(), field.clone()]);
+        }
+        self.select_field(bound, field)
+    }
+
+    pub(super) fn select_field(&mut self, bound: Typed, field: &ast::Ident) -> Result<Typed> {
         let name = ident(field);
-        if bound.data_type != DataType::Record {
+        if !bound.data_type.is_row() {
             let message = format!(
                 "column notation .{name} applied to type {}, which is not a composite type",
                 bound.data_type
             );
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        if let ast::Expr::Identifier(table) = unnested(record)
-            && is_whole_row(&bound.expr)
-        {
-            return self.qualified_name(&[table.clone(), field.clone()]);
-        }
-        let fields = self.fields_of(&bound.expr)?;
+        let fields = self.fields_of(&bound)?;
         let Some(index) = fields.iter().position(|(column, _)| *column == name) else {
-            let message = format!("could not identify column \"{name}\" in record data type");
+            let message = format!(
+                "could not identify column \"{name}\" in data type {}",
+                self.catalog.type_name(bound.data_type)
+            );
             return Err(self.at(Error::new(sqlstate::UNDEFINED_COLUMN, message), field.span));
         };
         Ok(field_of(bound.expr, index, fields[index].1))
@@ -239,13 +258,13 @@ pub(super) fn field_of(record: Expr, index: usize, data_type: DataType) -> Typed
 
 /// Gives the fields of a record their names. If `may_be_missing`, an outer join can produce the
 /// record, and one whose fields are all NULL is taken for the missing row, which is NULL.
-pub(super) fn with_names(record: Expr, names: Vec<String>, may_be_missing: bool) -> Typed {
+pub(super) fn with_names(record: Expr, names: Record, may_be_missing: bool) -> Typed {
     with_names_unless(record, names, Expr::Const(Value::Bool(may_be_missing)))
 }
 
 /// As [`with_names`], with a condition that is known only at run time.
-pub(super) fn with_names_unless(record: Expr, names: Vec<String>, may_be_missing: Expr) -> Typed {
-    let names = Expr::Const(Value::Record(Record::of_names(names)));
+pub(super) fn with_names_unless(record: Expr, names: Record, may_be_missing: Expr) -> Typed {
+    let names = Expr::Const(Value::Record(names));
     let args = vec![record, names, may_be_missing];
     Typed::new(Expr::call(named_record(), args), DataType::Record)
 }
@@ -258,11 +277,11 @@ fn is_whole_row(expr: &Expr) -> bool {
 /// Names the fields of the result of a function with several OUT arguments.
 pub(super) fn with_result_names(arg: Typed) -> Typed {
     match &arg.expr {
-        Expr::Routine(call) if call.def.returns.columns.len() > 1 => {
-            let columns = call.def.result_columns().into_iter();
-            let names = columns.map(|(name, _)| name).collect();
-            with_names(arg.expr, names, false)
-        }
+        Expr::Routine(call) if call.def.returns.data_type == DataType::Record => with_names(
+            arg.expr.clone(),
+            Record::describing(call.def.result_columns(), None),
+            false,
+        ),
         _ => arg,
     }
 }

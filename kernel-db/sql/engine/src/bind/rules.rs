@@ -89,6 +89,7 @@ impl Binder<'_> {
     fn table_rules(&mut self, table: &Arc<Table>) -> Result<RowRules> {
         let mut rules = self.index_rules(table)?;
         rules.payer = self.catalog.storage_payer(table);
+        rules.checks = super::domain_rules(self.catalog, table)?;
         for check in &table.checks {
             let bound = self.check(table, &check.expr)?;
             rules.checks.push((check.name.clone(), bound));
@@ -183,7 +184,8 @@ impl Binder<'_> {
 
     /// The value of a column that a statement omits. The executor computes a generated one.
     pub(super) fn column_default(&mut self, column: &ColumnDef) -> Result<Expr> {
-        let Some(text) = &column.default else {
+        let catalog = self.catalog;
+        let Some(text) = catalog.default_of(column) else {
             return Ok(Expr::Const(Value::Null));
         };
         let bind = |own: &mut Self| own.default_value(text, column.data_type, column.max_len);
@@ -272,7 +274,7 @@ pub fn bind_definition(
 
 /// Binds the default of `column`.
 pub fn bind_default(catalog: &Arc<Catalog>, column: &ColumnDef) -> Result<Definition> {
-    let Some(text) = &column.default else {
+    let Some(text) = catalog.default_of(column) else {
         return bind_definition(catalog, &Table::default(), "NULL", Some(column), "");
     };
     let place = "DEFAULT expression";
@@ -284,11 +286,6 @@ pub fn bind_default(catalog: &Arc<Catalog>, column: &ColumnDef) -> Result<Defini
         ),
         _ => error,
     })
-}
-
-/// The type that `sql` names in `catalog`, and its modifier.
-pub fn named_type(catalog: &Arc<Catalog>, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
-    alone(catalog, |binder| binder.data_type(sql))
 }
 
 impl Definition {

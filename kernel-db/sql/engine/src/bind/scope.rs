@@ -9,6 +9,7 @@ use super::{Binder, Typed};
 use crate::functions::set::Columns;
 use crate::plan::Expr;
 use crate::prepare::{IS_ROW, Name};
+use crate::record::Record;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::ident;
@@ -23,6 +24,10 @@ pub struct ScopeTable {
     pub visible: usize,
     /// First place in the row.
     pub offset: usize,
+    /// The id of the stored table, if it is one.
+    pub table: Option<u32>,
+    /// The positions and the declared types of the columns that have a domain.
+    pub domains: Vec<(usize, DataType)>,
 }
 
 impl ScopeTable {
@@ -210,9 +215,17 @@ impl Binder<'_> {
                     },
                     _ => Expr::Const(Value::Bool(false)),
                 };
+                let types = slots
+                    .iter()
+                    .map(|slot| self.params[*slot].unwrap_or(DataType::Unknown));
+                let columns = self
+                    .field_names(name, slots)
+                    .into_iter()
+                    .zip(types)
+                    .collect();
                 with_names_unless(
                     Expr::Row(fields.collect()),
-                    self.field_names(name, slots),
+                    Record::describing(columns, None),
                     may_be_null,
                 )
             }
@@ -264,9 +277,15 @@ impl Binder<'_> {
         };
         let is_joined = self.scopes.iter().any(is_joined);
         if let Some(merged) = self.merged_columns(name) {
-            let fields = merged.into_iter().map(|(name, value)| (name, value.expr));
+            let fields = merged
+                .into_iter()
+                .map(|(name, value)| ((name, value.data_type), value.expr));
             let (names, fields) = fields.unzip();
-            return Ok(Some(with_names(Expr::Row(fields), names, false)));
+            return Ok(Some(with_names(
+                Expr::Row(fields),
+                Record::describing(names, None),
+                false,
+            )));
         }
         let found = self
             .nearest_table(name)?
@@ -276,7 +295,7 @@ impl Binder<'_> {
             if scope.scalars.contains(&table.offset) {
                 return Self::place(depth, table.offset, table.columns[0].1);
             }
-            let names = match scope.row_names.iter().find(|(alias, _)| alias == name) {
+            let names: Vec<String> = match scope.row_names.iter().find(|(alias, _)| alias == name) {
                 Some((_, names)) => names.clone(),
                 None => {
                     let visible = table.columns[..table.visible].iter();
@@ -285,7 +304,15 @@ impl Binder<'_> {
             };
             let fields = (0..table.visible)
                 .map(|i| Self::place(depth, table.offset + i, table.columns[i].1).expr);
-            with_names(Expr::Row(fields.collect()), names, is_joined)
+            let columns = names
+                .into_iter()
+                .zip(table.columns.iter().map(|own| own.1))
+                .collect();
+            with_names(
+                Expr::Row(fields.collect()),
+                Record::describing(columns, table.table),
+                is_joined,
+            )
         }))
     }
 
@@ -338,7 +365,17 @@ impl Binder<'_> {
         let place = self.column_of(table, column);
         let place = place.map_err(|e| self.at(e, parts[0].span))?;
         let variable = self.variable(&names.join("."));
-        let record = self.names.get(&names[..names.len() - 1].join("."));
+        let owner = names[..names.len() - 1].join(".");
+        let variable = match variable
+            .is_none()
+            .then(|| self.variable(&owner))
+            .flatten()
+            .filter(|own| own.data_type.is_composite())
+        {
+            Some(row) if place.is_none() => Some(self.select_field(row, &parts[parts.len() - 1])?),
+            _ => variable,
+        };
+        let record = self.names.get(&owner);
         let error = match (place, variable, record) {
             (Some(Some(found)), Some(_), _) if self.columns_win => return Ok(found),
             (Some(Some(_)), Some(_), _) => either(&names.join(".")),
@@ -388,18 +425,21 @@ impl Binder<'_> {
             .scopes
             .iter()
             .any(|scope| !matches!(scope.table(&own), Ok(None)));
-        let Name::Row(slots) = self.names.get(&own).filter(|_| !is_hidden)? else {
-            return None;
+        let fields = match self.names.get(&own).filter(|_| !is_hidden)? {
+            Name::Row(slots) => self.field_names(&own, slots),
+            Name::Slot(slot) => {
+                let of = self.params[*slot].filter(|own| own.is_composite())?;
+                self.columns_of(of)
+                    .ok()?
+                    .into_iter()
+                    .map(|own| own.0)
+                    .collect()
+            }
         };
         let field = |field| {
             ast::Expr::CompoundIdentifier(vec![record.clone(), ast::Ident::with_quote('"', field)])
         };
-        Some(
-            self.field_names(&own, slots)
-                .into_iter()
-                .map(field)
-                .collect(),
-        )
+        Some(fields.into_iter().map(field).collect())
     }
 
     /// The values of a row of VALUES, with each `record.*` spread.

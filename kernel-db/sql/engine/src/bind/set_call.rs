@@ -62,7 +62,13 @@ impl Binder<'_> {
         let bound = bound?;
         let level = self.aggregates.last_mut();
         let mut calls = level.map_or_else(Vec::new, |l| std::mem::take(&mut l.set_calls.calls));
-        match (calls.len(), &bound.expr) {
+        let uncast = match &bound.expr {
+            Expr::Function { function, args } if function.name == crate::functions::STABLE_CAST => {
+                &args[0]
+            }
+            other => other,
+        };
+        match (calls.len(), uncast) {
             (0, _) | (1, Expr::Column(SET_PLACES)) => Ok((bound, calls.pop().flatten())),
             _ => Err(Error::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -81,10 +87,10 @@ impl Binder<'_> {
             return Err(misplaced());
         };
         let data_type = match call.columns.as_slice() {
-            [(_, only)] => *only,
+            [(_, only)] if !call.has_row_type() => *only,
             _ => DataType::Record,
         };
-        call.as_record = call.columns.len() != 1;
+        call.as_record = call.columns.len() != 1 || call.has_row_type();
         let runs_alone = *allowed == Allowed::InList && call.args.iter().any(Expr::is_volatile);
         let shown = format!("{:?}", Some(&call));
         let same = calls.iter().position(|other| format!("{other:?}") == shown);

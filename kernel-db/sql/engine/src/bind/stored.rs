@@ -187,9 +187,10 @@ impl<'a> Renamer<'a> {
     fn data_type(&mut self, data_type: &mut ast::DataType) {
         match data_type {
             ast::DataType::Custom(name, _) => {
-                let found = object_name(name).ok().and_then(|(schema, plain)| {
-                    Some(self.old.enum_type(schema.as_deref(), &plain)?.meta.oid)
-                });
+                let declared = self
+                    .old
+                    .column_of_type("", &ast::DataType::Custom(name.clone(), Vec::new()));
+                let found = declared.ok().and_then(|own| own.declared_type().user_id());
                 if let Some(written) = found.and_then(|oid| self.name_of(oid)) {
                     *name = written;
                 }

@@ -64,7 +64,7 @@ impl Binder<'_> {
         if ordinality {
             columns.push(("ordinality".to_string(), DataType::Int8));
         }
-        let is_typed = !ordinality && returns_table_rows(&calls);
+        let is_typed = !ordinality && matches!(&calls[..], [only] if only.has_row_type());
         let source = Source::Functions { calls, ordinality };
         let mut factor = Factor::new(source, String::new(), columns);
         if is_typed {
@@ -95,13 +95,13 @@ impl Binder<'_> {
     fn table_call(&mut self, call: &ast::Function, name: &str) -> Result<RowsCall> {
         let (bound, set_call) = self.only_set_call(|binder| binder.function(call))?;
         if let Some(set_call) = set_call {
-            return Ok(RowsCall {
+            return self.spread_call(RowsCall {
                 as_record: false,
                 ..set_call
             });
         }
         let bound = self.settle(bound)?;
-        Ok(expression_call(name, bound.expr, bound.data_type))
+        self.spread_call(expression_call(name, bound.expr, bound.data_type))
     }
 
     fn column_definitions(&mut self, list: &[ast::TableAliasColumnDef]) -> Result<Columns> {
@@ -138,13 +138,6 @@ pub(super) fn expression_call(name: &str, expr: Expr, data_type: DataType) -> Ro
         columns,
         as_record: false,
     }
-}
-
-/// Whether `calls` is one function that is declared to return the rows of a table.
-fn returns_table_rows(calls: &[RowsCall]) -> bool {
-    let [call] = calls else { return false };
-    matches!(call.args.as_slice(), [Expr::Routine(routine)] if routine.def.has_row_type())
-        && matches!(call.function, RowsFunction::Expression)
 }
 
 fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) -> Result<()> {

@@ -206,7 +206,7 @@ impl Binder<'_> {
                 .and_then(|i| given.get(i));
             full.push(match value {
                 Some(e) if !is_default(e) && Self::takes_value(column, targets.overriding)? => {
-                    let bound = self.expr(e)?;
+                    let bound = self.expr_for(e, column.data_type)?;
                     let span = ast::Spanned::span(e);
                     self.assign_column(bound, column)
                         .map_err(|e| self.at(e, span))?

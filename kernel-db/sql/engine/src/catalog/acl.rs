@@ -6,6 +6,7 @@ use std::ops::{BitAnd, BitOr, Sub};
 use serde::{Deserialize, Serialize};
 
 use super::role::{BOOTSTRAP_ROLE, DATABASE_OWNER_ROLE, PUBLIC_ROLE};
+use super::{CompositeDef, DomainDef};
 use super::{Database, EnumDef, FunctionDef, Meta, Object, PUBLIC, Schema, Sequence, Table, View};
 
 /// A set of privileges. The bits are stored in the catalogue, and are PostgreSQL's.
@@ -286,4 +287,6 @@ secured! {
     Sequence(Sequence) Sequence "sequence",
     Function(FunctionDef) Function "function",
     Enum(EnumDef) Type "type",
+    Composite(CompositeDef) Type "type",
+    Domain(DomainDef) Type "type",
 }

@@ -111,14 +111,6 @@ impl EnumDef {
 }
 
 impl Catalog {
-    /// A type as SQL writes it, and its modifier. The name of an enum follows the search path.
-    pub fn data_type(&self, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
-        DataType::from_sql_with(sql, &|name| {
-            let (schema, name) = object_name(name).ok()?;
-            Some(self.enum_type(schema.as_deref(), &name)?.data_type())
-        })
-    }
-
     /// The enum that a type is, or is an array of.
     pub fn enum_of(&self, data_type: DataType) -> Result<&Arc<EnumDef>> {
         let found = match data_type.scalar() {

@@ -33,9 +33,24 @@ pub struct FunctionArg {
     pub name: String,
     #[serde(with = "serial::data_type")]
     pub data_type: DataType,
+    /// As [`super::ColumnDef::domain`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<DataType>,
     pub mode: ArgMode,
     /// SQL text.
     pub default: Option<String>,
+}
+
+impl FunctionArg {
+    pub fn declared_type(&self) -> DataType {
+        self.domain.unwrap_or(self.data_type)
+    }
+}
+
+impl Returns {
+    pub fn declared_type(&self) -> DataType {
+        self.declared.unwrap_or(self.data_type)
+    }
 }
 
 /// What a call gives back.
@@ -44,6 +59,9 @@ pub struct Returns {
     /// `Void`, a scalar type, or `Record` (columns then name its fields).
     #[serde(with = "serial::data_type")]
     pub data_type: DataType,
+    /// The domain or the row type that stands after RETURNS. Release ee1f47e2 recorded no row type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declared: Option<DataType>,
     /// SETOF or TABLE.
     pub set: bool,
     /// Columns of OUT parameters, TABLE, or SETOF a table's row type; empty for a scalar.
@@ -218,10 +236,7 @@ impl FunctionDef {
             None => {
                 let scoped = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
                 let catalog = &scoped.borrowed();
-                let compile = || match self.language {
-                    Language::Plpgsql => crate::plpgsql::compile(catalog, self),
-                    Language::Sql => crate::exec::compile_sql_function(catalog, self),
-                };
+                let compile = || crate::exec::compile_function(catalog, self);
                 // Later statements use the result, so no refusal may become part of it.
                 kernel_sql_syntax::parser::reserve_tree(&self.body)?;
                 let compile = || kernel_base::meter::unmetered(compile);

@@ -33,6 +33,7 @@ mod serial;
 mod stored;
 pub mod system;
 mod table;
+mod types;
 mod view;
 
 use std::sync::Arc;
@@ -55,7 +56,7 @@ pub use kernel_sql_types::scope::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameSc
 pub use layout::{COPY_IDS, Growth, Layout};
 pub use materialized::Materialized;
 pub use object::{Database, Meta, Object, Schema, View};
-pub use options::{FunctionOptions, Parallel};
+pub use options::{FunctionOptions, Parallel, Support, UserAggregate};
 pub use past::Past;
 pub use quota::Quotas;
 pub use resolve::{DO_BLOCK, PG_CATALOG, PG_TEMP, Relation, is_built_in_schema, no_schema};
@@ -69,6 +70,7 @@ pub use table::{
     IndexColumn, IndexState, Personal, Policy, RowSecurity, Sequence, SequenceType, Table, Trigger,
     TriggerCall,
 };
+pub use types::{CompositeDef, DomainDef};
 
 use names::{Names, Space};
 use scope::Cache;
@@ -274,6 +276,15 @@ impl Catalog {
 
     pub fn enums(&self) -> impl Iterator<Item = &Arc<EnumDef>> {
         self.in_database(Space::Type).filter_map(Object::as_enum)
+    }
+
+    pub fn domains(&self) -> impl Iterator<Item = &Arc<DomainDef>> {
+        self.in_database(Space::Type).filter_map(Object::as_domain)
+    }
+
+    pub fn composites(&self) -> impl Iterator<Item = &Arc<CompositeDef>> {
+        self.in_database(Space::Relation)
+            .filter_map(Object::as_composite)
     }
 
     /// What TRUNCATE took out of the tables there are.

@@ -13,7 +13,7 @@ pub(super) enum Space {
     Database,
     /// By database.
     Schema,
-    /// Tables, views and sequences, by schema.
+    /// Tables, views, sequences and composite types, by schema.
     Relation,
     /// Tables, by schema and the name of an index or a primary key.
     Index,
@@ -110,9 +110,11 @@ fn entries(object: &Object) -> Vec<Entry> {
     let space = match object {
         Object::Database(_) => Space::Database,
         Object::Schema(_) => Space::Schema,
-        Object::Table(_) | Object::View(_) | Object::Sequence(_) => Space::Relation,
+        Object::Table(_) | Object::View(_) | Object::Sequence(_) | Object::Composite(_) => {
+            Space::Relation
+        }
         Object::Function(_) => Space::Function,
-        Object::Enum(_) => Space::Type,
+        Object::Enum(_) | Object::Domain(_) => Space::Type,
         Object::Role(_) => Space::Role,
     };
     let mut entries = vec![named(space, object.name())];

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Acl, BOOTSTRAP_ROLE, ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
+use super::{CompositeDef, DomainDef};
 use kernel_base::error::{Error, Result};
 
 /// The fields that every object has.
@@ -97,6 +98,8 @@ pub enum Object {
     Sequence(#[serde(with = "super::serial::arc")] Arc<Sequence>),
     Function(#[serde(with = "super::serial::arc")] Arc<FunctionDef>),
     Enum(#[serde(with = "super::serial::arc")] Arc<EnumDef>),
+    Composite(#[serde(with = "super::serial::arc")] Arc<CompositeDef>),
+    Domain(#[serde(with = "super::serial::arc")] Arc<DomainDef>),
     Role(#[serde(with = "super::serial::arc")] Arc<Role>),
 }
 
@@ -149,6 +152,8 @@ kinds! {
     Sequence(Sequence) "sequence" as_sequence,
     Function(FunctionDef) "function" as_function,
     Enum(EnumDef) "type" as_enum,
+    Composite(CompositeDef) "type" as_composite,
+    Domain(DomainDef) "type" as_domain,
     Role(Role) "role" as_role,
 }
 
@@ -161,6 +166,11 @@ impl Object {
     pub fn texts_mut(&mut self) -> Vec<&mut String> {
         match self {
             Self::View(view) => vec![&mut Arc::make_mut(view).query],
+            Self::Domain(def) => {
+                let def = Arc::make_mut(def);
+                let checks = def.checks.iter_mut().map(|check| &mut check.expr);
+                checks.chain(&mut def.value.default).collect()
+            }
             Self::Function(def) => {
                 let args = Arc::make_mut(def).args.iter_mut();
                 args.filter_map(|arg| arg.default.as_mut()).collect()

@@ -27,6 +27,24 @@ pub struct FunctionOptions {
     /// Its outermost calls are recorded for replay.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,
+    /// Set for CREATE AGGREGATE. The function then has no body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aggregate: Option<UserAggregate>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct UserAggregate {
+    pub step: Support,
+    pub finish: Option<Support>,
+    pub state: crate::DataType,
+    pub initial: Option<String>,
+}
+
+/// A function that an aggregate calls.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Support {
+    Stored(u32),
+    BuiltIn(String),
 }
 
 /// The PARALLEL option.

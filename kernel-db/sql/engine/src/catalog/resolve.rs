@@ -8,8 +8,8 @@ use std::sync::Arc;
 use super::KERNEL_SCHEMA;
 use super::names::Space;
 use super::{
-    AUDIT, AclKind, Catalog, Database, EnumDef, FunctionDef, Index, Meta, Object, Privileges,
-    Schema, Sequence, Table, View, system,
+    AUDIT, AclKind, Catalog, Database, FunctionDef, Index, Meta, Object, Privileges, Schema,
+    Sequence, Table, View, system,
 };
 use kernel_base::error::{Error, Result};
 
@@ -32,6 +32,7 @@ pub enum Relation<'a> {
     Table(&'a Arc<Table>),
     View(&'a Arc<View>),
     Sequence(&'a Arc<Sequence>),
+    Composite(&'a Arc<super::CompositeDef>),
     /// An index of the table, or its primary key (`None`).
     Index(&'a Arc<Table>, Option<&'a Index>),
 }
@@ -44,6 +45,7 @@ impl<'a> Relation<'a> {
                 (!table.is_system).then(|| table.secured())
             }
             Self::View(view) => Some(view.secured()),
+            Self::Composite(def) => Some(def.secured()),
             Self::Sequence(sequence) => Some(sequence.secured()),
         }
     }
@@ -53,6 +55,7 @@ impl<'a> Relation<'a> {
         match self {
             Self::Table(table) => (!table.is_system).then_some(table.meta.oid),
             Self::View(view) => Some(view.meta.oid),
+            Self::Composite(def) => Some(def.meta.oid),
             Self::Sequence(sequence) => Some(sequence.meta.oid),
             Self::Index(..) => None,
         }
@@ -63,6 +66,7 @@ impl<'a> Relation<'a> {
         match self {
             Self::Table(_) => "table",
             Self::View(_) => "view",
+            Self::Composite(_) => "composite type",
             Self::Sequence(_) => "sequence",
             Self::Index(..) => "index",
         }
@@ -158,6 +162,7 @@ impl Catalog {
         match self.first_named(Space::Relation, schema, name) {
             Some(Object::Table(table)) => Some(Relation::Table(table)),
             Some(Object::View(view)) => Some(Relation::View(view)),
+            Some(Object::Composite(def)) => Some(Relation::Composite(def)),
             Some(Object::Sequence(sequence)) => Some(Relation::Sequence(sequence)),
             _ => {
                 let table = self.first_named(Space::Index, schema, name)?.as_table()?;
@@ -201,11 +206,16 @@ impl Catalog {
         }
     }
 
-    pub fn enum_type(&self, schema: Option<&str>, name: &str) -> Option<&Arc<EnumDef>> {
-        self.search(schema).into_iter().find_map(|schema| {
-            self.first_named(Space::Type, self.schema(schema)?.meta.oid, name)?
-                .as_enum()
-        })
+    /// The object that defines the type of this name. Enums and domains come before all row types.
+    pub fn user_type(&self, schema: Option<&str>, name: &str) -> Option<&Object> {
+        [Space::Type, Space::Relation]
+            .into_iter()
+            .find_map(|space| {
+                self.search(schema).into_iter().find_map(|schema| {
+                    let found = self.first_named(space, self.schema(schema)?.meta.oid, name);
+                    found.filter(|own| own.data_type().is_some())
+                })
+            })
     }
 
     /// The callable overloads of `name` on the search path.

@@ -33,10 +33,13 @@ impl FunctionDef {
 }
 
 impl Catalog {
-    /// The oids of the functions that return rows of `table`. A function stores only the columns.
+    /// The oids of the functions that return rows of `table`. An older one stores only the columns.
     /// If several tables have these, it belongs to those that its body names.
     pub fn functions_returning(&self, table: &Table) -> Vec<u32> {
         let is_meant = |def: &FunctionDef| {
+            if let Some(declared) = def.returns.declared {
+                return declared.user_id() == Some(table.meta.oid);
+            }
             let mut words = def.body.split(|c: char| !c.is_alphanumeric() && c != '_');
             words.any(|word| word.eq_ignore_ascii_case(&table.name))
                 || self.tables().filter(|t| def.returns_columns_of(t)).count() == 1

@@ -41,6 +41,9 @@ pub struct ColumnDef {
     pub data_type: DataType,
     /// The type modifier, as in `varchar(n)` or `numeric(p, s)`.
     pub max_len: Option<u32>,
+    /// The declared type, if that is a domain or an array of one. `data_type` is then its base type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<DataType>,
     pub not_null: bool,
     /// The default of an identity column calls `nextval`; see [`ColumnDef::declared_default`].
     pub default: Option<String>,
@@ -63,6 +66,7 @@ impl ColumnDef {
             name: name.into(),
             data_type,
             max_len: None,
+            domain: None,
             not_null: false,
             default: None,
             identity: None,
@@ -70,6 +74,10 @@ impl ColumnDef {
             missing: None,
             comment: None,
         }
+    }
+
+    pub fn declared_type(&self) -> DataType {
+        self.domain.unwrap_or(self.data_type)
     }
 
     /// The expression that `pg_attrdef` shows: a default or a generation expression.

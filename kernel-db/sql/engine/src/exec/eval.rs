@@ -149,6 +149,10 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
             Returned::One(value) => Ok(value),
             Returned::Set(_) => Err(Error::internal("a set was planned as one value")),
         },
+        Expr::Domain(own) => {
+            let value = eval(&own.value, frame, ctx)?;
+            own.check.run(&value, ctx).map(|()| value)
+        }
         Expr::NextVal(sequence) => sequences::next_value(sequence, ctx),
         Expr::CurrVal(sequence) => sequences::current_value(sequence, ctx),
         Expr::PartitionOf(key) => partition_of(key, frame, ctx),

@@ -26,6 +26,8 @@ struct SqlFunction {
     /// Types of the result's columns; empty for void.
     returns: Vec<DataType>,
     set: bool,
+    /// The result is a record even if it has one column.
+    is_row: bool,
     partition_param: Option<usize>,
     touches_no_table: bool,
     writes: bool,
@@ -33,7 +35,7 @@ struct SqlFunction {
 }
 
 /// Compiles the body of a function with LANGUAGE sql.
-pub fn compile_sql_function(
+pub(super) fn compile_sql_function(
     catalog: &Arc<Catalog>,
     def: &FunctionDef,
 ) -> Result<Arc<dyn Procedure>> {
@@ -63,7 +65,16 @@ pub fn compile_sql_function(
         }
         statements.push(prepared);
     }
-    let returns = result_types(def);
+    let mut returns = result_types(def);
+    let mut is_row = def.has_row_type();
+    if let Some([only]) = statements.last().map(|last| &last.columns[..])
+        && let Some(whole) = def.returns.declared
+        && is_row
+        && only.data_type.is_row()
+        && returns != [only.data_type]
+    {
+        (returns, is_row) = (vec![whole], false);
+    }
     check_result(def, &returns, statements.last())?;
     let touches_no_table = statements
         .iter()
@@ -78,6 +89,7 @@ pub fn compile_sql_function(
         touches_no_table,
         writes: statements.iter().any(Prepared::writes),
         set: def.returns.set,
+        is_row,
         expression: match (&statements[..], &returns[..]) {
             ([statement], [_]) if !def.returns.set && def.returns.columns.is_empty() => {
                 one_expression(statement)
@@ -244,7 +256,12 @@ impl Procedure for SqlFunction {
         for n in 0..returned {
             for (value, to) in rows.row(n).iter_mut().zip(&self.returns) {
                 if value.data_type() != *to && !value.is_null() {
-                    *value = cast::cast(value, *to, CastContext::Assignment)?;
+                    *value = cast::cast_in(
+                        value,
+                        *to,
+                        CastContext::Assignment,
+                        Some(ctx.functions().session()),
+                    )?;
                 }
             }
         }
@@ -253,7 +270,7 @@ impl Procedure for SqlFunction {
         }
         Ok(Returned::One(match rows.first() {
             [] => Value::Null,
-            [only] => take(only),
+            [only] if !self.is_row => take(only),
             row => Value::Record(row.iter_mut().map(take).collect::<Vec<_>>().into()),
         }))
     }

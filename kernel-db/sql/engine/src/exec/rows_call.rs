@@ -148,7 +148,8 @@ fn add_value(rows: &mut compiled::Rows, value: Value, call: &RowsCall) -> Result
     let columns = &call.columns;
     match value {
         Value::Null => rows.add(columns.iter().map(|_| Value::Null)),
-        Value::Record(fields) if columns[0].1 != crate::DataType::Record => {
+        Value::Record(fields) if !matches!(columns[..], [(_, only)] if only == crate::DataType::Record || only == fields.data_type()) =>
+        {
             check_record(&fields, call)?;
             rows.add(fields.iter().cloned());
         }
@@ -159,14 +160,14 @@ fn add_value(rows: &mut compiled::Rows, value: Value, call: &RowsCall) -> Result
 }
 
 /// A column definition list is a claim of the caller, which only the values can confirm.
-fn check_record(fields: &[Value], call: &RowsCall) -> Result<()> {
+fn check_record(fields: &crate::record::Record, call: &RowsCall) -> Result<()> {
     let fits = |(value, (_, to)): (&Value, &(String, crate::DataType))| {
         let from = value.data_type();
         value.is_null() || from == *to || from.is_string() && to.is_string()
     };
     let declared = matches!(call.args.as_slice(), [Expr::Routine(call)] if !call.def.returns.columns.is_empty());
     match fields.len() == call.columns.len()
-        && (declared || fields.iter().zip(&call.columns).all(fits))
+        && (declared || fields.composite().is_some() || fields.iter().zip(&call.columns).all(fits))
     {
         true => Ok(()),
         false => Err(record_mismatch()),

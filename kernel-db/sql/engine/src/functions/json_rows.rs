@@ -130,44 +130,11 @@ fn record(function: &SetFunction, object: &str, ctx: &mut ExecCtx<'_>) -> Result
     for (key, value) in scan::members(expect(function, object, Kind::Object)?) {
         members.insert(scan::unquote(key)?, value);
     }
-    let context = ctx.functions();
-    let session = Session {
-        catalog: context.catalog,
-        now: Some(context.wall_us),
-    };
+    let session = ctx.functions().session();
     let column = |(name, to): &(String, DataType)| {
         let json = members.get(name.as_str()).copied().unwrap_or("null");
-        let text = match to.element() {
-            Some(element) if Kind::of(json) == Kind::Array => Some(array_literal(json, element)?),
-            Some(_) if !matches!(Kind::of(json), Kind::String | Kind::Null) => {
-                let error =
-                    Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array");
-                return Err(error.hint(format!("See the value of key \"{name}\".")));
-            }
-            _ => input_text(json, *to)?,
-        };
-        cast::cast_in(&text.into(), *to, CastContext::Explicit, Some(session))
+        let value = super::records::from_json(json, &Value::Null, *to, session);
+        value.map_err(|error| error.hint(format!("See the value of key \"{name}\".")))
     };
     function.columns.iter().map(column).collect()
-}
-
-/// The text that the input function of a type gets for a JSON value.
-fn input_text(json: &str, to: DataType) -> Result<Option<String>> {
-    match to {
-        Json | Jsonb if Kind::of(json) != Kind::Null => Ok(Some(json.to_string())),
-        _ => Ok(scan::as_text(json)?.map(String::from)),
-    }
-}
-
-/// A JSON array in the syntax of SQL arrays.
-fn array_literal(json: &str, element: DataType) -> Result<String> {
-    let item = |item: &str| match Kind::of(item) {
-        Kind::Array => array_literal(item, element),
-        _ => Ok(input_text(item, element)?.map_or_else(
-            || "NULL".to_string(),
-            |text| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
-        )),
-    };
-    let items = scan::children(json).map(item).collect::<Result<Vec<_>>>()?;
-    Ok(format!("{{{}}}", items.join(",")))
 }

@@ -15,6 +15,7 @@ mod unnest;
 pub use kernel_sql_functions::*;
 pub use lookup::Lookup;
 pub use session::{Caller, catalog_of, running_actor, uses_session};
+pub(crate) use unnest::unnest_fields;
 
 /// Registers this module's scalar functions, and `others`.
 pub(crate) fn register_with(others: Vec<&'static [overload::Overload]>) {

@@ -41,3 +41,25 @@ fn elements(function: &SetFunction, args: &[Value], _: &mut ExecCtx<'_>) -> Resu
     };
     Ok(Box::new(items.into_iter().zip(1..).map(row)))
 }
+
+/// `unnest` of composite values in FROM, where each field is a column.
+pub(crate) fn unnest_fields(array: DataType, columns: super::set::Columns) -> SetFunction {
+    SetFunction {
+        name: "unnest fields",
+        args: vec![array],
+        columns,
+        strict: true,
+        rows: |function, args, _| {
+            let (items, width) = (
+                args.first()
+                    .and_then(array::items)
+                    .map_or_else(Vec::new, |own| own.to_vec()),
+                function.columns.len(),
+            );
+            Ok(Box::new(items.into_iter().map(move |item| match item {
+                Value::Record(fields) => Ok(fields.to_vec()),
+                _ => Ok(vec![Value::Null; width]),
+            })))
+        },
+    }
+}

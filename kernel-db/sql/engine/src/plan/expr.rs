@@ -124,6 +124,7 @@ pub enum Expr {
         once: bool,
     },
     Routine(Box<RoutineCall>),
+    Domain(Box<super::DomainValue>),
     NextVal(Arc<Sequence>),
     CurrVal(Arc<Sequence>),
     /// dbos.partition_of(table, key): slot of the key, then the partition.
@@ -318,6 +319,7 @@ impl Expr {
                 }
             }
             Self::Routine(call) => call.args.iter().for_each(f),
+            Self::Domain(own) => own.effects.iter().chain([&own.value]).for_each(f),
         }
     }
 
@@ -386,6 +388,7 @@ impl Expr {
                 }
             }
             Self::Routine(call) => call.args.iter_mut().for_each(f),
+            Self::Domain(own) => own.effects.iter_mut().chain([&mut own.value]).for_each(f),
         }
     }
 

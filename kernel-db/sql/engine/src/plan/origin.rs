@@ -43,24 +43,39 @@ fn of_query(query: &Query, index: usize, data_type: DataType) -> Option<Origin> 
     else {
         return None;
     };
-    if let Expr::Cast {
-        to,
-        max_len: modifier @ Some(_),
-        ..
-    } = project.get(index)?
-    {
-        return Some(Origin {
+    let computed = |type_modifier, domain| {
+        Some(Origin {
             table: 0,
             column: 0,
-            type_modifier: to.typmod(*modifier),
+            type_modifier,
             is_generated: false,
-        });
+            domain,
+        })
+    };
+    match project.get(index)? {
+        Expr::Cast {
+            to,
+            max_len: modifier @ Some(_),
+            ..
+        } => return computed(to.typmod(*modifier), None),
+        Expr::Domain(own) if !own.declared.scalar().is_composite() => {
+            return computed(-1, Some(own.declared));
+        }
+        _ => {}
     }
     let mut place = place_of(project.get(index)?)?;
     if let Some(grouping) = grouping {
         place = place_of(grouping.keys.get(place)?)?;
     }
     of_steps(steps, place, data_type)
+}
+
+/// The positions and the declared types of a step's columns that have a domain.
+pub(crate) fn domains_of(step: &Step, columns: &[(String, DataType)]) -> Vec<(usize, DataType)> {
+    let origin = |at: usize| of_steps(std::slice::from_ref(step), step.offset + at, columns[at].1);
+    (0..columns.len())
+        .filter_map(|at| Some((at, origin(at)?.domain?)))
+        .collect()
 }
 
 fn of_steps(steps: &[Step], place: usize, data_type: DataType) -> Option<Origin> {
@@ -82,5 +97,6 @@ fn of_table(table: &Table, index: usize, data_type: DataType) -> Option<Origin> 
         column: i16::try_from(table.number_of(index)).ok()?,
         type_modifier: column.type_modifier(),
         is_generated: column.generated.is_some(),
+        domain: column.domain,
     })
 }

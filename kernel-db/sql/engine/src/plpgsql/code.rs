@@ -54,6 +54,15 @@ pub struct Place {
     pub max_len: Option<u32>,
     /// Name of a variable that refuses NULL.
     pub not_null: Option<String>,
+    pub typing: Option<std::sync::Arc<Typing>>,
+}
+
+/// What a store needs if the target has a domain, or is a field of a composite variable.
+#[derive(Debug)]
+pub struct Typing {
+    pub check: crate::plan::DomainCheck,
+    /// The field's index, the variable or field that contains it, and the value that replaces a NULL there.
+    pub within: Option<(usize, Place, crate::record::Record)>,
 }
 
 #[derive(Debug)]
@@ -148,7 +157,9 @@ pub enum Destination {
 #[derive(Debug)]
 pub struct ForeachCode {
     pub target: Target,
-    pub place: Place,
+    /// One for the element, or one for each of its fields.
+    pub places: Vec<Place>,
+    pub spreads: bool,
     pub slice: usize,
     pub array: PreparedExpr,
     pub element: DataType,

@@ -18,6 +18,7 @@ pub struct Slot {
     pub max_len: Option<u32>,
     pub not_null: Option<String>,
     pub assigned: bool,
+    pub typing: Option<std::sync::Arc<super::code::Typing>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +94,7 @@ impl Scopes {
             max_len: None,
             not_null: None,
             assigned: false,
+            typing: None,
         });
         Ok(self.slots.len() - 1)
     }
@@ -155,6 +157,7 @@ impl Scopes {
             convert: (from != of.data_type).then_some(of.data_type),
             max_len: of.max_len,
             not_null: of.not_null.clone(),
+            typing: of.typing.clone(),
         }
     }
 

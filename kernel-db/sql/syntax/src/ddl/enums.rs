@@ -1,9 +1,8 @@
-//! CREATE TYPE, DROP TYPE, and the forms of ALTER TYPE that change an enum's labels.
+//! CREATE TYPE ... AS ENUM, and the forms of ALTER TYPE that change an enum's labels.
 
 use sqlparser::ast::ObjectName;
 use sqlparser::keywords::Keyword::{
-    ADD, AFTER, ALTER, AS, BEFORE, CASCADE, CREATE, DROP, ENUM, EXISTS, IF, NOT, RENAME, RESTRICT,
-    TO, TYPE, VALUE,
+    ADD, AFTER, ALTER, AS, BEFORE, CREATE, ENUM, EXISTS, IF, NOT, RENAME, TO, TYPE, VALUE,
 };
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
@@ -28,11 +27,6 @@ pub enum Statement {
         old: String,
         new: String,
     },
-    Drop {
-        names: Vec<ObjectName>,
-        if_exists: bool,
-        cascade: bool,
-    },
 }
 
 pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
@@ -40,12 +34,6 @@ pub(super) fn try_parse(parser: &mut Parser<'_>) -> Parse {
         Some(parse_create(parser)?)
     } else if parser.parse_keywords(&[ALTER, TYPE]) {
         parse_alter(parser)?
-    } else if parser.parse_keywords(&[DROP, TYPE]) {
-        Some(Statement::Drop {
-            if_exists: parser.parse_keywords(&[IF, EXISTS]),
-            names: parser.parse_comma_separated(|parser| parser.parse_object_name(false))?,
-            cascade: parser.parse_one_of_keywords(&[CASCADE, RESTRICT]) == Some(CASCADE),
-        })
     } else {
         None
     };

@@ -9,13 +9,11 @@ use kernel_base::error::Error;
 
 const VERBS: [&str; 4] = ["CREATE OR REPLACE", "CREATE", "ALTER", "DROP"];
 
-const KINDS: [&str; 19] = [
+const KINDS: [&str; 17] = [
     "ACCESS METHOD",
-    "AGGREGATE",
     "CAST",
     "COLLATION",
     "CONVERSION",
-    "DOMAIN",
     "EVENT TRIGGER",
     "FOREIGN DATA WRAPPER",
     "FOREIGN TABLE",

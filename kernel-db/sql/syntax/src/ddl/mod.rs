@@ -11,6 +11,7 @@ pub mod namespace;
 pub mod options;
 pub mod tables;
 mod tokens;
+pub mod types;
 
 use sqlparser::ast::{Query, SetExpr, Statement};
 use sqlparser::parser::{Parser, ParserError};
@@ -26,6 +27,7 @@ pub enum Ddl {
     Table(Box<tables::Statement>),
     Namespace(namespace::Statement),
     Enum(enums::Statement),
+    Type(Box<types::Statement>),
     Role(access::RoleStatement),
     Membership(access::Membership),
     Grant(access::GrantStatement),
@@ -60,6 +62,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     access::role::try_parse,
     access::grant::try_parse,
     access::policy::try_parse,
+    types::try_parse,
     enums::try_parse,
     namespace::parse::try_parse,
     erase_subject,

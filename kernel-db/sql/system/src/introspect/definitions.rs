@@ -190,7 +190,10 @@ fn argument(catalog: &Catalog, def: &FunctionDef, arg: &FunctionArg) -> String {
         "" => String::new(),
         name => quoted_identifier(name) + " ",
     };
-    format!("{mode}{name}{}", reg::type_name(catalog, arg.data_type))
+    format!(
+        "{mode}{name}{}",
+        reg::type_name(catalog, arg.declared_type())
+    )
 }
 
 pub(super) fn arguments(catalog: &Catalog, def: &FunctionDef, with_defaults: bool) -> String {
@@ -203,9 +206,9 @@ pub(super) fn arguments(catalog: &Catalog, def: &FunctionDef, with_defaults: boo
     ))
 }
 
-/// A function stores the columns that it returns, so any table with these columns stands for them.
+/// An older function stores only the columns that it returns. Any table with them stands for its type.
 pub(super) fn returned_table<'a>(catalog: &'a Catalog, def: &FunctionDef) -> Option<&'a Table> {
-    if !def.has_row_type() {
+    if !def.has_row_type() || def.returns.declared.is_some() {
         return None;
     }
     let found = catalog.tables().find(|table| def.returns_columns_of(table));
@@ -225,7 +228,7 @@ pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {
     if let Some(table) = returned_table(catalog, def) {
         return format!("{set}{}", table_name(catalog, table));
     }
-    if def.has_row_type() {
+    if def.has_row_type() && def.returns.declared.is_none() {
         // The table has changed since, and the function still returns its earlier columns.
         let columns = def.returns.columns.iter().map(|(name, data_type)| {
             let type_name = reg::type_name(catalog, data_type.0);
@@ -233,7 +236,10 @@ pub(super) fn result(catalog: &Catalog, def: &FunctionDef) -> String {
         });
         return format!("TABLE({})", list(columns));
     }
-    format!("{set}{}", reg::type_name(catalog, def.returns.data_type))
+    format!(
+        "{set}{}",
+        reg::type_name(catalog, def.returns.declared_type())
+    )
 }
 
 pub(super) fn function(catalog: &Catalog, def: &FunctionDef) -> String {

@@ -3,9 +3,10 @@
 //! As in PostgreSQL, a function returns NULL for an oid that no object has.
 
 use super::model::{
-    Class, Constraint, enum_of, function_by_oid, object_by_oid, schema_by_oid, schema_comment,
+    Class, Constraint, function_by_oid, object_by_oid, schema_by_oid, schema_comment,
 };
 use super::relations::types::{COLLATIONS, all_operator_classes};
+use super::relations::user_types;
 use super::rows::Cell;
 use super::{definitions, deparse, oid, privileges, reg};
 use kernel_base::error::Result;
@@ -146,7 +147,11 @@ fn index(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 fn constraint(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let found = Constraint::by_oid(catalog_of(ctx), oid_of(&args[0]));
     let text = found.map(|found| definitions::constraint(catalog_of(ctx), found, is_pretty(args)));
-    Ok(text.value())
+    Ok(text
+        .or_else(|| {
+            user_types::check_definition(catalog_of(ctx), oid_of(&args[0]), is_pretty(args))
+        })
+        .value())
 }
 
 /// The relation that an oid or a name means.
@@ -222,7 +227,12 @@ fn comment_in(catalog: &Catalog, class: u32, oid: u32) -> Option<&str> {
         oid::PG_CONSTRAINT => Constraint::by_oid(catalog, oid)?.comment(),
         oid::PG_TYPE => {
             let found = reg::type_by_oid(catalog, oid).filter(|t| t.element().is_none())?;
-            enum_of(catalog, found)?.meta.comment.as_deref()
+            catalog
+                .type_object(found)
+                .filter(|own| own.is_type())?
+                .meta()
+                .comment
+                .as_deref()
         }
         _ => None,
     }
@@ -263,7 +273,11 @@ fn is_table_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 fn is_type_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let catalog = catalog_of(ctx);
     let found = reg::type_by_oid(catalog, oid_of(&args[0]));
-    let is_visible = |t| enum_of(catalog, t).is_none_or(|def| reg::is_enum_visible(catalog, def));
+    let is_visible = |t| {
+        catalog
+            .type_object(t)
+            .is_none_or(|def| reg::is_type_visible(catalog, def))
+    };
     Ok(found.map(is_visible).value())
 }
 

@@ -106,14 +106,6 @@ pub(super) fn function_by_oid(catalog: &Catalog, oid: u32) -> Option<&Arc<Functi
     object_by_oid(catalog, oid)?.as_function()
 }
 
-/// The enum that a type is, or is an array of.
-pub(super) fn enum_of(catalog: &Catalog, data_type: DataType) -> Option<&Arc<EnumDef>> {
-    match data_type.scalar() {
-        DataType::Enum(id) => catalog.object(id)?.as_enum(),
-        _ => None,
-    }
-}
-
 pub(super) fn labels(def: &EnumDef) -> impl Iterator<Item = &str> {
     def.labels.iter().map(|label| label.name.as_str())
 }
@@ -149,6 +141,7 @@ impl<'a> Class<'a> {
             Relation::Table(table) => (oid::table(table), &table.meta, &table.name),
             Relation::View(view) => (oid::object(&view.meta), &view.meta, &view.name),
             Relation::Sequence(def) => (oid::object(&def.meta), &def.meta, &def.name),
+            Relation::Composite(def) => (oid::object(&def.meta), &def.meta, &def.name),
             Relation::Index(table, index) => {
                 let part = Part::Index(index.map_or(0, |index| index.id));
                 let name = index.map_or(&table.primary_key_name, |index| &index.name);
@@ -178,6 +171,7 @@ impl<'a> Class<'a> {
             _ => match object_by_oid(catalog, oid)? {
                 Object::Table(table) => Relation::Table(table),
                 Object::View(view) => Relation::View(view),
+                Object::Composite(def) => Relation::Composite(def),
                 Object::Sequence(sequence) => Relation::Sequence(sequence),
                 _ => return None,
             },
@@ -198,6 +192,7 @@ impl<'a> Class<'a> {
         let listed = system::all().filter(|table| is_listed(catalog, table));
         tables
             .chain(catalog.views().map(Relation::View))
+            .chain(catalog.composites().map(Relation::Composite))
             .chain(catalog.sequences().map(Relation::Sequence))
             .chain(listed.map(|table| Relation::Table(table)))
             .map(|relation| Self::of(catalog, relation))
@@ -215,6 +210,7 @@ impl<'a> Class<'a> {
             Relation::Table(_) => "r",
             Relation::View(_) => "v",
             Relation::Sequence(_) => "S",
+            Relation::Composite(_) => "c",
             Relation::Index(..) => "i",
         }
     }
@@ -245,6 +241,7 @@ impl<'a> Class<'a> {
                 columns.map(|(at, c)| (table.number_of(at), c)).collect()
             }
             Relation::View(view) => (1..).zip(&view.columns).collect(),
+            Relation::Composite(def) => def.numbered(),
             Relation::Sequence(_) | Relation::Index(..) => Vec::new(),
         }
     }
@@ -258,6 +255,7 @@ impl<'a> Class<'a> {
             }
             Relation::Table(table) => &table.meta.comment,
             Relation::View(view) => &view.meta.comment,
+            Relation::Composite(_) => &None,
             Relation::Sequence(sequence) => &sequence.meta.comment,
             Relation::Index(table, None) => &table.primary_index_comment,
             Relation::Index(_, Some(index)) => &index.comment,

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | below 16,384 | built-in objects, with PostgreSQL's oids |
 //! | from 16,384 | catalogue objects: 16,384 + `Meta::oid` |
-//! | from 2^30 | enum types and their array types (`DataType::oid`) |
+//! | from 2^30 | enums, composite types, domains and their array types (`DataType::oid`) |
 //! | from 1.5 × 2^30 | parts of objects: indexes, constraints, defaults, rules, triggers, policies and enum labels |
 
 use std::collections::HashMap;
@@ -178,6 +178,11 @@ impl PartOids {
             for trigger in &view.triggers {
                 all.add(view.meta.oid, Part::trigger(&trigger.name));
             }
+        }
+        for def in catalog.domains() {
+            def.checks
+                .iter()
+                .for_each(|own| all.add(def.meta.oid, Part::check(&own.name)));
         }
         for def in catalog.enums() {
             for label in super::model::labels(def) {

@@ -1,7 +1,7 @@
 //! The privilege inquiry functions, and access lists as text.
 
 use super::functions::{column_number, relation, stable};
-use super::model::{Class, enum_of, function_by_oid, object_by_oid, role_name, schema_by_oid};
+use super::model::{Class, function_by_oid, object_by_oid, role_name, schema_by_oid};
 use super::rows::Cell;
 use super::{oid, reg};
 use kernel_base::error::{Error, Result};
@@ -190,7 +190,10 @@ fn on_type(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let (inquiry, catalog) = (Inquiry::of(args, 2, ctx)?, catalog_of(ctx));
     let oid = oid_of(&reg::cast(catalog, inquiry.object, DataType::Regtype)?);
     let held = reg::type_by_oid(catalog, oid).map(|data_type| {
-        let stored = enum_of(catalog, data_type).map(|def| def.secured());
+        let stored = catalog
+            .type_object(data_type)
+            .filter(|def| def.is_type())
+            .and_then(|def| def.secured());
         inquiry.held(catalog, stored, Privileges::USAGE)
     });
     inquiry.answer(Privileges::USAGE, held)

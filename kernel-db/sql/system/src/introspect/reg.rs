@@ -5,14 +5,14 @@ use std::sync::Arc;
 use sqlparser::ast;
 
 use super::model::{
-    Class, enum_of, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
+    Class, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
 };
 use super::oid;
 use super::relations::types::io_functions;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
-    Catalog, EnumDef, FunctionDef, PG_CATALOG, Relation, Sequence, Table, no_schema,
+    Catalog, FunctionDef, Object, PG_CATALOG, Relation, Sequence, Table, no_schema,
 };
 use kernel_sql_syntax::parser::parse_expression;
 use kernel_sql_types::quote::{identifier_list, qualified, quoted_identifier};
@@ -126,32 +126,36 @@ fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {
     match parse_expression(&format!("CAST(NULL AS {text})")).map_err(|_| invalid())? {
         ast::Expr::Cast {
             expr, data_type, ..
-        } if matches!(*expr, ast::Expr::Value(_)) => Ok(catalog.data_type(&data_type)?.0),
+        } if matches!(*expr, ast::Expr::Value(_)) => {
+            Ok(catalog.column_of_type("", &data_type)?.declared_type())
+        }
         _ => Err(invalid()),
     }
 }
 
 pub(super) fn type_by_oid(catalog: &Catalog, oid: u32) -> Option<DataType> {
     let found = DataType::from_oid(oid)?;
-    if let DataType::Enum(_) = found.scalar() {
-        object_by_oid(catalog, oid::object(&enum_of(catalog, found)?.meta))?;
+    if found.user_id().is_some() {
+        object_by_oid(catalog, oid::object(catalog.type_object(found)?.meta()))?;
     }
     Some(found)
 }
 
-pub(super) fn is_enum_visible(catalog: &Catalog, def: &EnumDef) -> bool {
-    let found = catalog.enum_type(None, &def.name);
-    found.is_some_and(|found| found.meta.oid == def.meta.oid)
+pub(super) fn is_type_visible(catalog: &Catalog, def: &Object) -> bool {
+    let found = catalog.user_type(None, def.name());
+    found.is_some_and(|found| found.oid() == def.oid())
+        && DataType::from_internal_name(def.name()).is_none()
 }
 
 /// The name of a type without a modifier, with its schema if it is not visible.
 pub(crate) fn type_name(catalog: &Catalog, data_type: DataType) -> String {
-    let Some(def) = enum_of(catalog, data_type) else {
+    let Some(def) = catalog.type_object(data_type) else {
         return data_type.name().to_string();
     };
-    let name = match is_enum_visible(catalog, def) {
-        true => quoted_identifier(&def.name),
-        false => qualified(catalog.schema_name(&def.meta), &def.name),
+    let name = if is_type_visible(catalog, def) {
+        quoted_identifier(def.name())
+    } else {
+        qualified(catalog.schema_name(def.meta()), def.name())
     };
     name + data_type.element().map_or("", |_| "[]")
 }
@@ -162,9 +166,9 @@ pub(super) fn type_name_with(
     data_type: DataType,
     modifier: Option<u32>,
 ) -> String {
-    match data_type.scalar() {
-        DataType::Enum(_) => type_name(catalog, data_type),
-        _ => data_type.name_with(modifier),
+    match data_type.user_id() {
+        Some(_) => type_name(catalog, data_type),
+        None => data_type.name_with(modifier),
     }
 }
 
@@ -186,7 +190,9 @@ fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<St
     if !with_arguments {
         return Some(name);
     }
-    let types = def.inputs().map(|arg| type_name(catalog, arg.data_type));
+    let types = def
+        .inputs()
+        .map(|arg| type_name(catalog, arg.declared_type()));
     Some(format!("{name}({})", types.collect::<Vec<_>>().join(",")))
 }
 
@@ -247,7 +253,9 @@ fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
     };
     let (name, types) = split_call(text).ok_or_else(malformed)?;
     let (schema, name) = split_name(catalog, name)?;
-    let types = types.into_iter().map(|text| parse_type(catalog, text));
+    let types = types
+        .into_iter()
+        .map(|text| parse_type(catalog, text).map(|own| catalog.base_type(own)));
     let types = types.collect::<Result<Vec<_>>>()?;
     let overloads = catalog.functions_in(schema.as_deref(), &name);
     let found = overloads.iter().find(|def| def.arg_types() == types);

@@ -52,7 +52,11 @@ pub fn from_binary(
         return Err(too_many_dimensions(count));
     }
     let is_string = |data_type: DataType| data_type.category() == Category::String;
-    let fits = |sent| sent == element || is_string(sent) && is_string(element);
+    let fits = |sent| {
+        sent == element
+            || matches!(sent, DataType::Domain(_))
+            || is_string(sent) && is_string(element)
+    };
     if !DataType::from_oid(oid.cast_unsigned()).is_some_and(fits) {
         return Err(Error::new(
             sqlstate::DATATYPE_MISMATCH,

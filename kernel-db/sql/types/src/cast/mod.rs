@@ -2,9 +2,11 @@
 //!
 //! Whether a cast is allowed where it stands is decided when a statement is bound ([`can_cast`]); [`cast`] converts.
 
+mod composite;
 mod fit;
 mod number;
 
+pub use composite::Composite;
 pub use fit::fit;
 pub use number::to_float;
 
@@ -17,6 +19,8 @@ use kernel_base::error::{Error, Result};
 pub trait Names: std::any::Any {
     /// Makes a value of an enum from a text, or a value of a `reg` type from a text or an oid.
     fn resolve(&self, value: &Value, to: DataType) -> Result<Value>;
+    /// The composite type with this id.
+    fn composite(&self, id: u32) -> Result<Composite>;
 }
 
 /// What a cast may depend on beside the value and the session's time zone.
@@ -67,6 +71,7 @@ fn least_context(from: DataType, to: DataType) -> Option<CastContext> {
         (Timestamp, Date | Time) | (Timestamptz, Date | Time | Timetz | Timestamp) => Assignment,
         (Timetz | Interval, Time) | (Json, Jsonb) | (Jsonb, Json) => Assignment,
         (Jsonb, _) if to == Bool || to.is_number() => Explicit,
+        (Record, Composite(_)) | (Composite(_), Record) => Implicit,
         (Void | Any(_), _) | (_, Void | Record | Unknown | Any(_)) => return None,
         (Array(_) | Int2Vector | OidVector, Array(_)) => {
             return least_context(from.scalar(), to.scalar());
@@ -121,6 +126,10 @@ pub fn cast_in(
             return from_string(unpadded(text), to, session);
         }
         _ if value.is_of(to) => return Ok(value.clone()),
+        // A byte string is a parameter in binary format.
+        (Value::Record(_) | Value::Bytea(_), DataType::Composite(_)) => {
+            return resolve(value, to, session);
+        }
         (Value::Array { .. }, DataType::Array(element)) => {
             let element = element.data_type();
             return array::map(value, element, |item| {
@@ -160,12 +169,15 @@ fn from_string(text: &str, to: DataType, session: Option<Session<'_>>) -> Result
 }
 
 fn resolve(value: &Value, to: DataType, session: Option<Session<'_>>) -> Result<Value> {
-    match session {
-        Some(session) => session.catalog.resolve(value, to),
-        None => Err(
-            Error::unsupported(format!("an implicit conversion to {to} in this place"))
-                .hint("write the cast out"),
-        ),
+    match (session, to) {
+        (Some(session), DataType::Composite(id)) => {
+            session.catalog.composite(id)?.read(value, session)
+        }
+        (Some(session), _) => session.catalog.resolve(value, to),
+        (None, _) => Err(Error::unsupported(format!(
+            "an implicit conversion to {to} in this place"
+        ))
+        .hint("write the cast out")),
     }
 }
 
@@ -179,6 +191,10 @@ pub fn common_type(types: &[DataType], what: &str) -> Result<DataType> {
         }
         if chosen == DataType::Unknown {
             chosen = next;
+        } else if chosen.scalar().is_row() && next.scalar().is_row() {
+            if chosen.scalar() == DataType::Record {
+                chosen = next;
+            }
         } else if chosen.category() != next.category() {
             let message = format!("{what} types {chosen} and {next} cannot be matched");
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));

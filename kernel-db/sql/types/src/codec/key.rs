@@ -90,6 +90,11 @@ fn encode_present(out: &mut Vec<u8>, value: &Value) {
             let length = interval::length(*months, *days, *micros);
             out.extend_from_slice(&(length as u128 ^ 1 << 127).to_be_bytes());
         }
+        Value::Packed(packed) => encode_bytes(out, &packed.sort_key()),
+        // `skip_value` finds the end without the types of the fields.
+        Value::Record(fields) if fields.composite().is_some() => {
+            encode_bytes(out, &encode(fields, &[]))
+        }
         Value::Record(fields) => encode_list(out, fields),
         Value::Array { items, .. } => {
             encode_list(out, items);
@@ -202,7 +207,9 @@ pub fn skip_value(rest: &mut &[u8], data_type: DataType) -> Result<()> {
         Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => 8,
         Timetz => 12,
         Interval | Uuid => 16,
-        Text | Varchar | Bpchar | Name | Char | Bytea | Json | Jsonb | Unknown | Void => {
+        Text | Varchar | Bpchar | Name | Char | Bytea | Json | Jsonb | Unknown | Void
+        | Composite(_) | Inet | Cidr | Bit | Varbit | Citext | Tid | Tsvector | Tsquery
+        | Regconfig => {
             return take_bytes(rest, 0).map(drop);
         }
         Numeric => match take::<1>(rest, 0)? {
@@ -219,7 +226,7 @@ pub fn skip_value(rest: &mut &[u8], data_type: DataType) -> Result<()> {
             }
             8 * usize::from(take::<2>(rest, 0)?[1])
         }
-        Record | Any(_) => return Err(corrupt()),
+        Record | Domain(_) | Any(_) => return Err(corrupt()),
     };
     *rest = rest.get(length..).ok_or_else(corrupt)?;
     Ok(())

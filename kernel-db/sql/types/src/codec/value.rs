@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::array::{self, Dimension, Shape};
 use crate::numeric::small::Small;
+use crate::record::{Field, Record, RowKind, RowType};
 use crate::{DataType, Value};
 
 /// How deeply records and arrays may nest, so that damaged bytes cannot exhaust the stack.
@@ -47,6 +48,10 @@ mod tag {
     pub const OID: u8 = 25;
     pub const REG: u8 = 26;
     pub const ENUM: u8 = 27;
+    /// The oid of the type, then the bytes.
+    pub const PACKED: u8 = 28;
+    /// As `RECORD`, followed by the type's id, and the number, type and name of each field.
+    pub const COMPOSITE: u8 = 29;
 }
 
 pub fn encode(value: &Value) -> Vec<u8> {
@@ -59,7 +64,13 @@ pub fn encode(value: &Value) -> Vec<u8> {
 pub fn length_max(value: &Value) -> usize {
     let list = |items: &[Value]| 64 + items.iter().map(length_max).sum::<usize>();
     match value {
-        Value::Record(record) => list(record),
+        Value::Record(record) => {
+            let fields = record
+                .composite()
+                .into_iter()
+                .flat_map(|(_, fields)| fields);
+            list(record) + fields.map(|field| 16 + field.name.len()).sum::<usize>()
+        }
         Value::Array { items, .. } => list(items),
         other => 20 + other.bytes(),
     }
@@ -146,9 +157,10 @@ pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
             out.extend_from_slice(&rank.to_le_bytes());
             put_bytes(out, label.as_bytes());
         }
-        Value::Record(fields) => {
-            out.push(tag::RECORD);
-            put_all(out, fields);
+        Value::Record(record) => put_record(out, record),
+        Value::Packed(packed) => {
+            put_fixed(out, tag::PACKED, &packed.data_type.oid().to_le_bytes());
+            put_bytes(out, &packed.bytes);
         }
         Value::Array {
             element,
@@ -156,6 +168,35 @@ pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
             shape,
         } => put_array(out, *element, items, shape.as_deref()),
     }
+}
+
+fn put_record(out: &mut Vec<u8>, record: &Record) {
+    out.push(record.composite().map_or(tag::RECORD, |_| tag::COMPOSITE));
+    put_all(out, record);
+    if let Some((id, fields)) = record.composite() {
+        out.extend_from_slice(&id.to_le_bytes());
+        for field in fields {
+            out.extend_from_slice(&field.number.to_le_bytes());
+            out.extend_from_slice(&field.data_type.oid().to_le_bytes());
+            put_bytes(out, field.name.as_bytes());
+        }
+    }
+}
+
+fn take_composite(values: Vec<Value>, rest: &mut &[u8]) -> Option<Value> {
+    let kind = RowKind::Composite(u32::from_le_bytes(fixed(rest)?));
+    let field = |_| {
+        Some(Field {
+            number: u16::from_le_bytes(fixed(rest)?),
+            data_type: take_type(rest)?,
+            name: take_text(rest)?.into(),
+        })
+    };
+    let fields = values.iter().map(field).collect::<Option<_>>()?;
+    Some(Value::Record(Record::new(
+        values,
+        Arc::new(RowType { kind, fields }),
+    )))
 }
 
 fn put_array(out: &mut Vec<u8>, element: DataType, items: &[Value], shape: Option<&Shape>) {
@@ -273,6 +314,11 @@ fn take_nested(whole: &Bytes, rest: &mut &[u8], depth: usize) -> Option<Value> {
     Some(match tag {
         tag::BYTEA => Value::Bytea(whole.slice_ref(take_bytes(rest)?)),
         tag::RECORD => Value::Record(take_list(whole, rest, depth)?.into()),
+        tag::COMPOSITE => take_composite(take_list(whole, rest, depth)?, rest)?,
+        tag::PACKED => Value::packed(
+            take_type(rest).filter(|own| own.is_packed())?,
+            take_bytes(rest)?,
+        ),
         tag::ARRAY | tag::SHAPED_ARRAY => {
             let element = take_type(rest)?;
             let items: Arc<[Value]> = take_list(whole, rest, depth)?.into();

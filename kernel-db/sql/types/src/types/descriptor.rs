@@ -1,7 +1,7 @@
 //! The table of types.
 
 use super::{Category, DataType, json, temporal};
-use crate::{Value, array, binary, text};
+use crate::{Value, array, binary, packed, text};
 use kernel_base::error::Result;
 
 /// What is fixed for a type.
@@ -58,6 +58,8 @@ macro_rules! types {
                         $oid, $array, $name, $internal, $length, $category, $parse, $receive
                     ),)*
                     DataType::Enum(_) => ENUM,
+                    DataType::Composite(_) => COMPOSITE,
+                    DataType::Domain(_) => DOMAIN,
                     DataType::Array(_) => ARRAY,
                     DataType::Any(_) => ANY,
                 }
@@ -105,6 +107,15 @@ types! {
     Int2Vector: 22, 1006, "int2vector", "int2vector", -1, Array,
         array::parse_vector, array::receive;
     OidVector: 30, 1013, "oidvector", "oidvector", -1, Array, array::parse_vector, array::receive;
+    Inet: 869, 1041, "inet", "inet", -1, Network, packed::parse, packed::receive;
+    Cidr: 650, 651, "cidr", "cidr", -1, Network, packed::parse, packed::receive;
+    Bit: 1560, 1561, "bit", "bit", -1, Bits, packed::parse, packed::receive;
+    Varbit: 1562, 1563, "bit varying", "varbit", -1, Bits, packed::parse, packed::receive;
+    Citext: 14001, 14002, "citext", "citext", -1, String, packed::parse, packed::receive;
+    Tid: 27, 1010, "tid", "tid", 6, User, packed::parse, packed::receive;
+    Tsvector: 3614, 3643, "tsvector", "tsvector", -1, User, packed::parse, packed::receive;
+    Tsquery: 3615, 3645, "tsquery", "tsquery", -1, User, packed::parse, packed::receive;
+    Regconfig: 3734, 3735, "regconfig", "regconfig", 4, Number, packed::parse, packed::receive;
     Unknown: 705, 0, "unknown", "unknown", -2, Unknown, text::string, binary::as_text;
     Void: 2278, 0, "void", "void", 4, Pseudo, text::void, binary::as_text;
     Record: 2249, 2287, "record", "record", -1, Pseudo, text::no_input, binary::no_input;
@@ -112,6 +123,26 @@ types! {
 
 // The oids of these depend on the variant's field.
 const ENUM: &Descriptor = descriptor!(0, 0, "enum", "enum", 4, Enum, text::string, binary::as_text);
+const COMPOSITE: &Descriptor = descriptor!(
+    0,
+    0,
+    "composite",
+    "record",
+    -1,
+    Composite,
+    text::string,
+    binary::bytea
+);
+const DOMAIN: &Descriptor = descriptor!(
+    0,
+    0,
+    "domain",
+    "domain",
+    -1,
+    User,
+    text::no_input,
+    binary::no_input
+);
 const ARRAY: &Descriptor = descriptor!(0, 0, "", "", -1, Array, array::parse, array::receive);
 const ANY: &Descriptor = descriptor!(
     0,

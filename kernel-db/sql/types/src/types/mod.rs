@@ -4,7 +4,7 @@
 //! Output, comparison and the stored forms depend on the value alone. They match on [`Value`]
 //! without wildcard arms, so the compiler lists the places that a new variant needs.
 //!
-//! Left out: domains, ranges and named composite types.
+//! Left out: ranges.
 
 mod descriptor;
 pub mod json;
@@ -61,8 +61,21 @@ pub enum DataType {
     Int2Vector,
     /// The same for `oid`.
     OidVector,
+    Inet,
+    Cidr,
+    Bit,
+    Varbit,
+    Citext,
+    Tid,
+    Tsvector,
+    Tsquery,
+    Regconfig,
     /// The enum with this id in the catalogue.
     Enum(u32),
+    /// The composite type, or the row type of the table or view, with this id.
+    Composite(u32),
+    /// Only in declarations. Values and expressions have the domain's base type.
+    Domain(u32),
     /// An array of any number of dimensions. [`DataType::array_of`] makes one.
     Array(Element),
     /// A literal or parameter whose type is not settled yet.
@@ -104,6 +117,9 @@ pub enum Category {
     Timespan = b'T',
     User = b'U',
     Enum = b'E',
+    Composite = b'C',
+    Network = b'I',
+    Bits = b'V',
     Array = b'A',
     Unknown = b'X',
     Pseudo = b'P',
@@ -120,6 +136,9 @@ impl Category {
 /// The enum with id n has the oid `ENUM_OIDS + 2 * n`, and its array type has the next one. So an
 /// oid identifies its type without a catalogue.
 const ENUM_OIDS: u32 = 0x4000_0000;
+/// Likewise for composite types and domains.
+const COMPOSITE_OIDS: u32 = 0x5000_0000;
+const DOMAIN_OIDS: u32 = 0x5800_0000;
 
 impl DataType {
     /// The built-in types, then their array types.
@@ -148,6 +167,8 @@ impl DataType {
     pub const fn oid(self) -> u32 {
         match self {
             DataType::Enum(id) => ENUM_OIDS.wrapping_add(id.wrapping_mul(2)),
+            DataType::Composite(id) => COMPOSITE_OIDS.wrapping_add(id.wrapping_mul(2)),
+            DataType::Domain(id) => DOMAIN_OIDS.wrapping_add(id.wrapping_mul(2)),
             DataType::Array(Element(oid)) if oid >= ENUM_OIDS => oid + 1,
             DataType::Array(element) => element.data_type().descriptor().array_oid,
             DataType::Any(kind) => kind as u32,
@@ -155,12 +176,16 @@ impl DataType {
         }
     }
 
-    /// The type with this oid. Whether an enum of that id exists is not checked.
+    /// The type with this oid. Whether a user's type of that id exists is not checked.
     pub const fn from_oid(oid: u32) -> Option<DataType> {
         if oid < ENUM_OIDS {
             return descriptor::from_oid(oid);
         }
-        let element = DataType::Enum((oid - ENUM_OIDS) / 2);
+        let element = match oid {
+            DOMAIN_OIDS.. => DataType::Domain((oid - DOMAIN_OIDS) / 2),
+            COMPOSITE_OIDS.. => DataType::Composite((oid - COMPOSITE_OIDS) / 2),
+            _ => DataType::Enum((oid - ENUM_OIDS) / 2),
+        };
         Some(match oid % 2 {
             0 => element,
             _ => element.array_of(),
@@ -239,7 +264,24 @@ impl DataType {
 
     /// Whether making a value of this type from text takes a catalogue lookup.
     pub fn needs_catalog(self) -> bool {
-        matches!(self.scalar(), DataType::Enum(_)) || self.scalar().is_reg()
+        self.user_id().is_some() || self.scalar().is_reg()
+    }
+
+    /// The catalogue object that defines this type or its elements.
+    pub fn user_id(self) -> Option<u32> {
+        match self.scalar() {
+            Self::Enum(id) | Self::Composite(id) | Self::Domain(id) => Some(id),
+            _ => None,
+        }
+    }
+
+    pub fn is_composite(self) -> bool {
+        matches!(self, Self::Composite(_))
+    }
+
+    /// Whether the values are records, of a named type or not.
+    pub fn is_row(self) -> bool {
+        matches!(self, Self::Composite(_) | Self::Record)
     }
 
     /// Whether values can be compared, sorted, grouped and indexed.
@@ -282,9 +324,9 @@ impl fmt::Display for DataType {
 /// The catalogue stores a built-in type as its `typname`, and any other type as its oid.
 impl serde::Serialize for DataType {
     fn serialize<S: serde::Serializer>(&self, out: S) -> std::result::Result<S::Ok, S::Error> {
-        match self.scalar() {
-            DataType::Enum(_) => out.collect_str(&self.oid()),
-            _ => out.serialize_str(self.internal_name()),
+        match self.user_id() {
+            Some(_) => out.collect_str(&self.oid()),
+            None => out.serialize_str(self.internal_name()),
         }
     }
 }

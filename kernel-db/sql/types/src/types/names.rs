@@ -123,6 +123,8 @@ fn without_modifier(sql: &ast::DataType) -> Result<DataType> {
         Sql::JSON => DataType::Json,
         Sql::JSONB => DataType::Jsonb,
         Sql::Regclass => DataType::Regclass,
+        Sql::TsVector => DataType::Tsvector,
+        Sql::TsQuery => DataType::Tsquery,
         other => return Err(unsupported(&other.to_string().to_lowercase())),
     })
 }

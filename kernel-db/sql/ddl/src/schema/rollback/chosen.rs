@@ -144,6 +144,15 @@ impl Check<'_> {
                 continue;
             };
             let is_usable = |new: &Object| match (old, new) {
+                (Object::Domain(old), Object::Domain(new)) => {
+                    (&old.value, &old.checks) == (&new.value, &new.checks)
+                }
+                _ if object.fields().iter().any(|(_, own)| {
+                    old.as_enum().is_none() && own.data_type.user_id() == Some(oid)
+                }) =>
+                {
+                    old.fields() == new.fields()
+                }
                 (Object::Enum(old), Object::Enum(new)) => {
                     old.labels.iter().all(|label| new.labels.contains(label))
                 }

@@ -204,6 +204,8 @@ fn drop_broken_temporaries(now: &Catalog, target: &mut Catalog) {
         let is_lost = |oid: &u32| match (now.object(*oid), visible(target, *oid)) {
             (None, _) => false,
             (_, None) => true,
+            (Some(Object::Composite(old)), Some(Object::Composite(new))) => old != new,
+            (Some(Object::Domain(old)), Some(Object::Domain(new))) => old != new,
             (Some(Object::Enum(old)), Some(Object::Enum(new))) => old.labels != new.labels,
             (Some(Object::Table(old)), Some(Object::Table(new))) if old.columns != new.columns => {
                 true

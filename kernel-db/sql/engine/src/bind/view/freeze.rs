@@ -102,6 +102,7 @@ fn columns_of(prepared: &Prepared, names: &[String]) -> Result<Vec<ColumnDef>> {
         }
         let mut def = ColumnDef::new(name, column.data_type);
         def.max_len = origin.and_then(|o| column.data_type.modifier_of(o.type_modifier));
+        def.domain = origin.and_then(|own| own.domain);
         columns.push(def);
     }
     Ok(columns)

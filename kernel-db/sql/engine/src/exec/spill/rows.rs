@@ -17,7 +17,7 @@ const HELD: u8 = 1;
 #[inline]
 pub fn has_record(value: &Value) -> bool {
     match value {
-        Value::Record(_) => true,
+        Value::Record(record) => record.composite().is_none(),
         Value::Array { items, .. } => items.iter().any(has_record),
         _ => false,
     }

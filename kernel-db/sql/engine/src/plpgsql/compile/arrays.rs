@@ -9,9 +9,6 @@ use kernel_sql_syntax::plpgsql::ast::{Foreach, Fragment, Name};
 
 impl Compiler<'_> {
     pub(super) fn foreach(&mut self, foreach: &Foreach) -> Result<Code> {
-        let [Variable::Scalar(slot)] = self.row_targets(&foreach.targets)?[..] else {
-            return Err(Error::unsupported("FOREACH over composite values"));
-        };
         let array = self.expr(&foreach.array, None)?;
         let Some(element) = array.data_type.element() else {
             let name = array.data_type.name();
@@ -19,21 +16,41 @@ impl Compiler<'_> {
                 "FOREACH expression must yield an array, not type {name}"
             ));
         };
-        let is_array = self.scopes.slots[slot].data_type.element().is_some();
-        let from = match (foreach.slice, is_array) {
-            (0, false) => element,
-            (1.., true) => array.data_type,
-            (0, true) => {
-                return self.mismatch("FOREACH loop variable must not be of an array type");
+        let (places, spreads) = match (&foreach.targets[..], self.target(&foreach.targets[0])?) {
+            ([_], Variable::Scalar(slot)) => {
+                let is_array = self.scopes.slots[slot].data_type.element().is_some();
+                let from = match (foreach.slice, is_array) {
+                    (0, false) => element,
+                    (1.., true) => array.data_type,
+                    (0, true) => {
+                        return self.mismatch("FOREACH loop variable must not be of an array type");
+                    }
+                    (1.., false) => {
+                        return self
+                            .mismatch("FOREACH ... SLICE loop variable must be of an array type");
+                    }
+                };
+                (vec![self.place(slot, from)], false)
             }
-            (1.., false) => {
-                return self.mismatch("FOREACH ... SLICE loop variable must be of an array type");
+            (targets, _) if element.is_composite() && foreach.slice == 0 => {
+                let fields = self.catalog.fields(element)?.into_iter();
+                let columns = Vec::from_iter(fields.map(|(_, own)| crate::prepare::Column {
+                    name: own.name.clone(),
+                    data_type: own.data_type,
+                }));
+                (self.row_places(targets, &columns)?, true)
+            }
+            _ => {
+                return Err(Error::unsupported(
+                    "FOREACH into fields over values without a composite type",
+                ));
             }
         };
         let (target, body) = self.loop_body(&foreach.label, &foreach.body)?;
         Ok(Code::Foreach(Box::new(ForeachCode {
             target,
-            place: self.place(slot, from),
+            places,
+            spreads,
             slice: foreach.slice,
             array,
             element,
@@ -47,7 +64,7 @@ impl Compiler<'_> {
         subscripts: &[Fragment],
         value: &Fragment,
     ) -> Result<Code> {
-        let Variable::Scalar(slot) = self.scopes.target(target)? else {
+        let Variable::Scalar(slot) = self.target(target)? else {
             return self.mismatch("cannot subscript type record");
         };
         let data_type = self.scopes.slots[slot].data_type;

@@ -2,6 +2,7 @@
 
 use super::{Compiler, Enclosing};
 use crate::DataType;
+use crate::catalog::Relation;
 use crate::plpgsql::code::{BlockCode, Code, HandlerCode, Place, Value1};
 use crate::plpgsql::scope::Variable;
 use crate::prepare::Column;
@@ -14,6 +15,7 @@ use kernel_sql_types::errors::{no_column_in, no_parameter, no_relation, no_type}
 
 /// What a variable is declared as.
 enum Declared {
+    /// The type may be a domain.
     Scalar(DataType, Option<u32>),
     Record,
     Row(Vec<Column>),
@@ -67,8 +69,13 @@ impl Compiler<'_> {
             );
             return Err(Error::syntax(message));
         }
-        match self.declared(of)? {
-            Declared::Scalar(data_type, max_len) => {
+        let declared = match (of, default) {
+            (TypeName::Sql(fragment), Some(_)) => self.scalar_type(fragment.text.trim())?,
+            _ => self.declared(of)?,
+        };
+        match declared {
+            Declared::Scalar(declared, max_len) => {
+                let data_type = self.catalog.base_type(declared);
                 // The default sees what was declared before, not the variable itself.
                 let value = default
                     .as_ref()
@@ -76,6 +83,7 @@ impl Compiler<'_> {
                     .transpose()?;
                 let slot = self.scopes.declare(name, data_type, *constant)?;
                 self.scopes.slots[slot].max_len = max_len;
+                self.constrain(slot, declared)?;
                 self.scopes.slots[slot].not_null = not_null.then(|| name.clone());
                 out.push((self.place(slot, data_type), value));
             }
@@ -161,14 +169,26 @@ impl Compiler<'_> {
             .all(|c| c.is_alphanumeric() || c == '_' || c == '.');
         if words && DataType::from_name(text).is_none() {
             let name: Name = text.to_lowercase().split('.').map(str::to_string).collect();
-            if let Ok(columns) = self.columns_of(&name) {
+            if let Ok(columns) = self.columns_of(&name)
+                && self
+                    .catalog
+                    .table(
+                        name.iter().rev().nth(1).map(String::as_str),
+                        &name[name.len() - 1],
+                    )
+                    .is_some()
+            {
                 return Ok(Declared::Row(columns));
             }
         }
-        let unknown = || no_type(text);
-        let parsed = parse_type(text).ok_or_else(unknown)?;
-        let (data_type, max_len) = self.catalog.data_type(&parsed)?;
-        Ok(Declared::Scalar(data_type, max_len))
+        self.scalar_type(text)
+    }
+
+    fn scalar_type(&self, text: &str) -> Result<Declared> {
+        let column = self
+            .catalog
+            .column_of_type("", &parse_type(text).ok_or_else(|| no_type(text))?)?;
+        Ok(Declared::Scalar(column.declared_type(), column.max_len))
     }
 
     fn columns_of(&self, name: &Name) -> Result<Vec<Column>> {
@@ -182,10 +202,14 @@ impl Compiler<'_> {
                 )));
             }
         };
-        let found = self.catalog.table(schema, table);
-        let found = found.ok_or_else(|| no_relation(&name.join(".")))?;
-        let columns = found.visible_columns().iter();
+        let columns = match self.catalog.relation(schema, table) {
+            Some(Relation::Table(table)) => table.visible_columns().iter().collect(),
+            Some(Relation::View(view)) => view.columns.iter().collect(),
+            Some(Relation::Composite(def)) => Vec::from_iter(def.fields.iter().flatten()),
+            _ => return Err(no_relation(&name.join("."))),
+        };
         Ok(columns
+            .into_iter()
             .map(|c| Column {
                 name: c.name.clone(),
                 data_type: c.data_type,

@@ -9,6 +9,7 @@ mod late;
 mod record;
 mod results;
 mod trigger;
+mod typing;
 
 use std::sync::Arc;
 
@@ -135,6 +136,7 @@ impl<'a> Compiler<'a> {
             for (arg, slot) in def.args.iter().zip(&mut slots) {
                 if matches!(arg.mode, ArgMode::In | ArgMode::InOut) == passed {
                     *slot = self.argument(&arg.name, arg.data_type)?;
+                    self.constrain(*slot, arg.declared_type())?;
                 }
             }
             if passed {
@@ -154,6 +156,9 @@ impl<'a> Compiler<'a> {
             (_, false) => ResultShape::Out(self.outs.clone()),
             (returns, true) => match returns.data_type {
                 DataType::Void => ResultShape::Void,
+                DataType::Record if returns.declared.is_some() => {
+                    ResultShape::Scalar(returns.declared_type())
+                }
                 DataType::Record => {
                     return Err(Error::unsupported("RETURNS record")
                         .hint("use OUT parameters or RETURNS TABLE"));

@@ -24,9 +24,9 @@ impl Compiler<'_> {
                 into: into.collect(),
             });
         }
-        let text = self.row_query(&expr).ok_or_else(|| {
-            Error::unsupported("assignment of this value to a record").hint("use SELECT ... INTO")
-        })?;
+        let text = self.row_query(&expr).unwrap_or_else(|| {
+            format!("SELECT (\"*row*\").* FROM (SELECT {expr} AS \"*row*\") \"*value*\"")
+        });
         let at = value.at;
         let query = self.prepare(&Fragment { text, at })?;
         let slots = self.scopes.shape(record, &query.columns)?;

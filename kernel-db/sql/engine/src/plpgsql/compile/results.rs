@@ -26,7 +26,7 @@ impl Compiler<'_> {
             let message = format!("record \"{record}\" has no field \"{field}\"");
             return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
         }
-        let slot = match self.scopes.target(target)? {
+        let slot = match self.target(target)? {
             Variable::Scalar(slot) => slot,
             Variable::Record(record) => return self.assign_record(record, value),
         };
@@ -46,7 +46,7 @@ impl Compiler<'_> {
     }
 
     pub(super) fn row_targets(&mut self, targets: &[Name]) -> Result<Vec<Variable>> {
-        let one = |name: &Name| match self.scopes.target(name)? {
+        let one = |name: &Name| match self.target(name)? {
             Variable::Record(_) if targets.len() > 1 => {
                 let message = format!(
                     "record variable \"{}\" cannot be part of multiple-item INTO list",
@@ -56,7 +56,11 @@ impl Compiler<'_> {
             }
             variable => Ok(variable),
         };
-        targets.iter().map(one).collect()
+        let variables: Result<Vec<_>> = targets.iter().map(one).collect();
+        match targets {
+            [name] if self.scopes.resolve(name).is_some() => self.spread_targets(variables?),
+            _ => variables,
+        }
     }
 
     pub(super) fn sql(&mut self, text: &Fragment, into: Option<&Into>) -> Result<Code> {
@@ -149,6 +153,9 @@ impl Compiler<'_> {
             .map(str::to_string)
             .collect();
         let Some((Variable::Record(record), _)) = self.scopes.resolve(&name) else {
+            if let Some(row) = self.def.returns.declared {
+                return Ok(Code::ReturnNext(NextRow::Value(self.value(fragment, row)?)));
+            }
             return Err(Error::new(
                 sqlstate::DATATYPE_MISMATCH,
                 "cannot return non-composite value from function returning composite type",
@@ -282,7 +289,11 @@ pub(super) fn check_row(def: &FunctionDef, types: &[DataType]) -> Result<()> {
         );
         return mismatch(detail);
     }
-    match types.iter().zip(&wanted).position(|(t, w)| t != w) {
+    match types
+        .iter()
+        .zip(&wanted)
+        .position(|(t, w)| t != w && (*t != DataType::Record || !w.is_composite()))
+    {
         None => Ok(()),
         Some(i) => mismatch(format!(
             "Returned type {} does not match expected type {} in column {}.",

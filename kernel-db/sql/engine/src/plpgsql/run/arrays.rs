@@ -36,7 +36,12 @@ impl Run<'_> {
                 [item] if code.slice == 0 => item.clone(),
                 _ => array::shaped(code.element, part.to_vec(), inner.to_vec())?,
             };
-            self.store(&code.place, next)?;
+            match next {
+                Value::Record(fields) if code.spreads => {
+                    self.store_row(ctx, &code.places, &mut fields.to_vec())?
+                }
+                next => self.store_row(ctx, &code.places, &mut [next])?,
+            }
             if let Some(end) = self.round(ctx, code.target, &code.body)? {
                 flow = end;
                 break;
@@ -62,10 +67,10 @@ impl Run<'_> {
             subscripts.push(self.value(ctx, subscript)?.as_int().ok_or_else(null)?);
         }
         let item = self.value(ctx, &code.value)?;
-        let old: &Value = &self.frame[code.place.slot];
+        let old: &Value = self.load(&code.place);
         let new = array::with_element(old, code.element, &subscripts, item)?;
         let copied = array::items(&new).map_or(0, |items| items.len());
         ctx.env.budget.step((copied / COPIES_PER_STEP) as u64)?;
-        self.store(&code.place, new)
+        self.store(ctx, &code.place, new)
     }
 }

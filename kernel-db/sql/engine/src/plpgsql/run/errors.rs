@@ -58,7 +58,7 @@ impl Run<'_> {
                 Some(value) => self.value(ctx, value)?,
                 None => Value::Null,
             };
-            self.store(place, value)?;
+            self.store(ctx, place, value)?;
         }
         let flow = if block.handlers.is_empty() {
             self.statements(ctx, &block.body)?

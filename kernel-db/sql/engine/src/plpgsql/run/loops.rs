@@ -137,7 +137,7 @@ impl Run<'_> {
     ) -> Result<Flow> {
         let found = !rows.is_empty();
         if !found {
-            self.store_row(into, &mut [])?;
+            self.store_row(ctx, into, &mut [])?;
         }
         let mut flow = Flow::Next;
         for n in 0..rows.len() {

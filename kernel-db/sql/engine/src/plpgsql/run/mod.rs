@@ -157,7 +157,7 @@ impl Run<'_> {
             Code::Block(block) => return self.block(ctx, block),
             Code::Assign(place, value) => {
                 let value = self.value(ctx, value)?;
-                self.store(place, value)?;
+                self.store(ctx, place, value)?;
             }
             Code::AssignRow { query, into } => self.assign_row(ctx, query.as_ref(), into)?,
             Code::AssignElement(code) => self.assign_element(ctx, code)?,
@@ -208,7 +208,7 @@ impl Run<'_> {
             Code::Raise(raise) => self.raise(ctx, raise)?,
             Code::Assert { condition, message } => self.assert(ctx, condition, message.as_ref())?,
             Code::Sql { statement, into } => self.sql(ctx, statement, into.as_ref())?,
-            Code::Diagnostics(items) => self.diagnostics(items)?,
+            Code::Diagnostics(items) => self.diagnostics(ctx, items)?,
             Code::Fail(error) => return Err(error.clone()),
         }
         Ok(Flow::Next)
@@ -226,13 +226,13 @@ impl Run<'_> {
         let result = value.expr.eval(ctx, &self.frame)?;
         match value.convert {
             None => Ok(result),
-            Some(to) => convert(&result, to),
+            Some(to) => convert(ctx, &result, to),
         }
     }
 
-    fn store(&mut self, place: &Place, mut value: Value) -> Result<()> {
+    fn store(&mut self, ctx: &mut ExecCtx<'_>, place: &Place, mut value: Value) -> Result<()> {
         if let Some(to) = place.convert {
-            value = convert(&value, to)?;
+            value = convert(ctx, &value, to)?;
         }
         if let Some(length) = place.max_len {
             value = cast::fit(value, length, CastContext::Assignment)?;
@@ -242,8 +242,39 @@ impl Run<'_> {
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
             return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
         }
-        self.frame[place.slot] = value;
+        match &place.typing {
+            None => self.frame[place.slot] = value,
+            Some(typing) => {
+                typing.check.run(&value, ctx)?;
+                self.put(place, value);
+            }
+        }
         Ok(())
+    }
+
+    /// Stores a checked value in a variable, or in a field of a composite variable.
+    fn put(&mut self, place: &Place, value: Value) {
+        match place.typing.as_ref().and_then(|own| own.within.as_ref()) {
+            None => self.frame[place.slot] = value,
+            Some((index, owner, empty)) => {
+                let record = if let Value::Record(record) = self.load(owner) {
+                    record
+                } else {
+                    empty
+                };
+                self.put(owner, Value::Record(record.with_field(*index, value)));
+            }
+        }
+    }
+
+    fn load(&self, place: &Place) -> &Value {
+        match place.typing.as_ref().and_then(|own| own.within.as_ref()) {
+            None => &self.frame[place.slot],
+            Some((index, owner, _)) => match self.load(owner) {
+                Value::Record(fields) => fields.get(*index).unwrap_or(&Value::Null),
+                null => null,
+            },
+        }
     }
 
     /// One row, or none for NULLs, into the places of a record.
@@ -254,7 +285,7 @@ impl Run<'_> {
         into: &[Place],
     ) -> Result<()> {
         let Some(query) = query else {
-            return self.store_row(into, &mut []);
+            return self.store_row(ctx, into, &mut []);
         };
         let mut rows: Rows = query.run_first(2, ctx, &self.frame)?;
         if rows.len() > 1 {
@@ -263,14 +294,19 @@ impl Run<'_> {
                 "query returned more than one row",
             ));
         }
-        self.store_row(into, rows.first())
+        self.store_row(ctx, into, rows.first())
     }
 
     /// Stores a row: its first values in `places`, NULL in those left over.
-    fn store_row(&mut self, places: &[Place], row: &mut [Value]) -> Result<()> {
+    fn store_row(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        places: &[Place],
+        row: &mut [Value],
+    ) -> Result<()> {
         let mut values = row.iter_mut();
         for place in places {
-            self.store(place, values.next().map_or(Value::Null, take))?;
+            self.store(ctx, place, values.next().map_or(Value::Null, take))?;
         }
         Ok(())
     }
@@ -293,7 +329,7 @@ impl Run<'_> {
                 .hint("Make sure the query returns the exact list of columns.");
             ctx.notify(severity.report(error)?)?;
         }
-        self.store_row(places, row)
+        self.store_row(ctx, places, row)
     }
 
     fn set_found(&mut self, found: bool) {
@@ -388,7 +424,7 @@ impl Run<'_> {
         )))
     }
 
-    fn diagnostics(&mut self, items: &[(Place, Item)]) -> Result<()> {
+    fn diagnostics(&mut self, ctx: &mut ExecCtx<'_>, items: &[(Place, Item)]) -> Result<()> {
         for (place, item) in items {
             let text = |t: Option<&str>| Value::text(t.unwrap_or_default());
             let error = self.handling.last();
@@ -405,7 +441,7 @@ impl Run<'_> {
                 Item::Column => text(subject.and_then(|s| s.column.as_deref())),
                 Item::Constraint => text(subject.and_then(|s| s.constraint.as_deref())),
             };
-            self.store(place, value)?;
+            self.store(ctx, place, value)?;
         }
         Ok(())
     }
@@ -421,12 +457,15 @@ fn part_for(parts: &mut Vec<Rows>, width: usize) -> &mut Rows {
 }
 
 /// Converts as an assignment in plpgsql does: by a cast if there is one, else through the value's text.
-fn convert(value: &Value, to: crate::DataType) -> Result<Value> {
-    match cast::cast(value, to, CastContext::Assignment) {
-        Err(error) if error.sqlstate() == sqlstate::CANNOT_COERCE => match text::to_text(value) {
-            Some(text) => text::from_text(&text, to),
-            None => Ok(Value::Null),
-        },
+fn convert(ctx: &mut ExecCtx<'_>, value: &Value, to: crate::DataType) -> Result<Value> {
+    let session = Some(ctx.functions().session());
+    match cast::cast_in(value, to, CastContext::Assignment, session) {
+        Err(error) if error.sqlstate() == sqlstate::CANNOT_COERCE => cast::cast_in(
+            &text::to_text(value).into(),
+            to,
+            CastContext::Assignment,
+            session,
+        ),
         result => result,
     }
 }

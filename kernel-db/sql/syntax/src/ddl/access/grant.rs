@@ -11,12 +11,13 @@ use crate::ddl::{Ddl, Parse, refused};
 use crate::rewrite::is_word;
 use kernel_base::error::Error;
 
-const KINDS: [(&str, Kind); 7] = [
+const KINDS: [(&str, Kind); 8] = [
     ("table", Kind::Table),
     ("sequence", Kind::Sequence),
     ("function", Kind::Function),
     ("routine", Kind::Function),
     ("type", Kind::Type),
+    ("domain", Kind::Type),
     ("schema", Kind::Schema),
     ("database", Kind::Database),
 ];

@@ -105,13 +105,15 @@ pub enum Kind {
     Sequence,
     Index,
     Function,
+    Aggregate,
     Type,
+    Domain,
     Column,
     Constraint,
 }
 
 impl Kind {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::Database,
         Self::Schema,
         Self::Table,
@@ -120,7 +122,9 @@ impl Kind {
         Self::Sequence,
         Self::Index,
         Self::Function,
+        Self::Aggregate,
         Self::Type,
+        Self::Domain,
         Self::Column,
         Self::Constraint,
     ];
@@ -137,6 +141,8 @@ impl Kind {
             Self::Index => "index",
             Self::Function => "function",
             Self::Type => "type",
+            Self::Aggregate => "aggregate",
+            Self::Domain => "domain",
             Self::Column => "column",
             Self::Constraint => "constraint",
         }

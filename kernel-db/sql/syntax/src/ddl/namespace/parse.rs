@@ -159,7 +159,8 @@ pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
     if kind == Kind::Constraint {
         expect(p, "on")?;
         parts.splice(..0, dotted_name(p)?);
-    } else if kind == Kind::Function && p.consume_token(&Token::LParen) {
+    } else if matches!(kind, Kind::Function | Kind::Aggregate) && p.consume_token(&Token::LParen) {
+        let _ = kind == Kind::Aggregate && p.consume_token(&Token::Mul);
         let all = p.parse_comma_separated0(argument, Token::RParen)?;
         p.expect_token(&Token::RParen)?;
         args = Some(all.into_iter().flatten().collect());
@@ -233,7 +234,9 @@ fn alter(p: &mut Parser<'_>) -> Parsed<Option<Statement>> {
             View,
             MaterializedView,
             Function,
+            Kind::Aggregate,
             Type,
+            Kind::Domain,
             Table,
             Sequence,
         ],

@@ -153,9 +153,8 @@ pub(super) fn objects_in(catalog: &Catalog, text: &str) -> Vec<u32> {
     let mut found = Vec::new();
     visit(text, |e| match e {
         Expr::Cast { data_type, .. } => {
-            if let Ok(DataType::Enum(id)) = catalog.data_type(data_type).map(|t| t.0.scalar()) {
-                found.push(id);
-            }
+            let declared = catalog.column_of_type("", data_type);
+            found.extend(declared.ok().and_then(|own| own.declared_type().user_id()));
         }
         Expr::Function(call) => {
             let Ok((schema, name)) = object_name(&call.name) else {

@@ -20,12 +20,17 @@ const SEQUENCE_COLUMNS: [(&str, DataType); 3] = [
 
 pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in Class::all(catalog) {
+        let row_type = class
+            .relation
+            .oid()
+            .and_then(|oid| catalog.object(oid)?.data_type());
         row!(rows;
             oid = class.oid,
             relname = class.name,
+            reltype = row_type.map_or(0, DataType::oid),
             relnamespace = oid::schema(catalog, class.schema),
             relowner = oid::role(owner(class.secured())),
-            relacl = acl_of(catalog, class.secured().filter(|_| class.kind() != "i")),
+            relacl = acl_of(catalog, class.secured().filter(|_| !["i", "c"].contains(&class.kind()))),
             // PostgreSQL's value for a relation that was never analysed.
             reltuples = -1.0,
             relpersistence = if class.is_temporary() { "t" } else { "p" },
@@ -35,6 +40,7 @@ pub(super) fn classes(rows: &mut Rows<'_>, catalog: &Catalog) {
         );
         match class.relation {
             Relation::Table(table) => table_class(rows, class, table),
+            Relation::Composite(def) => set!(rows; relnatts = def.fields.len()),
             Relation::View(view) => set!(rows;
                 relnatts = view.columns.len(),
                 relhasrules = true,
@@ -122,7 +128,7 @@ pub(super) fn attributes(rows: &mut Rows<'_>, catalog: &Catalog) {
                     attribute(rows, class.oid, number, column);
                 }
             }
-            Relation::View(_) => {}
+            Relation::View(_) | Relation::Composite(_) => {}
         }
     }
 }
@@ -149,13 +155,13 @@ fn attribute(rows: &mut Rows<'_>, relation: u32, number: u16, column: &ColumnDef
     row!(rows;
         attrelid = relation,
         attname = &column.name,
-        atttypid = data_type.oid(),
+        atttypid = column.declared_type().oid(),
         attstattarget = -1,
         attlen = data_type.typlen(),
         attnum = number,
         attndims = i32::from(matches!(data_type, DataType::Array(_))),
         attcacheoff = -1,
-        atttypmod = column.type_modifier(),
+        atttypmod = column.domain.map_or(column.type_modifier(), |_| -1),
         attbyval = is_by_value(data_type),
         attalign = properties.alignment,
         attstorage = properties.storage,

@@ -62,6 +62,7 @@ pub(super) fn index_definitions(rows: &mut Rows<'_>, catalog: &Catalog) {
 }
 
 pub(super) fn constraints(rows: &mut Rows<'_>, catalog: &Catalog) {
+    super::user_types::constraints(rows, catalog);
     for constraint in Constraint::all(catalog) {
         let table = constraint.table;
         row!(rows;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::super::model::{
-    Class, Constraint, ConstraintKind, constraints, enum_of, lists_kernel_schema, namespace,
-    schema_comment, schema_names, sequence_owner,
+    Class, Constraint, ConstraintKind, constraints, lists_kernel_schema, namespace, schema_comment,
+    schema_names, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
@@ -27,7 +27,7 @@ const EXTENSION: &str = "e";
 fn address(object: &Object) -> Option<Address> {
     let (class, oid) = match object {
         Object::Database(_) | Object::Schema(_) => return None,
-        Object::Enum(def) => (oid::PG_TYPE, DataType::Enum(def.meta.oid).oid()),
+        _ if object.is_type() => (oid::PG_TYPE, object.data_type()?.oid()),
         Object::Function(def) => (oid::PG_PROC, oid::object(&def.meta)),
         relation => (oid::PG_CLASS, oid::object(relation.meta())),
     };
@@ -75,17 +75,17 @@ pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
                 if let Some(table) = definitions::returned_table(catalog, def) {
                     graph.add(from, column(table, 0), NORMAL);
                 }
-                let types = def.args.iter().map(|arg| arg.data_type);
-                for data_type in types.chain([def.returns.data_type]) {
+                let types = def.args.iter().map(|arg| arg.declared_type());
+                if def.options.aggregate.is_some() {
+                    graph.uses(from, &def.meta.depends);
+                }
+                for data_type in types.chain([def.returns.declared_type()]) {
                     graph.uses_type(from, data_type);
                 }
             }
-            Object::Enum(def) => {
-                let array = DataType::Enum(def.meta.oid).array_of();
-                graph.add((oid::PG_TYPE, array.oid(), 0), from, INTERNAL);
-            }
             _ => {}
         }
+        graph.defined_type(object, from);
     }
     if lists_kernel_schema(catalog) {
         graph.kernel_extension();
@@ -118,8 +118,25 @@ impl Graph<'_, '_> {
     }
 
     fn uses_type(&mut self, from: Address, data_type: DataType) {
-        if enum_of(self.catalog, data_type).is_some() {
+        if self.catalog.type_object(data_type).is_some() {
             self.add(from, (oid::PG_TYPE, data_type.oid(), 0), NORMAL);
+        }
+    }
+
+    /// The type that an object is or has, its array type, and the relation of a composite type.
+    fn defined_type(&mut self, object: &Object, from: Address) {
+        let Some(data_type) = object.data_type() else {
+            return;
+        };
+        let own = (oid::PG_TYPE, data_type.oid(), 0);
+        self.add((oid::PG_TYPE, data_type.array_of().oid(), 0), own, INTERNAL);
+        if object.is_type() {
+            self.uses(own, &object.meta().depends);
+        } else {
+            self.add(own, from, INTERNAL);
+        }
+        if let Object::Composite(def) = object {
+            self.add((oid::PG_CLASS, oid::object(&def.meta), 0), own, INTERNAL);
         }
     }
 
@@ -129,7 +146,7 @@ impl Graph<'_, '_> {
 
     fn table(&mut self, table: &Arc<Table>) {
         for (number, def) in Class::of(self.catalog, Relation::Table(table)).columns() {
-            self.uses_type(column(table, number), def.data_type);
+            self.uses_type(column(table, number), def.declared_type());
             if let Some(text) = def.declared_default() {
                 let default = self.part(oid::PG_ATTRDEF, &table.meta, Part::Default(number));
                 let kind = def.generated.as_ref().map_or(AUTOMATIC, |_| INTERNAL);

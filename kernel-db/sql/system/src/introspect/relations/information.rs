@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
-    enum_of, is_accessible, namespace, owner, role_name, schema_names, secured_schema,
-    sequence_owner,
+    is_accessible, namespace, owner, role_name, schema_names, secured_schema, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
@@ -31,6 +30,7 @@ pub(super) fn source(name: &str) -> Option<Source> {
         "check_constraints" => check_constraints,
         "columns" => columns,
         "constraint_column_usage" => constraint_column_usage,
+        "domains" => domains,
         "key_column_usage" => key_column_usage,
         "parameters" => parameters,
         "referential_constraints" => referential_constraints,
@@ -131,11 +131,11 @@ fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
 fn type_names(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, data_type: DataType) {
     set!(rows; data_type = match data_type {
         DataType::Array(_) => "ARRAY".to_string(),
-        DataType::Enum(_) => "USER-DEFINED".to_string(),
+        _ if data_type.user_id().is_some() => "USER-DEFINED".to_string(),
         other => reg::type_name(catalog, other),
     });
-    let def = enum_of(catalog, data_type);
-    let schema = def.map_or(PG_CATALOG, |def| catalog.schema_name(&def.meta));
+    let def = catalog.type_object(data_type);
+    let schema = def.map_or(PG_CATALOG, |def| catalog.schema_name(def.meta()));
     let type_name = internal_name(catalog, data_type);
     name(rows, catalog, prefix, schema, &type_name);
 }
@@ -191,10 +191,35 @@ fn columns(rows: &mut Rows<'_>, catalog: &Catalog) {
             name(rows, catalog, "table", class.schema, class.name);
             type_names(rows, catalog, "udt", column.data_type);
             type_limits(rows, column.data_type, column.type_modifier());
+            if let Some(def) = catalog.domain_of(column.declared_type()) {
+                name(
+                    rows,
+                    catalog,
+                    "domain",
+                    catalog.schema_name(&def.meta),
+                    &def.name,
+                );
+                set!(rows; is_nullable = !column.not_null && !def.value.not_null);
+            }
             if let Relation::Table(table) = class.relation {
                 column_default(rows, catalog, table, number, column);
             }
         }
+    }
+}
+
+fn domains(rows: &mut Rows<'_>, catalog: &Catalog) {
+    for def in catalog.domains() {
+        row!(rows; dtd_identifier = 1, domain_default = super::user_types::default(catalog, def));
+        name(
+            rows,
+            catalog,
+            "domain",
+            catalog.schema_name(&def.meta),
+            &def.name,
+        );
+        type_names(rows, catalog, "udt", def.value.declared_type());
+        type_limits(rows, def.value.data_type, def.value.type_modifier());
     }
 }
 

@@ -11,6 +11,7 @@ mod roles;
 mod routines;
 pub(super) mod triggers;
 pub(super) mod types;
+pub(super) mod user_types;
 
 use super::rows::Rows;
 use kernel_base::error::Result;
@@ -67,6 +68,7 @@ type Source = fn(&mut Rows<'_>, &Catalog);
 
 fn catalog_source(name: &str) -> Option<Source> {
     Some(match name {
+        "pg_aggregate" => user_types::aggregates,
         "pg_am" => databases::access_methods,
         "pg_attrdef" => classes::defaults,
         "pg_attribute" => classes::attributes,

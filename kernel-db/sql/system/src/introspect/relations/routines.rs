@@ -23,13 +23,13 @@ pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
             procost = options.cost(),
             prorows = if def.returns.set { options.rows() } else { 0.0 },
             provariadic = variadic(def).map_or(0, |arg| arg.data_type.scalar().oid()),
-            prokind = "f",
+            prokind = if options.aggregate.is_some() { "a" } else { "f" },
             prosecdef = options.security_definer,
             proisstrict = def.strict,
             proretset = def.returns.set,
             provolatile = options.volatility_code(),
             proparallel = options.parallel_code(),
-            prorettype = if options.is_trigger { oid::TRIGGER } else { def.returns.data_type.oid() },
+            prorettype = if options.is_trigger { oid::TRIGGER } else { def.returns.declared_type().oid() },
             prosrc = &def.body,
             proconfig = Some(settings).filter(|settings| !settings.is_empty()),
         );
@@ -52,7 +52,7 @@ fn setting(clause: &str) -> String {
 }
 
 fn arguments(rows: &mut Rows<'_>, def: &FunctionDef) {
-    let type_oid = |arg: &FunctionArg| arg.data_type.oid();
+    let type_oid = |arg: &FunctionArg| arg.declared_type().oid();
     let defaults = def.inputs().filter_map(|arg| arg.default.as_deref());
     let defaults: Vec<&str> = defaults.collect();
     set!(rows;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use super::super::model::{enum_of, labels, namespace};
+use super::super::model::{labels, namespace};
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
+use kernel_sql_engine::catalog::Object;
 use kernel_sql_engine::catalog::{Catalog, IndexColumn};
 use kernel_sql_types::{Category, DataType};
 
@@ -94,38 +95,43 @@ pub(super) fn operator_class(key: &IndexColumn, data_type: DataType) -> u32 {
 
 /// `pg_type.typname`.
 pub(super) fn internal_name(catalog: &Catalog, data_type: DataType) -> String {
-    match (enum_of(catalog, data_type), data_type) {
-        (Some(def), DataType::Array(_)) => format!("_{}", def.name),
-        (Some(def), _) => def.name.clone(),
+    match (catalog.type_object(data_type), data_type) {
+        (Some(def), DataType::Array(_)) => format!("_{}", def.name()),
+        (Some(def), _) => def.name().into(),
         (None, _) => data_type.internal_name().to_string(),
     }
 }
 
 pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
-    let enums = catalog.enums().map(|def| DataType::Enum(def.meta.oid));
-    let enums = enums.flat_map(|data_type| [data_type, data_type.array_of()]);
-    for data_type in DataType::built_in().chain(enums) {
-        let properties = Properties::of(data_type);
+    let stored = catalog
+        .schemas()
+        .flat_map(|schema| catalog.children(schema.meta.oid))
+        .filter_map(Object::data_type);
+    for data_type in DataType::built_in().chain(stored.flat_map(|own| [own, own.array_of()])) {
+        let base = catalog.base_type(data_type);
+        let properties = Properties::of(base);
         let [input, output, receive, send] = properties.functions.map(|(oid, _)| oid);
-        let def = enum_of(catalog, data_type);
+        let def = catalog.type_object(data_type);
         let own = def
-            .filter(|_| data_type.element().is_none())
-            .map(|def| def.secured());
+            .filter(|def| def.is_type() && data_type.element().is_none())
+            .and_then(Object::secured);
         let array = data_type.array().ok().filter(|array| *array != data_type);
         row!(rows;
             oid = data_type.oid(),
             typname = internal_name(catalog, data_type),
-            typnamespace = def.map_or(oid::CATALOG_SCHEMA, |def| namespace(catalog, &def.meta)),
-            typowner = def.map_or(oid::OWNER, |def| oid::role(def.meta.owner)),
+            typnamespace = def.map_or(oid::CATALOG_SCHEMA, |def| namespace(catalog, def.meta())),
+            typowner = def.map_or(oid::OWNER, |def| oid::role(def.meta().owner)),
             typacl = super::super::privileges::acl_of(catalog, own),
-            typlen = data_type.typlen(),
-            typbyval = is_by_value(data_type),
+            typlen = base.typlen(),
+            typbyval = is_by_value(base),
+            typrelid = def.filter(|_| data_type.is_composite()).map_or(0, |def| oid::object(def.meta())),
             typtype = match data_type.category() {
                 Category::Enum => "e",
+                Category::Composite => "c",
                 Category::Pseudo | Category::Unknown => "p",
                 _ => "b",
             },
-            typcategory = data_type.category().letter().to_string(),
+            typcategory = base.category().letter().to_string(),
             typispreferred = data_type.is_preferred(),
             typisdefined = true,
             typdelim = ",",
@@ -138,8 +144,11 @@ pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
             typalign = properties.alignment,
             typstorage = properties.storage,
             typtypmod = -1,
-            typcollation = collation(data_type),
+            typcollation = collation(base),
         );
+        if let Some(def) = catalog.domain_of(data_type) {
+            super::user_types::domain(rows, catalog, def);
+        }
     }
 }
 

@@ -1,0 +1,195 @@
+//! Values of composite types: casts to them, assignments to their fields, and their columns in FROM.
+//!
+//! The whole row of a table has the type `record`, as clients of earlier releases expect. It casts
+//! implicitly to any composite type, field by field.
+
+use std::sync::Arc;
+
+use kernel_base::error::{Error, Result};
+use sqlparser::ast;
+
+use super::coerce::cast_expr;
+use super::rows::field_of;
+use super::{Binder, Typed};
+use crate::cast::{CastContext, Names};
+use crate::catalog::ColumnDef;
+use crate::functions::set::Columns;
+use crate::functions::{does_not_exist, records, stable_cast, unnest_fields};
+use crate::plan::{Expr, RowsCall, RowsFunction};
+use crate::{DataType, Value};
+
+impl Binder<'_> {
+    /// The columns of a composite type.
+    pub(super) fn columns_of(&self, data_type: DataType) -> Result<Columns> {
+        Ok(self
+            .catalog
+            .fields(data_type)?
+            .into_iter()
+            .map(|(_, own)| (own.name.clone(), own.data_type))
+            .collect())
+    }
+
+    /// Casts a value to a composite type or an array of one, and checks its domains.
+    pub(super) fn composite(
+        &mut self,
+        value: Typed,
+        to: DataType,
+        context: CastContext,
+    ) -> Result<Expr> {
+        let made = match value.expr {
+            unknown if value.data_type == DataType::Unknown => self.adopt(unknown, to)?,
+            Expr::Row(items) => {
+                Expr::call(stable_cast(to), vec![self.fitted_row(items, to, context)?])
+            }
+            other => Expr::call(stable_cast(to), vec![other]),
+        };
+        self.in_domain(made, to)
+    }
+
+    fn fitted_row(&mut self, items: Vec<Expr>, to: DataType, context: CastContext) -> Result<Expr> {
+        let fields = self.catalog.fields(to)?;
+        if fields.len() != items.len() {
+            let message = format!("cannot cast type record to {}", self.catalog.type_name(to));
+            let amount = if fields.len() < items.len() {
+                "many"
+            } else {
+                "few"
+            };
+            return Err(Error::new(sqlstate::CANNOT_COERCE, message)
+                .detail(format!("Input has too {amount} columns.")));
+        }
+        let fit = |(item, (_, field)): (Expr, (u16, &ColumnDef))| match context {
+            CastContext::Explicit => cast_expr(item, field.data_type, true, field.max_len),
+            _ => Ok(item),
+        };
+        items
+            .into_iter()
+            .zip(fields)
+            .map(fit)
+            .collect::<Result<_>>()
+            .map(Expr::Row)
+    }
+
+    /// Binds a value that goes into the type `to`. The parameters in a row take the fields' types.
+    pub(super) fn expr_for(&mut self, value: &ast::Expr, to: DataType) -> Result<Typed> {
+        if to.is_composite()
+            && let Some(items) = super::rows::row_fields(value)
+        {
+            for (item, (_, field)) in items.into_iter().zip(self.columns_of(to)?) {
+                if let ast::Expr::Value(literal) = item
+                    && let parameter @ Expr::Param(_) = self.literal(literal)?.expr
+                {
+                    self.adopt(parameter, field)?;
+                }
+            }
+        }
+        self.expr(value)
+    }
+
+    /// The value of `column` after `SET column.path = value`.
+    pub(super) fn with_field(
+        &mut self,
+        old: Expr,
+        column: &ColumnDef,
+        path: &[String],
+        value: &ast::Expr,
+    ) -> Result<Expr> {
+        let changed = match (path, column.data_type) {
+            ([], to) => self.expr_for(value, to)?,
+            ([name, rest @ ..], to @ DataType::Composite(id)) => {
+                let catalog = self.catalog;
+                let (index, field) = catalog.field(to, name)?;
+                self.count(rest.len() * node_count(&old))?;
+                let inner = self.with_field(
+                    field_of(old.clone(), index, field.data_type).expr,
+                    field,
+                    rest,
+                    value,
+                )?;
+                let record = Expr::Coalesce(vec![
+                    old,
+                    Expr::Const(Value::Record(catalog.composite(id)?.empty())),
+                ]);
+                let args = vec![record, Expr::Const(Value::Int8(index as i64)), inner];
+                Typed::new(
+                    Expr::call(records::with_field(to, field.data_type), args),
+                    to,
+                )
+            }
+            ([name, ..], _) => {
+                let message = format!(
+                    "cannot assign to field \"{name}\" of column \"{}\", which is not composite",
+                    column.name
+                );
+                return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+            }
+        };
+        self.assign_column(changed, column)
+    }
+
+    /// In FROM, a function that returns a composite type has the type's fields as its columns.
+    pub(super) fn spread_call(&self, mut call: RowsCall) -> Result<RowsCall> {
+        let [(_, of @ DataType::Composite(_))] = call.columns[..] else {
+            return Ok(call);
+        };
+        match &mut call.function {
+            RowsFunction::BuiltIn(function) => {
+                *function = Arc::new(unnest_fields(of.array_of(), self.columns_of(of)?))
+            }
+            _ if call.has_row_type() => return Ok(call),
+            _ => {}
+        }
+        Ok(RowsCall {
+            columns: self.columns_of(of)?,
+            ..call
+        })
+    }
+
+    /// `json_populate_record`, `json_populate_recordset`, and the same for `jsonb`.
+    pub(super) fn populate(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        let types = Vec::from_iter(args.iter().map(|arg| arg.data_type));
+        let missing = || does_not_exist(name, &types);
+        let [base, json] = <[Typed; 2]>::try_from(args).map_err(|_| missing())?;
+        let of = base.data_type;
+        if !of.is_row() {
+            return Err(Error::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("first argument of {name} must be a row type"),
+            ));
+        }
+        if !name.ends_with("set") {
+            let filled = self.builtin(name, vec![base, json])?;
+            return Ok(Typed::new(self.in_domain(filled.expr, of)?, of));
+        }
+        let input = if name.starts_with("jsonb") {
+            DataType::Jsonb
+        } else {
+            DataType::Json
+        };
+        let json = self
+            .coerce(json, input, CastContext::Implicit)?
+            .ok_or_else(missing)?;
+        let all = self.in_domain(
+            Expr::call(records::populate_each(of, input), vec![base.expr, json]),
+            of.array_of(),
+        )?;
+        let rows = self.built_in_rows("unnest", vec![Typed::new(all, of.array_of())])?;
+        self.set_call(RowsCall {
+            name: name.into(),
+            ..rows
+        })
+    }
+}
+
+fn node_count(expr: &Expr) -> usize {
+    let mut nodes = 0;
+    expr.walk(&mut |_| nodes += 1);
+    nodes
+}
+
+impl RowsCall {
+    /// Whether the function is declared to return a composite type or the rows of a table.
+    pub(super) fn has_row_type(&self) -> bool {
+        matches!((&self.function, &self.args[..]), (RowsFunction::Expression, [Expr::Routine(own)]) if own.def.has_row_type())
+    }
+}

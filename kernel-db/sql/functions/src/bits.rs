@@ -1,0 +1,5 @@
+//! Functions and operators of bit strings.
+
+use crate::overload::Overload;
+
+pub(crate) static FUNCTIONS: &[Overload] = &[];

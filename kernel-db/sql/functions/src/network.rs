@@ -1,0 +1,5 @@
+//! Functions and operators of network addresses.
+
+use crate::overload::Overload;
+
+pub(crate) static FUNCTIONS: &[Overload] = &[];

@@ -1,0 +1,179 @@
+//! Functions of records: filling them from JSON, replacing a field, and the test for NULL.
+
+use std::collections::HashMap;
+
+use kernel_base::error::{Error, Result};
+use kernel_sql_types::DataType::{self, Bool, Int8, Json, Jsonb};
+use kernel_sql_types::cast::{CastContext, Session, cast_in};
+use kernel_sql_types::json::{Kind, scan};
+use kernel_sql_types::record::Record;
+use kernel_sql_types::{Value, array};
+
+use crate::json::document;
+use crate::overload::{ANY_ELEMENT, Overload, f};
+use crate::{Args, Eval, FnCtx, Function, Volatility, mismatch};
+
+#[rustfmt::skip]
+pub(crate) static FUNCTIONS: &[Overload] = &[
+    f("json_populate_record", &[ANY_ELEMENT, Json], ANY_ELEMENT, populate).stable().accepts_null(),
+    f("jsonb_populate_record", &[ANY_ELEMENT, Jsonb], ANY_ELEMENT, populate).stable().accepts_null(),
+];
+
+impl<'a> FnCtx<'a> {
+    pub fn session(&self) -> Session<'a> {
+        Session {
+            catalog: self.catalog,
+            now: Some(self.wall_us),
+        }
+    }
+}
+
+fn internal(name: &'static str, args: &[DataType], ret: DataType, eval: Eval) -> Function {
+    Function {
+        name,
+        args: args.to_vec(),
+        ret,
+        strict: false,
+        volatility: Volatility::Immutable,
+        eval,
+    }
+}
+
+/// `record IS NULL`, or with true `IS NOT NULL`. Indexes and vectors must not take it for a test of
+/// the value itself.
+pub fn row_is_null() -> Function {
+    internal(
+        "row is null",
+        &[DataType::Record, Bool],
+        Bool,
+        |args, _| match args {
+            [Value::Record(fields), Value::Bool(negated)] => {
+                Ok(fields.iter().all(|own| own.is_null() != *negated).into())
+            }
+            [_, Value::Bool(negated)] => Ok((!negated).into()),
+            _ => Err(mismatch(args)),
+        },
+    )
+}
+
+/// A record with another value in the field at an index.
+pub fn with_field(of: DataType, field: DataType) -> Function {
+    internal("with field", &[of, Int8, field], of, |args, _| match args {
+        [Value::Record(record), _, value] => Ok(Value::Record(
+            record.with_field(args.int(1)? as usize, value.clone()),
+        )),
+        _ => Err(mismatch(args)),
+    })
+}
+
+/// The rows of `json_populate_recordset`, as an array.
+pub fn populate_each(of: DataType, json: DataType) -> Function {
+    let function = internal("populate each", &[of, json], of.array_of(), |args, ctx| {
+        if args[1].is_null() {
+            return Ok(Value::Null);
+        }
+        let objects = scan::children(expect(document(args, 1)?, Kind::Array)?);
+        let (of, session) = (ctx.ret.scalar(), ctx.session());
+        array::value(
+            of,
+            objects
+                .map(|own| filled(&args[0], own, of, session))
+                .collect::<Result<Vec<_>>>()?,
+        )
+    });
+    Function {
+        volatility: Volatility::Stable,
+        ..function
+    }
+}
+
+fn populate(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    if args[1].is_null() {
+        return Ok(args[0].clone());
+    }
+    filled(&args[0], document(args, 1)?, ctx.ret, ctx.session())
+}
+
+fn expect(json: &str, kind: Kind) -> Result<&str> {
+    let message = || format!("cannot fill a record from a JSON non-{}", kind.name());
+    (Kind::of(json) == kind)
+        .then_some(json)
+        .ok_or_else(|| Error::invalid_parameter(message()))
+}
+
+/// `base` with the members of a JSON object in the fields of their names.
+fn filled(base: &Value, object: &str, of: DataType, session: Session<'_>) -> Result<Value> {
+    let composite = of
+        .user_id()
+        .filter(|_| of.is_composite())
+        .map(|id| session.catalog.composite(id))
+        .transpose()?;
+    let base = match (base, &composite) {
+        (Value::Record(base), _) => base.clone(),
+        (_, Some(composite)) => composite.empty(),
+        _ => {
+            return Err(Error::unsupported(
+                "filling a record of an unknown type from JSON",
+            ));
+        }
+    };
+    let members = scan::members(expect(object, Kind::Object)?)
+        .map(|(key, value)| Ok((scan::unquote(key)?, value)));
+    let members: HashMap<_, _> = members.collect::<Result<_>>()?;
+    let mut values = base.to_vec();
+    for (index, value) in values.iter_mut().enumerate() {
+        let Some(json) = members.get(&*base.name(index)) else {
+            continue;
+        };
+        let to = match (&composite, base.row_type()) {
+            (Some(composite), _) => composite.types.get(index).map(|own| own.0),
+            (_, described) => described.map(|own| own.fields[index].data_type),
+        };
+        *value = from_json(json, value, to.unwrap_or(value.data_type()), session)?;
+    }
+    match composite {
+        Some(composite) => composite.of(&values, session),
+        None => Ok(Value::Record(Record::from(values).named_like(&base))),
+    }
+}
+
+/// A JSON value as a value of a column. An object fills the fields of `base`.
+pub fn from_json(json: &str, base: &Value, to: DataType, session: Session<'_>) -> Result<Value> {
+    let text = match (Kind::of(json), to.element()) {
+        (Kind::Null, _) => None,
+        _ if matches!(to, Json | Jsonb) => Some(json.into()),
+        (Kind::String, _) => scan::as_text(json)?,
+        (Kind::Array, Some(element)) => Some(array_literal(json, element, session)?.into()),
+        (_, Some(_)) => {
+            return Err(Error::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                "expected JSON array",
+            ));
+        }
+        _ if to.is_composite() => return filled(base, json, to, session),
+        _ => scan::as_text(json)?,
+    };
+    cast_in(
+        &text.as_deref().into(),
+        to,
+        CastContext::Explicit,
+        Some(session),
+    )
+}
+
+/// A JSON array in the syntax of SQL arrays.
+fn array_literal(json: &str, element: DataType, session: Session<'_>) -> Result<String> {
+    let item = |item: &str| {
+        if Kind::of(item) == Kind::Array {
+            return array_literal(item, element, session);
+        }
+        let text =
+            kernel_sql_types::text::to_text(&from_json(item, &Value::Null, element, session)?);
+        Ok(text.map_or_else(
+            || "NULL".to_string(),
+            |text| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
+        ))
+    };
+    let items = scan::children(json).map(item).collect::<Result<Vec<_>>>()?;
+    Ok(format!("{{{}}}", items.join(",")))
+}

@@ -1,0 +1,5 @@
+//! Text search.
+
+use crate::overload::Overload;
+
+pub(crate) static FUNCTIONS: &[Overload] = &[];

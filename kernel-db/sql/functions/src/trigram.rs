@@ -1,0 +1,5 @@
+//! The extension pg_trgm.
+
+use crate::overload::Overload;
+
+pub(crate) static FUNCTIONS: &[Overload] = &[];
