@@ -2,10 +2,9 @@
 
 use sqlparser::ast::ObjectName;
 
-use super::dependents::release;
 use super::{Change, DdlStatement};
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, EnumDef, Object, Table};
+use kernel_sql_engine::catalog::{Catalog, ColumnDef, EnumDef, Object, Table};
 use kernel_sql_syntax::ddl::enums::Statement;
 use kernel_sql_syntax::object_name;
 use kernel_sql_types::errors::no_type;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{self, Bool, Int8, Json, Jsonb};
 use kernel_sql_types::cast::{CastContext, Session, cast_in};
-use kernel_sql_types::json::{Kind, scan};
+use kernel_sql_types::json::scan::{self, Kind};
 use kernel_sql_types::record::Record;
 use kernel_sql_types::{Value, array};
 

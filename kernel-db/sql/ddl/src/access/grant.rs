@@ -18,8 +18,8 @@ pub(super) fn acl_kind(kind: Kind) -> AclKind {
         Kind::Database => AclKind::Database,
         Kind::Schema => AclKind::Schema,
         Kind::Sequence => AclKind::Sequence,
-        Kind::Function => AclKind::Function,
-        Kind::Type => AclKind::Type,
+        Kind::Function | Kind::Aggregate => AclKind::Function,
+        Kind::Type | Kind::Domain => AclKind::Type,
         Kind::Table
         | Kind::View
         | Kind::MaterializedView

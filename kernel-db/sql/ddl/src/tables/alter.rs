@@ -130,6 +130,7 @@ fn subject(change: &mut Change<'_>, alter: &Alter) -> Result<Option<Subject>> {
         Some(Relation::Table(table)) if table.is_system => return Err(system_table(table)),
         Some(Relation::Table(table)) => Subject::Table(Arc::clone(table)),
         Some(Relation::View(view)) => Subject::View(view.meta.oid),
+        Some(Relation::Composite(_)) => return Err(wrong_kind(&alter.name, alter.kind)),
         Some(Relation::Sequence(sequence)) => Subject::Sequence(Arc::clone(sequence)),
         Some(Relation::Index(table, index)) => {
             let position = index.and_then(|own| table.indexes.iter().position(|i| i.id == own.id));

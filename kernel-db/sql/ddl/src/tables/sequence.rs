@@ -6,7 +6,6 @@ use super::naming::{check_relation_name, may_create, relation_name, schema_for};
 use super::{Target, column_of, named_table, texts};
 use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::bind;
 use kernel_sql_engine::catalog::{
     AclKind, Catalog, Identity, Object, Sequence, SequenceType, Table,
 };
@@ -169,7 +168,7 @@ fn apply_options(
         return Err(Error::syntax("invalid sequence option SEQUENCE NAME"));
     }
     if let Some(sql) = &options.data_type {
-        let Some(new) = SequenceType::of(bind::named_type(&change.shared(), sql)?.0) else {
+        let Some(new) = SequenceType::of(change.catalog.data_type(sql)?.0) else {
             return invalid("sequence type must be smallint, integer, or bigint");
         };
         set_type(sequence, new);

@@ -132,12 +132,10 @@ impl Binder<'_> {
         let [(_, of @ DataType::Composite(_))] = call.columns[..] else {
             return Ok(call);
         };
-        match &mut call.function {
-            RowsFunction::BuiltIn(function) => {
-                *function = Arc::new(unnest_fields(of.array_of(), self.columns_of(of)?))
-            }
-            _ if call.has_row_type() => return Ok(call),
-            _ => {}
+        if call.has_row_type() {
+            return Ok(call);
+        } else if let RowsFunction::BuiltIn(function) = &mut call.function {
+            *function = Arc::new(unnest_fields(of.array_of(), self.columns_of(of)?));
         }
         Ok(RowsCall {
             columns: self.columns_of(of)?,

@@ -6,12 +6,10 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sqlparser::ast;
 
 use super::{Catalog, Meta, Object};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
-use kernel_sql_syntax::object_name;
 
 /// Labels of one type. A cast from text searches them in order.
 const LABELS_MAX: usize = 10_000;

@@ -3,7 +3,6 @@
 use super::set::{Resolver, Rows, SetFunction};
 use crate::DataType::{self, Json, Jsonb, Text, Unknown};
 use crate::Value;
-use crate::cast::{self, CastContext, Session};
 use crate::exec::ExecCtx;
 use crate::json::scan::{self, Kind};
 use kernel_base::error::{Error, Result};

@@ -97,7 +97,8 @@ impl DomainCheck {
                 Err(
                     Error::new(sqlstate::CHECK_VIOLATION, message).about(Subject {
                         constraint: Some(name.clone()),
-                        ..Subject::default()
+                        table: String::new(),
+                        column: None,
                     }),
                 )
             }

@@ -9,7 +9,7 @@ use super::namespace::parse::target;
 use super::namespace::{Kind, Target};
 use super::tokens::{Parsed, dotted_name, eat, expect, is_at_end, name, sees, value};
 use super::{Ddl, Parse, refused};
-use crate::dialect::DIALECT;
+use crate::parser::DIALECT;
 use sqlparser::dialect::{Dialect, Precedence};
 
 #[derive(Debug)]

@@ -10,7 +10,6 @@ use kernel_sql_engine::catalog::{
     FunctionDef, Index, IndexColumn, KERNEL_SCHEMA, Meta, Object, PUBLIC, ReferentialAction,
     Relation, Secured, Sequence, Table, is_built_in_schema, system,
 };
-use kernel_sql_types::DataType;
 use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 pub(super) fn database_name(catalog: &Catalog) -> &str {

@@ -8,7 +8,7 @@ use crate::DataType;
 use crate::plpgsql::code::{Code, Place};
 use crate::plpgsql::scope::Variable;
 use crate::prepare::IS_ROW;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_sql_syntax::object_name;
 use kernel_sql_syntax::plpgsql::ast::{Fragment, Name};
 
