@@ -166,6 +166,7 @@ impl Dialect for Grammar {
                     .or_else(|| crate::rewrite::element_assignment::parse(parser))
                     .or_else(|| name(parser))
                     .or_else(|| typed_literal(parser))
+                    .or_else(|| national_string(parser).map(Ok))
                     .or_else(|| precise_interval(parser));
                 return found.or_else(|| trim(parser));
             }
@@ -394,6 +395,21 @@ fn typed_literal(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
             array: false,
             format: None,
         })
+    })
+}
+
+/// `N'text'`, as a cast to `character`.
+fn national_string(parser: &mut Parser) -> Option<Expr> {
+    let Token::NationalStringLiteral(text) = &parser.peek_token_ref().token else {
+        return None;
+    };
+    let value = sqlparser::ast::Value::SingleQuotedString(text.clone());
+    Some(Expr::Cast {
+        kind: CastKind::Cast,
+        expr: Box::new(Expr::Value(value.with_span(parser.next_token().span))),
+        data_type: sqlparser::ast::DataType::Custom(vec![Ident::new("bpchar")].into(), Vec::new()),
+        array: false,
+        format: None,
     })
 }
 

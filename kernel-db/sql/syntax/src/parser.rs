@@ -286,7 +286,7 @@ fn strings_joined(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             && joined[last + 1..].iter().any(ends_line)
         {
             let begun = match &mut joined[last].token {
-                Token::SingleQuotedString(text) => Some(text),
+                Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) => Some(text),
                 // In these a backslash would mean something in the second part, too.
                 Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text)
                     if !more.contains('\\') =>

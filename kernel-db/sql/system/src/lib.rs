@@ -26,6 +26,7 @@ impl SystemExtension for SystemCatalog {
             introspect::functions::FUNCTIONS,
             introspect::privileges::FUNCTIONS,
             introspect::quotas::FUNCTIONS,
+            introspect::updatable::FUNCTIONS,
         ]
     }
 

@@ -117,7 +117,11 @@ fn format_type(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let (oid, modifier) = (oid_of(&args[0]), args[1].as_int());
     Ok(match (reg::type_by_oid(catalog_of(ctx), oid), modifier) {
         _ if args[0].is_null() => Value::Null,
-        (None, _) => if oid == 0 { "-" } else { "???" }.value(),
+        (None, _) if oid == 0 => "-".value(),
+        (None, _) => reg::name_of_type(catalog_of(ctx), oid)
+            .as_deref()
+            .unwrap_or("???")
+            .value(),
         (Some(found), None) => reg::type_name(catalog_of(ctx), found).value(),
         (Some(found), Some(modifier)) => {
             reg::type_name_with(catalog_of(ctx), found, found.modifier_of(modifier as i32)).value()
@@ -278,7 +282,8 @@ fn is_type_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
             .type_object(t)
             .is_none_or(|def| reg::is_type_visible(catalog, def))
     };
-    Ok(found.map(is_visible).value())
+    let pseudo = super::pseudo_types::by_oid(oid_of(&args[0])).map(|_| true);
+    Ok(found.map(is_visible).or(pseudo).value())
 }
 
 fn is_function_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

@@ -10,10 +10,12 @@
 mod definitions;
 mod deparse;
 pub(crate) mod functions;
+mod io_functions;
 pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;
 pub(crate) mod privileges;
+mod pseudo_types;
 pub(crate) mod quotas;
 pub(crate) mod reg;
 mod relations;
@@ -21,5 +23,6 @@ mod rows;
 mod sequences;
 pub(crate) mod sets;
 mod sizes;
+pub(crate) mod updatable;
 
 pub(crate) use relations::rows;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
+use super::io_functions::{self, IoFunction};
 use super::model::{
     Class, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
 };
-use super::oid;
-use super::relations::types::io_functions;
+use super::{oid, pseudo_types};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{
@@ -36,8 +36,7 @@ pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
     let name = match kind {
         _ if oid == 0 => Some("-".to_string()),
         DataType::Regclass => Class::by_oid(catalog, oid).map(|class| class.shown_name(catalog)),
-        DataType::Regtype if oid == oid::TRIGGER => Some("trigger".to_string()),
-        DataType::Regtype => type_by_oid(catalog, oid).map(|found| type_name(catalog, found)),
+        DataType::Regtype => name_of_type(catalog, oid),
         DataType::Regnamespace => schema_by_oid(catalog, oid).map(quoted_identifier),
         DataType::Regrole => role_name(catalog, None, oid).map(quoted_identifier),
         _ => function_name(catalog, oid, kind == DataType::Regprocedure),
@@ -50,8 +49,7 @@ pub(crate) fn value(catalog: &Catalog, kind: DataType, oid: u32) -> Value {
 pub(super) fn find(catalog: &Catalog, kind: DataType, text: &str) -> Result<u32> {
     match kind {
         DataType::Regclass => Ok(relation(catalog, text)?.oid),
-        DataType::Regtype if names_trigger(text) => Ok(oid::TRIGGER),
-        DataType::Regtype => Ok(parse_type(catalog, text)?.oid()),
+        DataType::Regtype => type_oid(catalog, text),
         DataType::Regnamespace => {
             let name = single_name(text)?;
             oid::schema(catalog, &name).ok_or_else(|| no_schema(&name))
@@ -115,10 +113,16 @@ pub(super) fn relation<'a>(catalog: &'a Catalog, text: &str) -> Result<Class<'a>
     Ok(Class::of(catalog, found))
 }
 
-/// `trigger` is the result type of trigger functions, but no value has it.
-fn names_trigger(text: &str) -> bool {
-    let parts = identifier_list(text, '.').unwrap_or_default();
-    parts == ["trigger"] || parts == [PG_CATALOG, "trigger"]
+/// The oid of a type or a pseudo-type. A user's type may have the name of a pseudo-type.
+fn type_oid(catalog: &Catalog, text: &str) -> Result<u32> {
+    let found = parse_type(catalog, text).map(DataType::oid);
+    found.or_else(|error| pseudo_types::find(text).ok_or(error))
+}
+
+/// The name of the type or pseudo-type with this oid.
+pub(super) fn name_of_type(catalog: &Catalog, oid: u32) -> Option<String> {
+    let pseudo = pseudo_types::by_oid(oid).map(|own| quoted_identifier(own.name));
+    pseudo.or_else(|| Some(type_name(catalog, type_by_oid(catalog, oid)?)))
 }
 
 fn parse_type(catalog: &Catalog, text: &str) -> Result<DataType> {
@@ -179,8 +183,19 @@ pub(super) fn is_function_visible(catalog: &Catalog, def: &FunctionDef) -> bool 
 
 fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<String> {
     let Some(def) = function_by_oid(catalog, oid) else {
-        let found = io_functions().find(|(known, _)| *known == oid);
-        return found.map(|(_, name)| name.to_string());
+        let found = io_functions::ALL.iter().find(|own| own.oid == oid)?;
+        if !with_arguments {
+            return Some(found.name.to_string());
+        }
+        let types = found
+            .args
+            .iter()
+            .filter_map(|arg| name_of_type(catalog, *arg));
+        return Some(format!(
+            "{}({})",
+            found.name,
+            Vec::from_iter(types).join(",")
+        ));
     };
     let is_unique = with_arguments || catalog.functions_named(&def.name).len() == 1;
     let name = match is_unique && is_function_visible(catalog, def) {
@@ -204,15 +219,19 @@ fn no_function(name: &str, text: &str) -> Error {
     }
 }
 
+fn io_function(schema: Option<&str>, name: &str) -> Option<&'static IoFunction> {
+    let found = io_functions::ALL.iter().find(|own| own.name == name);
+    found.filter(|_| schema.is_none_or(|schema| schema == PG_CATALOG))
+}
+
 fn function(catalog: &Catalog, text: &str) -> Result<u32> {
     let (schema, name) = split_name(catalog, text)?;
-    let may_be_built_in = schema.as_deref().is_none_or(|schema| schema == PG_CATALOG);
-    let built_in = io_functions().find(|(_, known)| may_be_built_in && *known == name);
+    let built_in = io_function(schema.as_deref(), &name);
     match (
         built_in,
         &catalog.functions_in(schema.as_deref(), &name)[..],
     ) {
-        (Some((oid, _)), _) => Ok(oid),
+        (Some(found), _) => Ok(found.oid),
         (None, [only]) => Ok(oid::object(&only.meta)),
         (None, []) => Err(no_function(&name, text)),
         _ => {
@@ -253,12 +272,18 @@ fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
     };
     let (name, types) = split_call(text).ok_or_else(malformed)?;
     let (schema, name) = split_name(catalog, name)?;
+    let base = |oid| type_by_oid(catalog, oid).map_or(oid, |own| catalog.base_type(own).oid());
     let types = types
         .into_iter()
-        .map(|text| parse_type(catalog, text).map(|own| catalog.base_type(own)));
+        .map(|text| type_oid(catalog, text).map(base));
     let types = types.collect::<Result<Vec<_>>>()?;
+    if let Some(found) = io_function(schema.as_deref(), &name).filter(|own| own.args == types) {
+        return Ok(found.oid);
+    }
     let overloads = catalog.functions_in(schema.as_deref(), &name);
-    let found = overloads.iter().find(|def| def.arg_types() == types);
+    let found = overloads
+        .iter()
+        .find(|def| Vec::from_iter(def.arg_types().iter().map(|own| own.oid())) == types);
     Ok(oid::object(
         &found.ok_or_else(|| no_function(&name, text))?.meta,
     ))

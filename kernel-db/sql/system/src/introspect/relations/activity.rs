@@ -1,10 +1,9 @@
-//! The views of changing state: connections, locks, settings, sequences and row counts.
+//! The views of changing state: connections, locks, settings and sequences.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::super::rows::{Rows, row, set};
-use super::super::sizes::Meter;
 use super::super::{model, oid};
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::Privileges;
@@ -178,20 +177,6 @@ pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()
             cycle = sequence.cycle,
             cache_size = sequence.cache.unwrap_or(1),
             last_value = (position.called && is_readable).then_some(position.last),
-        );
-    }
-    Ok(())
-}
-
-/// The live rows are counted. No other statistics are kept, so the counters are NULL.
-pub(super) fn table_statistics(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let (catalog, mut meter) = (Arc::clone(ctx.catalog()), Meter::new(ctx)?);
-    for table in catalog.tables() {
-        row!(rows;
-            relid = oid::table(table),
-            schemaname = catalog.schema_name(&table.meta),
-            relname = &table.name,
-            n_live_tup = meter.extent(ctx, table, 0)?.rows,
         );
     }
     Ok(())

@@ -1,13 +1,12 @@
 //! The views of `information_schema`.
 
-use std::sync::Arc;
-
 use super::super::model::{
     Class, Constraint, ConstraintKind, action_names, column_name, constraints, database_name,
     is_accessible, namespace, owner, role_name, schema_names, secured_schema, sequence_owner,
 };
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
+use super::super::updatable::is_writable;
 use super::super::{definitions, deparse, reg};
 use super::Source;
 use super::types::internal_name;
@@ -17,7 +16,6 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_engine::functions::Volatility;
 use kernel_sql_types::DataType;
-use kernel_sql_types::quote::{qualified, quoted_identifier};
 
 /// What PostgreSQL reports as the byte length of a string without a declared length.
 const STRING_BYTES_MAX: i32 = 1 << 30;
@@ -59,26 +57,6 @@ fn listed(catalog: &Catalog) -> impl Iterator<Item = Class<'_>> {
         .filter(|class| matches!(class.kind(), "r" | "v"))
         .filter(move |class| !class.is_temporary() || own == Some(class.schema))
         .filter(|class| is_accessible(catalog, class.secured()))
-}
-
-/// Whether a relation, or this column of it, can be written. The binder decides for a view.
-/// As in PostgreSQL, INSTEAD OF triggers do not count.
-fn is_writable(catalog: &Catalog, class: Class<'_>, column: Option<&str>) -> bool {
-    if let Relation::Table(table) = class.relation {
-        return !table.is_system;
-    }
-    let name = qualified(class.schema, class.name);
-    let statement = match column.map(quoted_identifier) {
-        Some(column) => format!("UPDATE {name} SET {column} = DEFAULT"),
-        None => format!("DELETE FROM {name}"),
-    };
-    let mut without = catalog.clone();
-    for view in catalog.views().filter(|view| !view.triggers.is_empty()) {
-        let mut view = kernel_sql_engine::catalog::View::clone(view);
-        view.triggers.clear();
-        without.put(view);
-    }
-    kernel_sql_engine::bind::describe_text(&Arc::new(without), &statement).is_ok()
 }
 
 fn schemata(rows: &mut Rows<'_>, catalog: &Catalog) {

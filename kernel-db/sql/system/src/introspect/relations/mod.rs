@@ -9,6 +9,7 @@ mod information;
 mod kernel;
 mod roles;
 mod routines;
+mod statistics;
 pub(super) mod triggers;
 pub(super) mod types;
 pub(super) mod user_types;
@@ -54,7 +55,7 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value
         "pg_sequences" => activity::sequences(&mut rows, ctx)?,
         "pg_settings" => activity::settings(&mut rows, ctx),
         "pg_stat_activity" => activity::connections(&mut rows, ctx)?,
-        "pg_stat_user_tables" => activity::table_statistics(&mut rows, ctx)?,
+        name if name.starts_with("pg_stat") => statistics::fill(&mut rows, ctx, table)?,
         "pg_timezone_names" => activity::time_zones(&mut rows, ctx.env.wall_us),
         "pg_user" => roles::users(&mut rows, &catalog, ctx.env.context.as_deref()),
         // The others describe features that do not exist here, and have no rows.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::super::io_functions::named;
 use super::super::model::{labels, namespace};
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
@@ -32,10 +33,6 @@ pub(in super::super) struct Properties {
 }
 
 static PROPERTIES: LazyLock<BTreeMap<&str, Properties>> = LazyLock::new(|| {
-    let named = |word: &'static str| match word.split_once('=') {
-        Some((name, oid)) => (oid.parse().unwrap_or(0), name),
-        None => (0, word),
-    };
     let one = |line: &'static str| {
         let words: [&str; 8] = line.split(' ').collect::<Vec<_>>().try_into().ok()?;
         let [name, alignment, storage, class, functions @ ..] = words;
@@ -70,9 +67,11 @@ impl Properties {
     }
 }
 
-/// The functions that `pg_type` refers to.
-pub(in super::super) fn io_functions() -> impl Iterator<Item = Named> {
-    PROPERTIES.values().flat_map(|found| found.functions)
+/// The name and the functions of each line of `types.txt`.
+pub(in super::super) fn functions_by_type() -> impl Iterator<Item = (&'static str, [Named; 4])> {
+    PROPERTIES
+        .iter()
+        .map(|(name, found)| (*name, found.functions))
 }
 
 pub(super) fn is_by_value(data_type: DataType) -> bool {
@@ -103,6 +102,7 @@ pub(super) fn internal_name(catalog: &Catalog, data_type: DataType) -> String {
 }
 
 pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
+    super::super::pseudo_types::list(rows);
     let stored = catalog
         .schemas()
         .flat_map(|schema| catalog.children(schema.meta.oid))
