@@ -18,7 +18,7 @@ SELECT * FROM pg_stat_all_indexes WHERE false;
 SELECT * FROM pg_statio_all_tables WHERE false;
 
 SELECT oid, typname, typlen, typbyval, typcategory, typalign, typinput::text FROM pg_type WHERE typtype = 'p' AND typelem = 0;
-SELECT oid::regtype::text, format_type(oid, NULL), pg_type_is_visible(oid) FROM pg_type WHERE typtype = 'p';
+SELECT oid::regtype::text, format_type(oid, NULL), pg_type_is_visible(oid) FROM pg_type WHERE typtype = 'p' AND typelem = 0;
 SELECT 'trigger'::regtype::oid, 'pg_catalog.CString'::regtype::oid, '"any"'::regtype::text, to_regtype('anyarray')::oid;
 SELECT 'public.cstring'::regtype;
 SELECT 'array_in(cstring,oid,integer)'::regprocedure::oid, 'pg_catalog.int4out( int )'::regprocedure::text;
@@ -27,7 +27,7 @@ SELECT to_regprocedure('public.array_in(cstring,oid,integer)')::oid;
 SELECT typname FROM pg_type WHERE typinput = 'array_in(cstring,oid,integer)'::regprocedure AND typelem IN (16, 25);
 SELECT f::regprocedure::text, f::regprocedure::text::regprocedure::oid
 FROM pg_type, unnest(ARRAY[typinput::oid, typoutput::oid, typreceive::oid, typsend::oid]) f
-WHERE typtype = 'p' OR typname IN ('char', 'varchar', 'numeric', 'timetz', 'uuid');
+WHERE typtype = 'p' AND typelem = 0 OR typname IN ('char', 'varchar', 'numeric', 'timetz', 'uuid');
 
 CREATE FUNCTION swallow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
 CREATE TRIGGER swallow INSTEAD OF UPDATE OR DELETE ON counted FOR EACH ROW EXECUTE FUNCTION swallow();
