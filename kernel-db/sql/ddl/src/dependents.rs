@@ -65,10 +65,9 @@ pub(super) fn dependents_of(change: &Change<'_>, oid: u32) -> Vec<Dependent> {
                     .extend(calling.map(|own| Dependent::Trigger(view.meta.oid, own.name.clone())));
             }
             Object::Composite(def) => {
-                let fields = def
-                    .numbered()
-                    .into_iter()
-                    .filter(|(_, own)| own.declared_type().user_id() == Some(oid));
+                let fields = def.numbered().into_iter().filter(|(_, own)| {
+                    change.catalog.type_dependency(own.declared_type()) == Some(oid)
+                });
                 found.extend(fields.map(|(number, _)| Dependent::Field(def.meta.oid, number)));
             }
             Object::Domain(def) => {

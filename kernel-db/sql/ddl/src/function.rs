@@ -39,6 +39,12 @@ pub(super) fn create_function(
         replace(change, existing, &mut def, create.or_replace)?;
     }
     let is_new = change.catalog.object(def.meta.oid).is_none();
+    let mut overloads = Vec::from_iter(overloads.iter().map(|own| own.meta.oid));
+    overloads.extend(crate::extension::check_function(
+        &change.catalog,
+        &def,
+        create.or_replace,
+    )?);
     let before = (is_new && !overloads.is_empty()).then(|| change.shared());
     change.catalog.put(def.clone());
     if let Some(before) = before {
@@ -169,7 +175,9 @@ fn function_def(
         .map(FunctionArg::declared_type)
         .chain(columns)
         .chain([def.returns.declared_type()]);
-    def.meta.depends.extend(types.filter_map(DataType::user_id));
+    def.meta
+        .depends
+        .extend(types.filter_map(|own| change.catalog.type_dependency(own)));
     def.meta.depends.sort_unstable();
     def.meta.depends.dedup();
     let has_no_role = change.catalog.scope().actor.is_anonymous();

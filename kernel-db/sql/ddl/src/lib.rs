@@ -14,6 +14,7 @@ mod enums;
 mod erase;
 mod erase_restored;
 mod erase_snapshot;
+mod extension;
 mod function;
 mod lock_table;
 mod namespace;

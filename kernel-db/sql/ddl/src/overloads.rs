@@ -8,18 +8,16 @@ use std::sync::Arc;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::stored::identifier;
 use kernel_sql_engine::bind::view::objects_used;
-use kernel_sql_engine::catalog::{Catalog, FunctionDef, Object};
+use kernel_sql_engine::catalog::{Catalog, Object};
 
 /// Fails if a definition that calls one of `overloads` in `before` binds differently in `after`.
+/// They are the oids of functions or extensions.
 pub(super) fn check_calls_stay(
     before: &Arc<Catalog>,
     after: &Arc<Catalog>,
-    overloads: &[Arc<FunctionDef>],
+    overloads: &[u32],
 ) -> Result<()> {
-    for object in overloads
-        .iter()
-        .flat_map(|def| before.dependents(def.meta.oid))
-    {
+    for object in overloads.iter().flat_map(|oid| before.dependents(*oid)) {
         for query in queries_of(object) {
             let Ok(used) = objects_used(before, &query) else {
                 continue;

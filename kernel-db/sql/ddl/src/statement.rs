@@ -31,6 +31,7 @@ impl DdlStatement for Syntax {
         match &**ddl {
             Ddl::Table(statement) => statement.apply(change),
             Ddl::Namespace(statement) => statement.apply(change),
+            Ddl::Extension(statement) => statement.apply(change),
             Ddl::Enum(statement) => statement.apply(change),
             Ddl::Type(statement) => statement.apply(change),
             Ddl::Role(statement) => statement.apply(change),

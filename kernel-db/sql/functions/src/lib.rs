@@ -13,8 +13,10 @@ mod array;
 mod bits;
 mod bytes;
 mod casts;
+mod crypto;
 mod datetime;
 mod encoding;
+pub mod extension;
 mod format;
 mod hashes;
 pub mod json;
@@ -39,6 +41,7 @@ mod subscripts;
 pub mod text_search;
 mod trigonometry;
 pub mod trigram;
+mod uuids;
 
 pub use casts::{READ_TIME, STABLE_CAST, char_code, read_time, stable_cast};
 pub use json::{NAMED_RECORD, named_record};

@@ -22,7 +22,7 @@ pub fn unknown_function(name: &str, args: &[DataType]) -> Error {
     }
 }
 
-fn refusal(name: &str, args: &[DataType]) -> Error {
+pub(crate) fn refusal(name: &str, args: &[DataType]) -> Error {
     Error::unsupported(format!("function {}", signature(name, args))).hint(HINT)
 }
 

@@ -30,7 +30,6 @@ static SUBJECTS: &[&[Overload]] = &[
     super::statistics::SPREADS,
     super::string::FUNCTIONS,
     super::text_search::FUNCTIONS,
-    super::trigram::FUNCTIONS,
     super::trigonometry::FUNCTIONS,
 ];
 

@@ -88,7 +88,15 @@ pub fn resolve_collecting(
 }
 
 fn resolve(name: &str, args: &[DataType]) -> Result<Resolved> {
-    match select(name, args)? {
+    resolve_among(registry::named(name), name, args)
+}
+
+pub(super) fn resolve_among(
+    named: &[&'static Overload],
+    name: &str,
+    args: &[DataType],
+) -> Result<Resolved> {
+    match select_among(named, args)? {
         Choice::One(resolved) => Ok(resolved),
         Choice::None => Err(does_not_exist(name, args)),
         Choice::Several => Err(not_unique(name, args)),
@@ -96,15 +104,31 @@ fn resolve(name: &str, args: &[DataType]) -> Result<Resolved> {
 }
 
 /// The overloads of a name that take so many arguments, and their parameter types.
-fn candidates(name: &str, count: usize) -> (Vec<&'static Overload>, Vec<Vec<DataType>>) {
-    let all = registry::named(name).iter();
+fn candidates(
+    named: &[&'static Overload],
+    count: usize,
+) -> (Vec<&'static Overload>, Vec<Vec<DataType>>) {
+    let all = named.iter();
     all.filter_map(|overload| Some((*overload, overload.parameters(count)?)))
         .unzip()
 }
 
 pub(super) fn select(name: &str, args: &[DataType]) -> Result<Choice> {
-    let (overloads, signatures) = candidates(name, args.len());
-    let (overload, parameters) = match choose(&signatures, args)[..] {
+    select_among(registry::named(name), args)
+}
+
+fn select_among(named: &[&'static Overload], args: &[DataType]) -> Result<Choice> {
+    let (overloads, signatures) = candidates(named, args.len());
+    let mut best = choose(&signatures, args);
+    // Bit strings do not make a released call such as `get_bit($1, 0)` ambiguous.
+    if best.len() == 2
+        && best
+            .iter()
+            .any(|at| signatures[*at].contains(&DataType::Bytea))
+    {
+        best.retain(|at| !signatures[*at].contains(&DataType::Bit));
+    }
+    let (overload, parameters) = match best[..] {
         [] => return Ok(Choice::None),
         [one] => (overloads[one], &signatures[one]),
         _ => return Ok(Choice::Several),
@@ -144,7 +168,7 @@ pub(super) fn signature(name: &str, args: &[DataType]) -> String {
 /// many. None if a built-in function of that name is meant, or nothing fits; 42725 if several fit equally well.
 pub fn choose_own(name: &str, own: &[Vec<DataType>], args: &[DataType]) -> Result<Option<usize>> {
     // A user's function may have the name of a polymorphic one. It then comes first.
-    let (_, mut built_in) = candidates(name, args.len());
+    let (_, mut built_in) = candidates(registry::named(name), args.len());
     built_in.retain(|types| !types.iter().any(|t| matches!(t, DataType::Any(_))));
     // So does one that was created before a built-in function with its signature existed.
     built_in.retain(|types| !own.contains(types));

@@ -9,9 +9,7 @@ use bytes::Bytes;
 use kernel_sql_engine::exec::eval::eval;
 use kernel_sql_engine::exec::spill::has_record;
 use kernel_sql_engine::exec::{ExecCtx, Frame};
-use kernel_sql_engine::functions::{
-    Function, STABLE_CAST, Volatility, resolve_function, stable_cast,
-};
+use kernel_sql_engine::functions::{Function, STABLE_CAST, Volatility, extension, stable_cast};
 use kernel_sql_engine::plan::{AnyOf, CompareOp, Expr, InList};
 use kernel_sql_types::codec::value;
 use kernel_sql_types::{DataType, Value};
@@ -210,7 +208,7 @@ fn resolve(attributes: &[Value]) -> Option<Function> {
     let args: Vec<DataType> = args.iter().map(data_type).collect::<Option<_>>()?;
     match name.as_str()? {
         STABLE_CAST => Some(stable_cast(data_type(ret)?)),
-        name => resolve_function(name, &args).ok(),
+        name => extension::resolve_bound(name, &args).ok(),
     }
 }
 

@@ -33,8 +33,10 @@ pub(super) fn create_database(
     }
     require_member(&change.catalog, owner)?;
     claim_database_name(change, name)?;
+    let ctype = unicode_locale(change, options);
     let oid = change.catalog.take_id();
     change.catalog.put(Database {
+        ctype,
         meta: Meta {
             owner,
             ..Meta::new(oid, 0)
@@ -46,6 +48,27 @@ pub(super) fn create_database(
     let name = PUBLIC.to_string();
     change.catalog.put(Schema { meta, name });
     Ok(())
+}
+
+/// The locale that classifies characters, if it is a UTF-8 one.
+fn unicode_locale(change: &mut Change<'_>, options: &[(String, Option<String>)]) -> Option<String> {
+    let given = |name: &str| options.iter().find(|own| own.0 == name)?.1.as_deref();
+    let is_utf8 = |locale: &&str| {
+        locale
+            .to_ascii_lowercase()
+            .replace('-', "")
+            .contains(".utf8")
+    };
+    let locale = given("lc_ctype")
+        .or(given("locale"))
+        .filter(is_utf8)
+        .or(given("icu_locale").map(|_| "C.UTF-8"))?;
+    if !change.has_new_formats() {
+        let message = format!("locale \"{locale}\" is ignored: it needs protocol version 14");
+        change.warn(sqlstate::WARNING, message);
+        return None;
+    }
+    Some(locale.into())
 }
 
 fn require_database_creator(catalog: &Catalog, verb: &str) -> Result<()> {
@@ -61,7 +84,8 @@ fn check_database_option(change: &mut Change<'_>, option: &str, value: Option<&s
         "locale" | "lc_collate" | "lc_ctype" | "icu_locale" => {
             let is_bytewise = |v: &str| v == "C" || v == "POSIX" || v.starts_with("C.");
             if let Some(locale) = value.filter(|v| option != "lc_ctype" && !is_bytewise(v)) {
-                let message = format!("locale \"{locale}\" is ignored: text sorts as in C");
+                let message =
+                    format!("locale \"{locale}\" is ignored for sorting: text sorts as in C");
                 change.warn(sqlstate::WARNING, message);
             }
             return Ok(());

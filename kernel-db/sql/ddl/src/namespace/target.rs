@@ -184,6 +184,9 @@ fn system_object(name: &str) -> Error {
 pub(crate) fn describe(catalog: &Catalog, object: &Object) -> String {
     let mut name = quoted_identifier(object.name());
     let schema = catalog.schema_name(object.meta());
+    if let Object::Extension(own) = object {
+        return format!("extension {}", own.name);
+    }
     let is_on_path = schema.starts_with("pg_temp_") || catalog.search(None).contains(&schema);
     if !is_on_path && !matches!(object, Object::Schema(_) | Object::Database(_)) {
         name = format!("{}.{name}", quoted_identifier(schema));

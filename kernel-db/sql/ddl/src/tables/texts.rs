@@ -11,6 +11,7 @@ use kernel_sql_engine::bind::{self, Definition, stored};
 use kernel_sql_engine::catalog::{
     Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
 };
+use kernel_sql_engine::functions::extension::TRIGRAM;
 use kernel_sql_syntax::{ident, parser, walk};
 use kernel_sql_types::DataType;
 use kernel_sql_types::quote::{plain_literal, qualified};
@@ -73,7 +74,9 @@ impl References {
     pub fn of_column(catalog: &Arc<Catalog>, table: &Table, column: &ColumnDef) -> Self {
         let text = column.generated.as_deref();
         let mut found = text.map_or_else(Self::default, |t| Self::of_text(catalog, table, t));
-        found.objects.extend(column.declared_type().user_id());
+        found
+            .objects
+            .extend(catalog.type_dependency(column.declared_type()));
         found
     }
 
@@ -107,6 +110,12 @@ impl References {
             .columns
             .extend(index.columns.iter().filter_map(|key| key.position()));
         found.columns.extend(&index.include);
+        let mut classes = index.columns.iter().flat_map(|key| &key.operator_class);
+        if classes.any(|class| class.ends_with("_trgm_ops")) {
+            found
+                .objects
+                .extend(catalog.extension(TRIGRAM).map(|own| own.meta.oid));
+        }
         let expressions = index.columns.iter().flat_map(|key| &key.expression);
         for text in expressions.chain(&index.predicate) {
             found.add_text(catalog, table, text);

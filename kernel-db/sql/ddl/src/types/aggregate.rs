@@ -85,7 +85,7 @@ pub(super) fn create(change: &mut Change<'_>, create: &Aggregate) -> Result<()> 
         .iter()
         .map(FunctionArg::declared_type)
         .chain([aggregate.state])
-        .filter_map(DataType::user_id);
+        .filter_map(|own| change.catalog.type_dependency(own));
     def.meta.depends = std::collections::BTreeSet::from_iter(functions.chain(types))
         .into_iter()
         .collect();

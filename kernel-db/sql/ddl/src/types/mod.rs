@@ -151,7 +151,7 @@ pub(crate) fn put_type(change: &mut Change<'_>, mut object: Object) {
         object
             .fields()
             .iter()
-            .filter_map(|(_, own)| own.declared_type().user_id()),
+            .filter_map(|(_, own)| change.catalog.type_dependency(own.declared_type())),
     );
     if let Object::Domain(def) = &object {
         let table = Table {

@@ -1,5 +1,6 @@
 //! Calls: operators, built-in functions, special forms, functions of the user's.
 
+mod extension;
 mod patterns;
 mod sequences;
 mod user_aggregate;
@@ -21,8 +22,8 @@ use crate::aggregate::is_aggregate;
 use crate::cast::{CastContext, cannot_cast};
 use crate::catalog::{Flag, Privileges, no_schema};
 use crate::functions::{
-    Function, Lookup, does_not_exist, is_function, is_ordered_set, resolve_function,
-    resolve_operator, resolve_unary, unknown_function,
+    Function, Lookup, does_not_exist, is_function, is_ordered_set, resolve_function, resolve_unary,
+    unknown_function,
 };
 use crate::plan::{Expr, RoutineCall};
 use crate::{DataType, Value};
@@ -174,6 +175,9 @@ impl Binder<'_> {
                 args.push(arg);
             }
         }
+        if let Some(function) = self.extension_function(&call, &args)? {
+            return self.apply(function, args);
+        }
         if let Some(chosen) = self.overload(&call, &args)? {
             let made = self.routine(&chosen, args)?;
             let made = if chosen.def.returns.set {
@@ -243,7 +247,9 @@ impl Binder<'_> {
         if !is_function(&call.name) {
             // A type's name, called with one argument, is a cast.
             if let (Some(to), Ok([arg])) = (
-                DataType::from_internal_name(&call.name),
+                DataType::from_internal_name(&call.name).filter(|to| {
+                    to.scalar() != DataType::Citext || self.catalog.type_extension(*to).is_some()
+                }),
                 <[_; 1]>::try_from(args),
             ) {
                 let cast = self.coerce(arg, to, CastContext::Explicit)?;
@@ -329,7 +335,7 @@ impl Binder<'_> {
         left: Typed,
         right: Typed,
     ) -> Result<Typed> {
-        let function = resolve_operator(op, left.data_type, right.data_type)?;
+        let function = self.operator_function(op, left.data_type, right.data_type)?;
         self.apply(function, vec![left, right])
     }
 

@@ -27,6 +27,12 @@ pub fn qualify(catalog: &Catalog, expr: &ast::Expr) -> (String, Vec<u32>) {
 pub(super) fn qualify_query(catalog: &Catalog, query: &mut ast::Query, called: &[u32]) -> Vec<u32> {
     let mut renamer = Renamer::new(catalog, catalog);
     renamer.called = Some(called);
+    // The text does not name the extension of an operator.
+    renamer.named.extend(
+        called
+            .iter()
+            .filter_map(|oid| Some(catalog.object(*oid)?.as_extension()?.meta.oid)),
+    );
     renamer.run(query)
 }
 
@@ -154,6 +160,15 @@ impl<'a> Renamer<'a> {
         Some(ObjectName::from(vec![identifier(schema), name]))
     }
 
+    /// The name to write for a function or a type of an extension.
+    fn member_of(&mut self, extension: u32, name: &str) -> Option<ObjectName> {
+        self.named.push(extension);
+        let schema = self
+            .new
+            .extension_schema(self.new.object(extension)?.as_extension()?);
+        Some(ObjectName::from(vec![identifier(schema), identifier(name)]))
+    }
+
     fn relation(&mut self, schema: Option<&str>, name: &str) -> Option<ObjectName> {
         match self.old.readable_relation(schema, name)? {
             Relation::Table(table) if table.is_system => {
@@ -173,6 +188,13 @@ impl<'a> Renamer<'a> {
             (required..=def.inputs().count()).contains(&args)
                 && self.called.is_none_or(|called| called.contains(&def.id))
         });
+        if let Some(extension) = self.old.function_extension(schema.as_deref(), &plain)
+            && overloads.iter().all(|def| {
+                self.called.is_none() && self.old.extension_precedes(extension, &def.meta)
+            })
+        {
+            return self.member_of(extension.meta.oid, &plain);
+        }
         if schema.is_none() && self.called.is_none() && is_function(&plain) {
             return None;
         }
@@ -190,8 +212,14 @@ impl<'a> Renamer<'a> {
                 let declared = self
                     .old
                     .column_of_type("", &ast::DataType::Custom(name.clone(), Vec::new()));
-                let found = declared.ok().and_then(|own| own.declared_type().user_id());
-                if let Some(written) = found.and_then(|oid| self.name_of(oid)) {
+                let Ok(found) = declared.map(|own| own.declared_type()) else {
+                    return;
+                };
+                let written = match self.old.type_extension(found) {
+                    Some(own) => self.member_of(own.meta.oid, found.internal_name()),
+                    None => found.user_id().and_then(|oid| self.name_of(oid)),
+                };
+                if let Some(written) = written {
                     *name = written;
                 }
             }

@@ -6,7 +6,7 @@ use std::ops::{BitAnd, BitOr, Sub};
 use serde::{Deserialize, Serialize};
 
 use super::role::{BOOTSTRAP_ROLE, DATABASE_OWNER_ROLE, PUBLIC_ROLE};
-use super::{CompositeDef, DomainDef};
+use super::{CompositeDef, DomainDef, Extension};
 use super::{Database, EnumDef, FunctionDef, Meta, Object, PUBLIC, Schema, Sequence, Table, View};
 
 /// A set of privileges. The bits are stored in the catalogue, and are PostgreSQL's.
@@ -289,4 +289,5 @@ secured! {
     Enum(EnumDef) Type "type",
     Composite(CompositeDef) Type "type",
     Domain(DomainDef) Type "type",
+    Extension(Extension) Function "extension",
 }

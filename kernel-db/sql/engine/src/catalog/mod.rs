@@ -14,6 +14,7 @@ mod audit;
 mod casts;
 mod dependencies;
 mod enums;
+mod extension;
 mod function;
 mod layout;
 mod materialized;
@@ -46,6 +47,7 @@ pub use acl::{Acl, AclKind, Grant, Privileges, Secured};
 pub use audit::{AUDIT, auditor};
 pub use dependencies::{Dependencies, Flag, Key};
 pub use enums::{EnumDef, EnumLabel};
+pub use extension::Extension;
 pub use function::{
     ArgMode, ColumnType, FunctionArg, FunctionDef, Language, Procedure, Returned, Returns,
 };
@@ -208,7 +210,13 @@ impl Catalog {
 
     /// The schemas of a database, or the objects of a schema.
     pub fn children(&self, parent: u32) -> impl Iterator<Item = &Object> {
-        let spaces = [Space::Schema, Space::Relation, Space::Function, Space::Type];
+        let spaces = [
+            Space::Schema,
+            Space::Relation,
+            Space::Function,
+            Space::Type,
+            Space::Installed,
+        ];
         spaces
             .into_iter()
             .flat_map(move |space| self.within(space, parent))

@@ -26,6 +26,10 @@ pub(super) enum Space {
     Role,
     /// The tables of all databases that list opt-outs. The parent is 0, and the name is empty.
     OptOuts,
+    /// By database.
+    Extension,
+    /// Extensions, by their parent.
+    Installed,
 }
 
 /// Space, parent, name, oid.
@@ -115,11 +119,15 @@ fn entries(object: &Object) -> Vec<Entry> {
         }
         Object::Function(_) => Space::Function,
         Object::Enum(_) | Object::Domain(_) => Space::Type,
+        Object::Extension(_) => Space::Installed,
         Object::Role(_) => Space::Role,
     };
     let mut entries = vec![named(space, object.name())];
     for &used in &meta.depends {
         entries.push((Space::Dependent, used, String::new(), meta.oid));
+    }
+    if let Object::Extension(own) = object {
+        entries.push((Space::Extension, own.database, own.name.clone(), meta.oid));
     }
     if let Object::Table(table) = object {
         entries.push((Space::Storage, table.id, String::new(), meta.oid));

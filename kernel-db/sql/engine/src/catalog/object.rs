@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Acl, BOOTSTRAP_ROLE, ColumnDef, EnumDef, FunctionDef, Role, Sequence, Table};
-use super::{CompositeDef, DomainDef};
+use super::{CompositeDef, DomainDef, Extension};
 use kernel_base::error::{Error, Result};
 
 /// The fields that every object has.
@@ -62,6 +62,9 @@ pub struct Database {
     /// A tombstone: the database of this name was dropped or renamed. A connection to the name
     /// fails, where a name that never existed may reach the default database.
     pub dropped: bool,
+    /// The UTF-8 locale that the database was created with. None: only ASCII letters have a case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ctype: Option<String>,
     /// Only in the default database, if the cluster was restored from a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<super::Restore>,
@@ -100,6 +103,7 @@ pub enum Object {
     Enum(#[serde(with = "super::serial::arc")] Arc<EnumDef>),
     Composite(#[serde(with = "super::serial::arc")] Arc<CompositeDef>),
     Domain(#[serde(with = "super::serial::arc")] Arc<DomainDef>),
+    Extension(#[serde(with = "super::serial::arc")] Arc<Extension>),
     Role(#[serde(with = "super::serial::arc")] Arc<Role>),
 }
 
@@ -154,6 +158,7 @@ kinds! {
     Enum(EnumDef) "type" as_enum,
     Composite(CompositeDef) "type" as_composite,
     Domain(DomainDef) "type" as_domain,
+    Extension(Extension) "extension" as_extension,
     Role(Role) "role" as_role,
 }
 

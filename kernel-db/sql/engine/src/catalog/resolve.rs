@@ -93,6 +93,16 @@ impl Catalog {
         found.filter(|found| !found.dropped)
     }
 
+    /// Whether letters beyond ASCII have a case and a class. It never changes, so plans do not
+    /// depend on the database's row.
+    pub fn knows_unicode(&self) -> bool {
+        let database = self
+            .objects
+            .get(&self.scope.database)
+            .and_then(Object::as_database);
+        database.is_some_and(|own| own.ctype.is_some())
+    }
+
     /// 0A000 unless `name`, the first part of `database.schema.object`, reaches this database.
     pub fn check_database(&self, name: &str) -> Result<()> {
         let reached = self.database_entry(name).map(|entry| entry.meta.oid);

@@ -95,7 +95,7 @@ impl Catalog {
     pub fn column_of_type(&self, name: &str, sql: &ast::DataType) -> Result<ColumnDef> {
         let (declared, max_len) = DataType::from_sql_with(sql, &|name| {
             let (schema, name) = object_name(name).ok()?;
-            self.user_type(schema.as_deref(), &name)?.data_type()
+            self.named_type(schema.as_deref(), &name)
         })?;
         let column = ColumnDef::new(name, self.base_type(declared));
         let Some(def) = self.domain_of(declared.scalar()) else {

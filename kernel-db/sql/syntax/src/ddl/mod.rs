@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod enums;
+pub mod extension;
 pub mod lock_table;
 mod missing;
 pub mod namespace;
@@ -27,6 +28,7 @@ pub enum Ddl {
     Table(Box<tables::Statement>),
     Namespace(namespace::Statement),
     Enum(enums::Statement),
+    Extension(extension::Statement),
     Type(Box<types::Statement>),
     Role(access::RoleStatement),
     Membership(access::Membership),
@@ -64,6 +66,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     access::policy::try_parse,
     types::try_parse,
     enums::try_parse,
+    extension::try_parse,
     namespace::parse::try_parse,
     erase_subject,
     lock_table::try_parse,

@@ -11,10 +11,10 @@ pub type UserTypes<'a> = &'a dyn Fn(&ast::ObjectName) -> Option<DataType>;
 
 /// PostgreSQL's types that are not built and that the parser reports as custom names.
 const KNOWN_BUT_NOT_BUILT: &str = "aclitem anyarray anycompatible anycompatiblearray anyelement \
-    anyenum anynonarray cid cidr citext cstring datemultirange daterange hstore inet \
-    int4multirange int4range int8multirange int8range jsonpath macaddr macaddr8 money \
-    nummultirange numrange pg_lsn pg_snapshot refcursor regcollation regconfig regdictionary \
-    regoper regoperator tid tsmultirange tsrange tstzmultirange tstzrange txid_snapshot xid8 xml";
+    anyenum anynonarray cid cstring datemultirange daterange hstore int4multirange int4range \
+    int8multirange int8range jsonpath macaddr macaddr8 money nummultirange numrange pg_lsn \
+    pg_snapshot refcursor regcollation regdictionary regoper regoperator tsmultirange tsrange \
+    tstzmultirange tstzrange txid_snapshot xid8 xml";
 
 impl DataType {
     /// A built-in type as written in SQL, and its modifier. 42704 for an unknown name, 0A000 for
@@ -23,7 +23,8 @@ impl DataType {
         DataType::from_sql_with(sql, &|_| None)
     }
 
-    /// As [`Self::from_sql`]. `user_types` is asked for names that no built-in type has.
+    /// As [`Self::from_sql`]. `user_types` is asked for names that no built-in type has, and
+    /// for those of the packed types, which users may have taken before they were built in.
     pub fn from_sql_with(
         sql: &ast::DataType,
         user_types: UserTypes<'_>,
@@ -138,7 +139,10 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
     let written = parts.map(fold).collect::<Vec<_>>().join(".");
     let bare = written.strip_prefix("pg_catalog.").unwrap_or(&written);
     let built_in = DataType::from_internal_name(bare).or_else(|| DataType::from_name(bare));
-    match built_in.or_else(|| user_types(name)) {
+    // Only the catalogue knows whether an extension's type exists.
+    let built_in = built_in.filter(|own| own.scalar() != DataType::Citext);
+    let released = built_in.filter(|own| !own.is_packed());
+    match released.or_else(|| user_types(name)).or(built_in) {
         Some(data_type) => Ok(data_type),
         None if KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == bare) => Err(unsupported(bare)),
         None => Err(no_type(bare)),

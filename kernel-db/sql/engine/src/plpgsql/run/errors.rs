@@ -81,7 +81,9 @@ impl Run<'_> {
             Err(error) => error,
         };
         // PostgreSQL would have run what the kernel refuses, so WHEN OTHERS is not meant for that.
-        let refused = error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED && !ctx.raised;
+        let refused = error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED
+            && !ctx.raised
+            && !crate::functions::extension::is_unavailable(&error);
         let handler = block.handlers.iter().find(|h| catches(h, &error, refused));
         let Some(handler) = handler else {
             return Err(error);

@@ -28,6 +28,7 @@ fn address(object: &Object) -> Option<Address> {
     let (class, oid) = match object {
         Object::Database(_) | Object::Schema(_) => return None,
         _ if object.is_type() => (oid::PG_TYPE, object.data_type()?.oid()),
+        Object::Extension(own) => (oid::PG_EXTENSION, oid::object(&own.meta)),
         Object::Function(def) => (oid::PG_PROC, oid::object(&def.meta)),
         relation => (oid::PG_CLASS, oid::object(relation.meta())),
     };
@@ -118,7 +119,7 @@ impl Graph<'_, '_> {
     }
 
     fn uses_type(&mut self, from: Address, data_type: DataType) {
-        if self.catalog.type_object(data_type).is_some() {
+        if self.catalog.type_dependency(data_type).is_some() {
             self.add(from, (oid::PG_TYPE, data_type.oid(), 0), NORMAL);
         }
     }
