@@ -1,0 +1,77 @@
+#!/usr/bin/env bash
+# Installs the applications of kernel-db/tests/clients/applications into FOLDER, each part once.
+# A part is a Python application (pins/NAME.txt), `node`, `debian` or `gitea`. The default is all.
+# Debian's packages are only unpacked, so no service starts. Gitea needs micromamba.
+#
+# usage: applications.sh FOLDER [PART...]
+set -euo pipefail
+folder=$(realpath -m "${1:?usage: applications.sh FOLDER [PART...]}")
+shift
+pins=$(cd "$(dirname "$0")/../../kernel-db/tests/clients/applications/pins" && pwd)
+uv=uv==0.14.0
+gitea=gitea=1.25.5
+# The system's release fixes their versions.
+debian=(ruby-activerecord ruby-pg pdns-server pdns-backend-pgsql)
+
+install_uv() {
+  python3 -m venv "$1"
+  "$1/bin/pip" install --quiet --disable-pip-version-check "$uv"
+}
+
+# The environments share their files, as hard links into uv's cache.
+install_python() {
+  once uv install_uv "$uv"
+  python3 -m venv --without-pip "$1"
+  "$folder/uv/bin/uv" pip sync --quiet --cache-dir "$folder/cache" --python "$1/bin/python" \
+    "$pins/$(basename "$1").txt"
+}
+
+install_node() {
+  mkdir "$1"
+  cp "$pins"/package*.json "$1"
+  npm ci --prefix "$1" --silent --no-audit --no-fund --no-update-notifier --ignore-scripts
+}
+
+# Unpacks the packages, and those of their dependencies that the system lacks.
+install_debian() {
+  local package
+  mkdir -p "$1/packages"
+  apt-get install --simulate --reinstall --no-install-recommends "${debian[@]}" |
+    awk '/^Inst/ { print $2 }' | (cd "$1/packages" && xargs apt-get download -qq)
+  for package in "$1"/packages/*.deb; do
+    dpkg -x "$package" "$1"
+  done
+  rm -r "$1/packages"
+}
+
+install_gitea() {
+  micromamba create --quiet --yes --no-deps --prefix "$1" --override-channels -c conda-forge "$gitea"
+}
+
+# Installs part $1 with function $2, unless its stamp is $3. The stamp is written last.
+once() {
+  [ "$(cat "$folder/$1/installed" 2>/dev/null)" != "$3" ] || return 0
+  echo "applications: installing $1" >&2
+  rm -rf "${folder:?}/$1"
+  "$2" "$folder/$1"
+  echo "$3" >"$folder/$1/installed"
+}
+
+has() {
+  command -v "$1" >/dev/null || { echo "applications: $part is left out: it needs $1" >&2; return 1; }
+}
+
+parts=("$@")
+[ $# -gt 0 ] || mapfile -t parts < <(basename -s .txt "$pins"/*.txt node debian gitea)
+mkdir -p "$folder"
+for part in "${parts[@]}"; do
+  case $part in
+    node) once node install_node "$(cksum <"$pins/package-lock.json")" ;;
+    debian) ! has apt-get || once debian install_debian "${debian[*]}" ;;
+    gitea) ! has micromamba || once gitea install_gitea "$gitea" ;;
+    *)
+      stamp=$(cksum <"$pins/$part.txt")
+      once "$part" install_python "$stamp"
+      ;;
+  esac
+done
