@@ -131,6 +131,7 @@ impl Dialect for Grammar {
         let precedence = match &parser.peek_token_ref().token {
             Token::Tilde
             | Token::TildeAsterisk
+            | Token::TwoWayArrow
             | Token::ExclamationMarkTilde
             | Token::ExclamationMarkTildeAsterisk
             | Token::DoubleTilde
@@ -156,6 +157,10 @@ impl Dialect for Grammar {
             }
             Token::Minus => (UnaryOperator::Minus, UNARY_MINUS),
             Token::Plus => (UnaryOperator::Plus, UNARY_MINUS),
+            Token::DoubleExclamationMark => (
+                UnaryOperator::PGPrefixFactorial,
+                self.prec_value(Precedence::PgOther),
+            ),
             Token::Tilde => (
                 UnaryOperator::BitwiseNot,
                 self.prec_value(Precedence::PgOther),
@@ -187,6 +192,18 @@ impl Dialect for Grammar {
         if is_null_test(&parser.peek_token_ref().token) {
             parser.next_token();
             return Some(left().map(Expr::IsNull));
+        }
+        if let Some(op) = split_operator(parser) {
+            let right = parser
+                .parse_subexpr(self.prec_value(Precedence::PgOther))
+                .map(Box::new);
+            return Some(right.and_then(|right| {
+                Ok(Expr::BinaryOp {
+                    left: left()?,
+                    op,
+                    right,
+                })
+            }));
         }
         if let Some(quantified) = quantified_operator(parser, expr) {
             return Some(quantified);
@@ -227,6 +244,22 @@ impl Dialect for Grammar {
             false => Ok(Expr::IsDistinctFrom(left()?, right)),
         }))
     }
+}
+
+/// Reads an operator for which sqlparser makes two tokens.
+fn split_operator(parser: &mut Parser) -> Option<BinaryOperator> {
+    let symbol = match (
+        &parser.peek_token_ref().token,
+        &parser.peek_nth_token_ref(1).token,
+    ) {
+        (Token::ShiftLeft, Token::Arrow) => "<<->",
+        (Token::CustomBinaryOperator(start), Token::Arrow) if start == "<<<" => "<<<->",
+        (Token::AtAt, Token::AtSign) => "@@@",
+        _ => return None,
+    };
+    parser.advance_token();
+    parser.advance_token();
+    Some(BinaryOperator::Custom(symbol.to_owned()))
 }
 
 fn is_one_of(token: &Token, words: &[Keyword]) -> bool {

@@ -33,6 +33,9 @@ fn texts(data_type: DataType) -> &'static str {
         Interval => "(-?[01] mons )?-?(1|30) days (-?24|0):00:00",
         Uuid => "[0f]{32}",
         Json | Jsonb => r#"null|true|"[ab]?"|-?[01](\.0)?|\[([12](,"a")?)?\]|\{("[ab]":[12])?\}"#,
+        Tsvector => "([abé]{1,2}(:[1-3][AB]?(,[1-3])?)? ){0,3}",
+        Tsquery => r"(!?[abé](:[*A])?( (\||<->|<2>) (a|!\(a & b\))){0,2})?",
+        Regconfig => "simple|english|german|7",
         Int2Vector | OidVector => "([0-2] ){0,3}",
         _ => r#"[ab "\\{,é]{0,3}|NULL"#,
     }

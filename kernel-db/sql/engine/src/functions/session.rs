@@ -39,7 +39,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
 /// `first` is the first argument if that is a string literal.
 pub fn uses_session(name: &str, first: Option<&str>) -> bool {
     match name {
-        "set_config" | "txid_current" | "pg_current_xact_id" => true,
+        "set_config" | "set_limit" | "txid_current" | "pg_current_xact_id" => true,
         "current_setting" => first.is_none_or(|s| s.to_lowercase().starts_with("transaction_")),
         _ => false,
     }

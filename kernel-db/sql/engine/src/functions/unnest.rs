@@ -6,7 +6,7 @@ use crate::{DataType, Value, array};
 use kernel_base::error::Result;
 
 pub(super) const SETS: &[(&str, Resolver)] = &[
-    ("unnest", unnest),
+    ("unnest", |args| unnest(args).or_else(|| lexemes(args))),
     ("_pg_expandarray", expand_array),
     ("information_schema._pg_expandarray", expand_array),
 ];
@@ -19,6 +19,20 @@ fn unnest(args: &[DataType]) -> Option<SetFunction> {
         columns: vec![("unnest".to_string(), array.element()?)],
         strict: true,
         rows: elements,
+    })
+}
+
+fn lexemes(args: &[DataType]) -> Option<SetFunction> {
+    (args == [DataType::Tsvector]).then(|| SetFunction {
+        name: "unnest lexemes",
+        args: args.to_vec(),
+        columns: vec![
+            ("lexeme".to_string(), DataType::Text),
+            ("positions".to_string(), DataType::Int2.array_of()),
+            ("weights".to_string(), DataType::Text.array_of()),
+        ],
+        strict: true,
+        rows: |_, args, _| Ok(Box::new(kernel_sql_functions::text_search::unnest(args)?)),
     })
 }
 

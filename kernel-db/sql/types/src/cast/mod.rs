@@ -43,6 +43,7 @@ pub enum CastContext {
     Explicit,
 }
 
+use crate::text_search::Config;
 use CastContext::{Assignment, Explicit, Implicit};
 
 /// The least context in which a cast is allowed; `None` if there is none.
@@ -52,7 +53,7 @@ fn least_context(from: DataType, to: DataType) -> Option<CastContext> {
         return Some(Implicit);
     }
     let is_string = |data_type: DataType| data_type.category() == Category::String;
-    let is_oid = |data_type: DataType| data_type == Oid || data_type.is_reg();
+    let is_oid = |data_type: DataType| matches!(data_type, Oid | Regconfig) || data_type.is_reg();
     Some(match (from, to) {
         (Text | Varchar | Bpchar, Text | Varchar | Bpchar | Name) | (Name | Char, Text) => Implicit,
         (Text | Varchar | Bpchar, Char) => Assignment,
@@ -147,6 +148,12 @@ pub fn cast_in(
         (Value::Bool(truth), Category::String) => to.parse(if *truth { "true" } else { "false" }),
         (_, Category::String) => to.parse(&text::to_text(value).unwrap_or_default()),
         (Value::Json(text) | Value::Jsonb(text), _) => json::cast(text, to),
+        (Value::Packed(own), _) if from == DataType::Regconfig => {
+            cast(&Value::Oid(Config::decode(&own.bytes).0), to, context)
+        }
+        _ if to == DataType::Regconfig => {
+            Ok(Config(number::cast(value, DataType::Oid)?.as_int().unwrap_or(0) as u32).value())
+        }
         (_, Category::DateTime | Category::Timespan) => {
             temporal::cast(value, to, session.and_then(|session| session.now))
         }

@@ -2,10 +2,11 @@
 
 use super::checks::{
     any, boolean, encoding, float_digits, integer, isolation, kilobytes, milliseconds,
-    min_messages, one_of, only, positive_real, search_path, seconds, synchronous_commit,
+    min_messages, one_of, only, positive_real, real_in, search_path, seconds, synchronous_commit,
 };
 use super::path::DEFAULT_PATH;
 use super::{AS_OF, Check, Definition, SERVER_VERSION, as_of};
+use crate::text_search::{CONFIG_SETTING, config_setting};
 use crate::time::style::{date_style_setting, interval_style_setting, time_zone_setting};
 
 const fn fixed(name: &'static str, default: &'static str, kind: &'static str) -> Definition {
@@ -64,6 +65,10 @@ const fn memory(name: &'static str, default: &'static str) -> Definition {
     }
 }
 
+const fn fraction(name: &'static str, default: &'static str) -> Definition {
+    free(name, default, "real", |v| real_in(v, 0.0..=1.0))
+}
+
 const fn locale(name: &'static str) -> Definition {
     free(name, "C", "string", |v| only(v, &["C", "POSIX", "C.UTF-8"]))
 }
@@ -111,6 +116,12 @@ pub(super) static GENERAL: &[Definition] = &[
     free("default_tablespace", "", "string", |v| {
         only(v, &["", "pg_default"])
     }),
+    free(
+        CONFIG_SETTING,
+        "pg_catalog.english",
+        "string",
+        config_setting,
+    ),
     free("default_toast_compression", "pglz", "enum", |v| {
         one_of(v, &["pglz", "lz4"])
     }),
@@ -163,6 +174,9 @@ pub(super) static GENERAL: &[Definition] = &[
     free("password_encryption", "scram-sha-256", "enum", |v| {
         one_of(v, &["md5", "scram-sha-256"])
     }),
+    fraction("pg_trgm.similarity_threshold", "0.3"),
+    fraction("pg_trgm.strict_word_similarity_threshold", "0.5"),
+    fraction("pg_trgm.word_similarity_threshold", "0.6"),
     free("plan_cache_mode", "auto", "enum", |v| {
         one_of(v, &["auto", "force_generic_plan", "force_custom_plan"])
     }),

@@ -163,9 +163,7 @@ pub fn is_custom(name: &str) -> bool {
     let reserved = |(prefix, _): (&str, &str)| prefix.eq_ignore_ascii_case("dbos");
     name.split_once('.').is_some_and(|parts| !reserved(parts))
         && name.split('.').all(is_word)
-        && ![EXTRA_ERRORS, EXTRA_WARNINGS]
-            .iter()
-            .any(|own| own.eq_ignore_ascii_case(name))
+        && definition(name).is_none()
 }
 
 /// 42704.

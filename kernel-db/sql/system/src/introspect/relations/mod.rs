@@ -10,6 +10,7 @@ mod kernel;
 mod roles;
 mod routines;
 mod statistics;
+mod text_search;
 pub(super) mod triggers;
 pub(super) mod types;
 pub(super) mod user_types;
@@ -100,6 +101,7 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_tables" => classes::tables,
         "pg_tablespace" => databases::tablespaces,
         "pg_trigger" => triggers::triggers,
+        "pg_ts_config" => text_search::configurations,
         "pg_type" => types::types,
         "pg_views" => classes::views,
         _ => return None,
