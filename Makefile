@@ -14,7 +14,7 @@
 #   make quick       unit, SQL-logic and golden tests and a few seeds
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
-#                    [PARTS='lint release simulator torture kernel clients transact mount services slurm upgrade boot report']
+#                    [PARTS='lint release simulator torture kernel clients applications transact mount services slurm upgrade boot report']
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -62,6 +62,8 @@ CLIENTS = $(CARGO_TARGET_DIR)/clients
 ESLINT = NODE_PATH="$(CLIENTS)/eslint/node_modules" "$(CLIENTS)/eslint/node_modules/.bin/eslint" \
   --config kernel-db/tests/clients/eslint/config.cjs
 PYTHON_TEST = DBOS_BINARY="$(CARGO_TARGET_DIR)/$(TEST_PROFILE)/dbos" "$(CLIENTS)/python/bin/python" -m pytest --quiet services/python
+# The applications of the long tier.
+APPLICATIONS = $(CARGO_TARGET_DIR)/applications
 # pjdfstest and fsx for the mount's long tests, and the peers of its benchmark.
 MOUNT_TOOLS = $(CARGO_TARGET_DIR)/mount-tools
 # The test of DBOS Transact for Rust is a crate outside the workspace. The library needs Rust 1.95.
@@ -77,7 +79,7 @@ HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE
 PACKAGED = build $(if $(NO_HISTORY),,history)
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long clean
+.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long setup-applications clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
@@ -100,6 +102,10 @@ setup-long:
 	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
 	@scripts/build/mount-tools.sh tests "$(MOUNT_TOOLS)"
 	$(CARGO) build $(TRANSACT_CRATE)
+
+setup-applications:
+	@scripts/build/setup.sh applications
+	@nice scripts/build/applications.sh "$(APPLICATIONS)"
 
 rocksdb: setup
 	@scripts/build/rocksdb.sh
@@ -161,7 +167,7 @@ test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
-LONG_PARTS = lint release simulator torture kernel clients transact mount services slurm upgrade boot report
+LONG_PARTS = lint release simulator torture kernel clients applications transact mount services slurm upgrade boot report
 PARTS ?= $(LONG_PARTS)
 LONG = $(TEST) --release --no-fail-fast
 RUSTDOC = RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CI_CARGO) doc --no-deps --document-private-items
@@ -190,7 +196,12 @@ long-kernel: long-build
 	$(LONG) --test node_cluster --test differential -- --ignored long_
 
 long-clients: long-build
-	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite
+	$(LONG) --test clients -- --ignored long_ --skip long_transact_python_suite --skip applications::
+
+# The applications compute more than they wait, so one runs per processor. Gitea needs micromamba.
+long-applications: setup-applications rocksdb
+	$(LONG) --test clients -- --ignored applications::long_$(ONLY) --test-threads $$(nproc) \
+	  $$([ -e "$(APPLICATIONS)/gitea/installed" ] || echo --skip long_gitea)
 
 long-transact: long-build
 	$(LONG) --test clients -- --ignored long_transact_python_suite
@@ -227,11 +238,12 @@ long-upgrade: setup-long rocksdb $(RELEASED)
 long-boot: long-build
 	$(LONG) --test commands -- --ignored boot::long_ boot::systemd::long_
 
-# The figures of the archive and of the mount's peers need further programs.
+# The figures of the archive, of the mount's peers and of migrations need further programs.
 long-report: export PATH := $(PATH):$(HISTORY_TARGET)/debug
 long-report: long-build
 	@scripts/build/setup.sh bench-mount
 	@scripts/build/mount-tools.sh peers "$(MOUNT_TOOLS)"
+	@scripts/build/applications.sh "$(APPLICATIONS)" airflow wagtail
 	$(CARGO) build $(HISTORY_CRATE)
 	$(LONG) --test smoke -- --ignored long_
 
@@ -262,7 +274,7 @@ check: setup-check
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	cd services/python && "$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy-package" src benchmark.py
-	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/eslint services/workflows services/dashboard
+	$(ESLINT) kernel-db/tests/clients/checks/transact.cjs kernel-db/tests/clients/applications kernel-db/tests/clients/eslint services/workflows services/dashboard
 	"$(CLIENTS)/eslint/node_modules/.bin/tsc" --project services/dashboard
 	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check

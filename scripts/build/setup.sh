@@ -2,9 +2,9 @@
 # Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
-# usage: setup.sh build|check|test|long|dist|budgets|bench-mount|image|boot
+# usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot
 set -euo pipefail
-goal=${1:?usage: setup.sh build|check|test|long|dist|budgets|bench-mount|image|boot}
+goal=${1:?usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot}
 here=$(cd "$(dirname "$0")/../.." && pwd)
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
@@ -43,12 +43,16 @@ missing=()
 command -v g++ >/dev/null || missing+=(g++)
 command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
-[[ $goal != @(test|long|budgets) ]] || has_postgres || missing+=(postgresql)
+[[ $goal != @(test|long|applications|budgets) ]] || has_postgres || missing+=(postgresql)
 [[ $goal != @(long|budgets) ]] || command -v valgrind >/dev/null || missing+=(valgrind)
 # The client suite: clients.sh makes a virtual environment, and the long tests run Node.js and Java.
 [[ $goal == @(build|budgets|image|boot) ]] || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The checks run ESLint and tsc, and a test of the dashboard runs Node.js.
-[[ $goal != @(check|test|long) ]] || command -v npm >/dev/null || missing+=(npm)
+[[ $goal != @(check|test|long|applications) ]] || command -v npm >/dev/null || missing+=(npm)
+# ActiveRecord needs Ruby, and Gitea needs git.
+for program in ruby git; do
+  [ "$goal" != applications ] || command -v $program >/dev/null || missing+=("$program")
+done
 [ "$goal" != check ] || command -v shellcheck >/dev/null || missing+=(shellcheck)
 # .ci/run copies the clone with rsync.
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
@@ -71,7 +75,7 @@ fi
 [[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
-[[ $goal == @(build|check|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
+[[ $goal == @(build|check|applications|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
 if [[ $goal == @(image|boot|long) ]]; then
   command -v cpio >/dev/null || missing+=(cpio)
   PATH=$PATH:/usr/sbin:/sbin command -v mke2fs >/dev/null || missing+=(e2fsprogs)

@@ -4,7 +4,8 @@ use testkit::raw::{Client, Reply};
 use testkit::{Configs, LocalPostgres, NodeProcesses, Program};
 
 pub struct Servers {
-    clients: [Client; 2],
+    /// The node's client, and then PostgreSQL's.
+    pub clients: [Client; 2],
     _processes: (NodeProcesses, LocalPostgres),
 }
 
