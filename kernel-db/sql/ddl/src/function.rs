@@ -344,7 +344,13 @@ pub(super) fn drop_function(change: &mut Change<'_>, drop: &ast::DropFunction) -
         });
         let def = match find_overload(&change.catalog, schema.as_deref(), &name, inputs.as_deref())
         {
-            Err(error) if drop.if_exists && error.sqlstate() == sqlstate::UNDEFINED_FUNCTION => {
+            Err(error)
+                if drop.if_exists
+                    && matches!(
+                        error.sqlstate(),
+                        sqlstate::UNDEFINED_FUNCTION | sqlstate::UNDEFINED_OBJECT
+                    ) =>
+            {
                 change.skip_missing(&error);
                 continue;
             }
@@ -432,6 +438,7 @@ fn language(create: &ast::CreateFunction) -> Result<Language> {
     match name.as_deref() {
         Some("plpgsql") => Ok(Language::Plpgsql),
         Some("sql") => Ok(Language::Sql),
+        Some(name @ ("c" | "internal")) => Err(Error::unsupported(format!("LANGUAGE {name}"))),
         None if matches!(create.function_body, Some(CreateFunctionBody::Return(_))) => {
             Ok(Language::Sql)
         }

@@ -3,6 +3,7 @@
 //! A call of one is valid SQL, so it is refused with 0A000. 42883 would say that the statement is
 //! wrong, and an exception handler would catch that.
 
+use super::polymorphic::Binding;
 use super::resolve::{does_not_exist, signature};
 use kernel_base::error::Error;
 use kernel_sql_types::DataType;
@@ -11,15 +12,42 @@ use kernel_sql_types::DataType;
 /// indexes. Every name that begins with `pg_` counts as well.
 const NAMES: &str = include_str!("missing.txt");
 
+/// Those support functions.
+const SUPPORT_NAMES: &str = include_str!("missing_support.txt");
+
+/// The missing overloads of functions that exist.
+const OVERLOADS: &[(&str, &[DataType])] = &[
+    ("age", &[DataType::Xid]),
+    ("length", &[DataType::Bytea, DataType::Name]),
+    ("pg_get_viewdef", &[DataType::Oid, DataType::Int4]),
+    ("position", &[DataType::Bytea, DataType::Bytea]),
+];
+
 const HINT: &str =
     "PostgreSQL has this function; docs/reference/functions.md lists those available here";
 
 /// The error for a name that no function here has: 0A000 if PostgreSQL has it, else 42883.
 pub fn unknown_function(name: &str, args: &[DataType]) -> Error {
-    match name.starts_with("pg_") || NAMES.split_ascii_whitespace().any(|known| known == name) {
-        true => refusal(name, args),
-        false => does_not_exist(name, args),
+    let mut known = [NAMES, SUPPORT_NAMES]
+        .into_iter()
+        .flat_map(str::split_ascii_whitespace);
+    let is_reserved = name.starts_with("pg_") || name.starts_with("information_schema._pg_");
+    if is_reserved || known.any(|known| known == name) {
+        return refusal(name, args);
     }
+    does_not_exist(name, args)
+}
+
+/// The error for a call that fits no overload here: 0A000 if it fits one of PostgreSQL's, else 42883.
+pub(crate) fn unknown_overload(name: &str, args: &[DataType]) -> Error {
+    let fits = |types: &[DataType]| types.len() == args.len() && Binding::of(types, args).is_some();
+    if OVERLOADS
+        .iter()
+        .any(|(own, types)| *own == name && fits(types))
+    {
+        return refusal(name, args);
+    }
+    does_not_exist(name, args)
 }
 
 pub(crate) fn refusal(name: &str, args: &[DataType]) -> Error {

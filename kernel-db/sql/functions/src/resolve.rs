@@ -98,7 +98,7 @@ pub(super) fn resolve_among(
 ) -> Result<Resolved> {
     match select_among(named, args)? {
         Choice::One(resolved) => Ok(resolved),
-        Choice::None => Err(does_not_exist(name, args)),
+        Choice::None => Err(super::missing::unknown_overload(name, args)),
         Choice::Several => Err(not_unique(name, args)),
     }
 }

@@ -61,6 +61,10 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("||", &[Text, Text], Text, concat_texts),
     f("||", &[Bytea, Bytea], Bytea, concat_bytes),
     f("^@", &[Text, Text], Bool, starts_with),
+    f("~<~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() < a[1].as_str()))),
+    f("~<=~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() <= a[1].as_str()))),
+    f("~>=~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() >= a[1].as_str()))),
+    f("~>~", &[Text, Text], Bool, |a, _| Ok(Value::Bool(a[0].as_str() > a[1].as_str()))),
 ];
 
 fn length(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {

@@ -15,6 +15,9 @@ pub fn statements(text: &str) -> Vec<(usize, &str)> {
             continue;
         }
         if bytes[at] == b';' {
+            if start.is_some_and(|start| has_open_body(&text[start..at])) {
+                break;
+            }
             if let Some(start) = start.take() {
                 found.push((start, text[start..at].trim_end()));
             }
@@ -28,6 +31,27 @@ pub fn statements(text: &str) -> Vec<(usize, &str)> {
         found.push((start, text[start..].trim_end()));
     }
     found
+}
+
+/// True if `text` ends inside BEGIN ATOMIC or the actions of a rule, where a semicolon does not end
+/// the statement. Both are refused, so the rest of the script need not be split.
+fn has_open_body(text: &str) -> bool {
+    let mut words = crate::words::Words::new(text);
+    if !words.eat("CREATE") || words.eat("OR") && !words.eat("REPLACE") {
+        return false;
+    }
+    let is_rule = words.eat("RULE");
+    if !is_rule && !words.eat("FUNCTION") && !words.eat("PROCEDURE") {
+        return false;
+    }
+    let mut depth = 0;
+    while let Some(word) = words.next() {
+        depth += i32::from(word == "(") - i32::from(word == ")");
+        if depth == 0 && word.eq_ignore_ascii_case("BEGIN") && words.eat("ATOMIC") {
+            return true;
+        }
+    }
+    is_rule && depth > 0
 }
 
 /// End of the white space or comment at `at`, if there is one. An unclosed comment is a token.

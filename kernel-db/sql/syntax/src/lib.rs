@@ -11,6 +11,8 @@
 //! * `dialect` corrects how sqlparser reads expressions.
 //! * `rewrite` changes the tokens of clauses that sqlparser lacks. The binder reads those clauses
 //!   through [`clauses`], and [`print`](mod@print) writes them in PostgreSQL's syntax.
+//!
+//! After a syntax error, `recognise` decides whether the text is valid PostgreSQL, and then gets 0A000.
 
 pub mod admin;
 pub mod clauses;
@@ -25,6 +27,7 @@ mod operand;
 pub mod parser;
 pub mod plpgsql;
 pub mod print;
+mod recognise;
 mod rewrite;
 pub mod session;
 pub mod transaction;
@@ -51,6 +54,10 @@ pub enum Statement {
 
 /// Parses the text of one statement.
 pub fn parse(text: &str) -> Result<Statement> {
+    classify(text).map_err(|error| recognise::refuse_if_valid(text, error))
+}
+
+fn classify(text: &str) -> Result<Statement> {
     let mut words = words::Words::new(text);
     let Some(first) = words.upper() else {
         return Ok(Statement::Sql);

@@ -10,6 +10,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whit
 use super::dialect::Grammar;
 use super::rewrite::{Rewritten, is_word, keyword, rewrite};
 use crate::ddl::{self, Ddl};
+use crate::recognise::refuse_if_valid;
 use crate::words;
 use kernel_base::error::{Error, Result};
 
@@ -101,15 +102,18 @@ pub fn parse_many(text: &str) -> Result<Vec<(Syntax, String)>> {
 
 /// Splits `text` into statements, each with its own text and the time it reads at.
 fn parse_timed(text: &str) -> Result<Vec<Parsed>> {
-    statements_of(text, tokens_of(text)?)
+    let parsed = tokens_of(text).and_then(|tokens| statements_of(text, tokens));
+    parsed.map_err(|error| refuse_if_valid(text, error))
 }
 
 /// Splits a client's text into statements. Unlike a stored function body, it must not have junk
 /// after a number.
 pub fn parse_request(text: &str) -> Result<Vec<Parsed>> {
-    let tokens = tokens_of(text)?;
-    check_numbers(text, &tokens)?;
-    statements_of(text, tokens)
+    let parsed = tokens_of(text).and_then(|tokens| {
+        check_numbers(text, &tokens)?;
+        statements_of(text, tokens)
+    });
+    parsed.map_err(|error| refuse_if_valid(text, error))
 }
 
 /// Applies the lexical checks of [`parse_request`] to the body of a new function.
@@ -157,9 +161,9 @@ fn has_junk(parameter: &str) -> bool {
 
 fn statements_of(text: &str, mut tokens: Vec<TokenWithSpan>) -> Result<Vec<Parsed>> {
     for token in &mut tokens {
-        // Hive's INSERT INTO DIRECTORY is no PostgreSQL: there it is a table's name like any other.
+        // sqlparser gives these words a meaning from other databases. In PostgreSQL they are names.
         if let Token::Word(word) = &mut token.token
-            && word.keyword == Keyword::DIRECTORY
+            && matches!(word.keyword, Keyword::DIRECTORY | Keyword::TOP)
         {
             word.keyword = Keyword::NoKeyword;
         }

@@ -33,6 +33,11 @@ pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Tabl
 /// The table that LIKE names. A view lends its columns.
 pub(super) fn model(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
     let found = find_relation(catalog, name);
+    if matches!(found, Some(Relation::Composite(_))) {
+        return Err(kernel_base::error::Error::unsupported(
+            "LIKE with a composite type",
+        ));
+    }
     if let Some(secured) = found.and_then(Relation::secured) {
         catalog.require(secured, kernel_sql_engine::catalog::Privileges::SELECT)?;
     }

@@ -8,7 +8,7 @@ use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 use super::call::Call;
 use super::{Binder, Typed};
 use crate::catalog::FunctionDef;
-use crate::functions::{choose_own, does_not_exist};
+use crate::functions::{choose_own, unknown_function};
 use crate::plan::Expr;
 use crate::{DataType, Value, array};
 use kernel_base::error::{Error, Result};
@@ -34,6 +34,7 @@ const BUILT_IN: &[(&str, &str)] = &[
     ("make_timestamp", "year month mday hour min sec"),
     ("make_timestamptz", "year month mday hour min sec"),
     ("make_timestamptz", "year month mday hour min sec timezone"),
+    ("parse_ident", "str strict=true"),
 ];
 
 /// Built-in functions whose last parameter is VARIADIC.
@@ -190,6 +191,11 @@ pub(super) fn positional(call: &Call<'_>, mut args: Vec<Typed>) -> Result<Vec<Ty
     if call.variadic && VARIADIC_BUILT_IN.split(' ').any(|name| name == call.name) {
         let elements = args.pop().map(spread).transpose()?;
         args.extend(elements.into_iter().flatten());
+        if args.is_empty() && !call.name.starts_with("json") {
+            return Err(Error::unsupported(
+                "an empty array as the only VARIADIC argument",
+            ));
+        }
         return Ok(args);
     }
     for (_, list) in BUILT_IN.iter().filter(|(name, _)| *name == call.name) {
@@ -207,10 +213,10 @@ pub(super) fn positional(call: &Call<'_>, mut args: Vec<Typed>) -> Result<Vec<Ty
         }
         return Ok(ordered);
     }
-    match call.names.is_empty() {
-        true => Ok(args),
-        false => Err(does_not_exist(&call.name, &types)),
+    if call.names.is_empty() {
+        return Ok(args);
     }
+    Err(unknown_function(&call.name, &types))
 }
 
 fn spread(array: Typed) -> Result<Vec<Typed>> {

@@ -26,8 +26,7 @@ impl Binder<'_> {
             }
             other => return Err(super::array::no_subscripts(other)),
         };
-        let value = self.expr(value)?;
-        let mut args = vec![array, self.assign(value, element, Some(&column.name))?];
+        let mut args = vec![array];
         for subscript in subscripts {
             let AccessExpr::Subscript(Subscript::Index { index }) = subscript else {
                 return Err(Error::unsupported(
@@ -43,6 +42,8 @@ impl Binder<'_> {
                 )
             })?);
         }
+        let value = self.expr(value)?;
+        args.insert(1, self.assign(value, element, Some(&column.name))?);
         let changed = Expr::call(functions::array_with_element(column.data_type), args);
         self.assign_column(Typed::new(changed, column.data_type), column)
     }

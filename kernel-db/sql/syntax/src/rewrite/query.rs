@@ -211,6 +211,12 @@ impl Words<'_> {
         self.0.get(at).is_some_and(|found| is_word(found, word))
     }
 
+    /// Whether `words` come just before `at`.
+    fn follows(&self, at: usize, words: &[&str]) -> bool {
+        at.checked_sub(words.len())
+            .is_some_and(|first| (first..).zip(words).all(|(i, word)| self.is_word(i, word)))
+    }
+
     /// Whether a name stands at `at`, and not the first word of a statement.
     fn is_name(&self, at: usize) -> bool {
         use Keyword::{DELETE, INSERT, MERGE, SELECT, TABLE, UPDATE, VALUES, WITH};
@@ -236,7 +242,19 @@ impl Words<'_> {
             return Some(vec![edit(at + 1, 1, vec![mark(ALL_FIELDS)])]);
         }
         match self.keyword(at)? {
-            Keyword::ONLY if self.begins_relation(at) => self.only(at),
+            Keyword::ONLY if self.begins_relation(at) || self.follows(at, &["merge", "into"]) => {
+                self.only(at)
+            }
+            // These two words say what is the default.
+            Keyword::ALL if self.follows(at, &["group", "by"]) => {
+                Some(vec![edit(at, 1, Vec::new())])
+            }
+            Keyword::ASYMMETRIC if self.follows(at, &["between"]) => {
+                Some(vec![edit(at, 1, Vec::new())])
+            }
+            Keyword::SOME if self.follows(at, &["like"]) || self.follows(at, &["ilike"]) => {
+                Some(vec![edit(at, 1, vec![Token::make_keyword("ANY")])])
+            }
             Keyword::ROWS if self.begins_relation(at) => self.rows_from(at),
             Keyword::AS if follows_call => {
                 let defines =
@@ -262,9 +280,10 @@ impl Words<'_> {
         } else {
             (at + 3, 5)
         };
-        let direction = match self.0.get(symbol)?.token {
-            Token::Lt => "ASC",
-            Token::Gt => "DESC",
+        let direction = match self.0.get(symbol)?.token.to_string().as_str() {
+            // All text is in the order of its bytes, as for these operators.
+            "<" | "~<~" => "ASC",
+            ">" | "~>~" => "DESC",
             _ => return None,
         };
         (!is_named || self.is(symbol + 1, &Token::RParen))

@@ -10,11 +10,14 @@ use kernel_base::error::{Error, Result};
 pub type UserTypes<'a> = &'a dyn Fn(&ast::ObjectName) -> Option<DataType>;
 
 /// PostgreSQL's types that are not built and that the parser reports as custom names.
-const KNOWN_BUT_NOT_BUILT: &str = "aclitem anyarray anycompatible anycompatiblearray anyelement \
-    anyenum anynonarray cid cstring datemultirange daterange hstore int4multirange int4range \
-    int8multirange int8range jsonpath macaddr macaddr8 money nummultirange numrange pg_lsn \
-    pg_snapshot refcursor regcollation regdictionary regoper regoperator tsmultirange tsrange \
-    tstzmultirange tstzrange txid_snapshot xid8 xml";
+const KNOWN_BUT_NOT_BUILT: &str = "\
+    aclitem any anyarray anycompatible anycompatiblearray anycompatiblemultirange \
+    anycompatiblenonarray anycompatiblerange anyelement anyenum anymultirange anynonarray \
+    anyrange box cid circle cstring datemultirange daterange event_trigger fdw_handler gtsvector \
+    hstore index_am_handler int4multirange int4range int8multirange int8range internal jsonpath \
+    language_handler line lseg macaddr macaddr8 money national nchar nummultirange numrange path \
+    point polygon refcursor regcollation regdictionary regoper regoperator table_am_handler \
+    tsm_handler tsmultirange tsrange tstzmultirange tstzrange txid_snapshot xid8 xml";
 
 impl DataType {
     /// A built-in type as written in SQL, and its modifier. 42704 for an unknown name, 0A000 for
@@ -144,9 +147,18 @@ fn custom(name: &ast::ObjectName, user_types: UserTypes<'_>) -> Result<DataType>
     let released = built_in.filter(|own| !own.is_packed());
     match released.or_else(|| user_types(name)).or(built_in) {
         Some(data_type) => Ok(data_type),
-        None if KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == bare) => Err(unsupported(bare)),
+        None if is_missing(bare) => Err(unsupported(bare)),
         None => Err(no_type(bare)),
     }
+}
+
+/// True for a type that only PostgreSQL has, for the row types of system relations, and for arrays
+/// of both.
+fn is_missing(name: &str) -> bool {
+    let name = name.strip_prefix('_').unwrap_or(name);
+    name.starts_with("information_schema.")
+        || name.starts_with("pg_") && !name.contains('.')
+        || KNOWN_BUT_NOT_BUILT.split(' ').any(|known| known == name)
 }
 
 fn unsupported(name: &str) -> Error {

@@ -210,11 +210,11 @@ impl Binder<'_> {
         if insert.on.is_some() {
             return Err(Error::unsupported("ON CONFLICT on a view").hint("write to its table"));
         }
-        if let Some(source) = insert
-            .source
-            .as_deref()
-            .filter(|_| insert.columns.is_empty())
-        {
+        let listed = kernel_sql_syntax::clauses::overriding(&insert.columns)
+            .1
+            .len();
+        let first = insert.columns.len() - listed;
+        if let Some(source) = insert.source.as_deref().filter(|_| listed == 0) {
             let width = match &*source.body {
                 SetExpr::Values(values) => values.rows.first().map_or(0, |row| row.len()),
                 _ => self
@@ -223,11 +223,11 @@ impl Binder<'_> {
                     .len(),
             };
             let names = view.columns.iter().take(width);
-            insert.columns = names
-                .map(|(name, _)| vec![identifier(name)].into())
-                .collect();
+            insert
+                .columns
+                .extend(names.map(|(name, _)| vec![identifier(name)].into()));
         }
-        for column in &mut insert.columns {
+        for column in &mut insert.columns[first..] {
             view.rename_to_base(column)?;
         }
         insert.table = ast::TableObject::TableName(view.relation.clone());

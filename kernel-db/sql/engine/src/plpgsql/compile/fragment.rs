@@ -113,6 +113,9 @@ pub(super) fn parse_expression(text: &str) -> Result<ast::Expr> {
             let query = statements.pop().and_then(|(parsed, _)| parsed.into_query());
             query.map(ast::Expr::Subquery).ok_or(error)
         }
+        Err(refusal) if refusal.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED => {
+            Err(parser::without_position(refusal))
+        }
         _ => Err(error),
     }
 }

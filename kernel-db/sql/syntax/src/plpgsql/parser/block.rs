@@ -13,6 +13,9 @@ impl Parser<'_> {
     pub(super) fn directives(&mut self) -> Result<bool> {
         let mut columns_win = false;
         while self.eat_symbol("#") {
+            if self.at_any_word(&["option", "print_strict_params"]) {
+                return Err(Error::unsupported(format!("#{}", self.text(self.peek()))));
+            }
             self.expect_word("variable_conflict")?;
             let token = self.peek().clone();
             columns_win = match self.identifier()?.as_str() {
@@ -88,7 +91,9 @@ impl Parser<'_> {
             });
         }
         let constant = self.eat_word("constant");
-        if self.at_word("cursor") || self.at_word("refcursor") {
+        let scroll = usize::from(self.at_word("no"));
+        let scrolls = self.word_at(scroll, "scroll") && self.word_at(scroll + 1, "cursor");
+        if scrolls || self.at_word("cursor") || self.at_word("refcursor") {
             return Err(
                 Error::unsupported("a cursor variable").hint("use FOR variable IN query LOOP")
             );

@@ -100,6 +100,11 @@ impl Parser<'_> {
                 return Err(Error::unsupported("assignment to a slice of an array"));
             }
         }
+        if self.symbol_at(0, ".") {
+            return Err(Error::unsupported(
+                "assignment to a field of an array's element",
+            ));
+        }
         if !self.eat_symbol("=") {
             self.expect_symbol(":=")?;
         }

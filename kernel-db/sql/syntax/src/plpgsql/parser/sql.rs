@@ -3,19 +3,45 @@
 use super::super::ast::{Fragment, Into, Name, StatementKind};
 use super::super::lexer::{Kind, Token};
 use super::Parser;
-use kernel_base::error::Result;
+use crate::session::Command;
+use kernel_base::error::{Error, Result};
+use kernel_sql_types::quote::plain_literal;
 
 /// First words of SQL statements.
 const STARTS: [&str; 8] = [
     "select", "insert", "update", "delete", "merge", "with", "values", "notify",
 ];
 
+/// The items of GET DIAGNOSTICS that only PostgreSQL has, and whether they need STACKED.
+const MISSING_ITEMS: [(&str, bool); 4] = [
+    ("pg_context", false),
+    ("pg_context", true),
+    ("pg_datatype_name", true),
+    ("pg_exception_context", true),
+];
+
 impl Parser<'_> {
-    /// A statement up to `;`. Its INTO clause is blanked out of the text, so that positions stay.
+    /// A query or a write, SET or RESET. Any other valid statement is refused.
     pub(super) fn sql_statement(&mut self) -> Result<StatementKind> {
-        if !self.at_any_word(&STARTS) {
-            return Err(self.unexpected());
+        if self.at_any_word(&STARTS) {
+            return self.statement_with_into();
         }
+        let first = self.peek().clone();
+        let Ok(StatementKind::Sql { text, .. }) = self.statement_with_into() else {
+            return Err(self.unexpected_at(&first));
+        };
+        if let Some(statement) = setting(&text) {
+            return Ok(statement);
+        }
+        if !crate::recognise::is_valid(&text.text) {
+            return Err(self.unexpected_at(&first));
+        }
+        let word = self.text(&first).to_uppercase();
+        Err(Error::unsupported(format!("{word} in a procedure")))
+    }
+
+    /// A statement up to `;`. Its INTO clause is blanked out of the text, so that positions stay.
+    fn statement_with_into(&mut self) -> Result<StatementKind> {
         let first = self.next;
         let mut into = None;
         let mut blank = 0..0;
@@ -56,6 +82,9 @@ impl Parser<'_> {
     /// PERFORM is SELECT without a result.
     pub(super) fn perform(&mut self) -> Result<StatementKind> {
         let word = self.advance();
+        if self.symbol_at(0, ";") {
+            return Err(Error::unsupported("PERFORM without a query"));
+        }
         let rest = self.fragment(&[";"])?;
         self.expect_symbol(";")?;
         // One character shorter than PERFORM, so one blank keeps positions.
@@ -95,6 +124,12 @@ impl Parser<'_> {
                 ],
                 false => &["row_count"],
             };
+            if MISSING_ITEMS.contains(&(item.as_str(), stacked)) {
+                return Err(Error::unsupported(format!(
+                    "GET DIAGNOSTICS of {}",
+                    item.to_uppercase()
+                )));
+            }
             if !known.contains(&item.as_str()) {
                 return Err(self.error(
                     token.start,
@@ -109,6 +144,28 @@ impl Parser<'_> {
         self.expect_symbol(";")?;
         Ok(StatementKind::Diagnostics { stacked, items })
     }
+}
+
+/// SET or RESET of one setting, as a call of `set_config`. The call is the condition of an empty IF,
+/// because PERFORM would change FOUND.
+fn setting(statement: &Fragment) -> Option<StatementKind> {
+    let (name, value, local) = match crate::parse(&statement.text).ok()? {
+        crate::Statement::Session(Command::Set { name, value, local }) => (name, value, local),
+        crate::Statement::Session(Command::Reset { name }) => (name, None, false),
+        _ => return None,
+    };
+    let name = plain_literal(&name);
+    let value = value
+        .as_deref()
+        .map_or_else(|| "NULL".to_owned(), plain_literal);
+    let call = Fragment {
+        text: format!("pg_catalog.set_config({name}, {value}, {local}) IS NULL"),
+        at: statement.at,
+    };
+    Some(StatementKind::If {
+        arms: vec![(call, Vec::new())],
+        otherwise: Vec::new(),
+    })
 }
 
 fn blanked(fragment: &Fragment, range: &std::ops::Range<usize>) -> Fragment {
