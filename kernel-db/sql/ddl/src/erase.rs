@@ -69,6 +69,7 @@ pub(super) fn erase_rows(
     let mut catalog = catalog_of_owner(change, &table)?;
     (table.triggers, table.capture) = (Vec::new(), None);
     catalog.install(table.into());
+    enforce_foreign_keys(&mut catalog);
     let catalog = Arc::new(catalog);
     let prepared = prepare(&catalog, &sql, &[])?;
     let done = change.with_executor_in(&catalog, |ctx| prepared.run_quiet(ctx, &[]))?;
@@ -105,4 +106,17 @@ fn statement(table: &Table, subjects: &[&str]) -> Option<String> {
         false => format!("UPDATE {name} SET {}", assignments.join(", ")),
     };
     (!subjects.is_empty()).then(|| format!("{action} WHERE {key} IN ({})", subjects.join(", ")))
+}
+
+/// An erasure must cascade even while DISABLE TRIGGER ALL is in force.
+fn enforce_foreign_keys(catalog: &mut Catalog) {
+    let is_suspended =
+        |table: &&Arc<Table>| table.foreign_keys.iter().any(|key| key.ignores_parent);
+    for table in Vec::from_iter(catalog.all_tables().filter(is_suspended).cloned()) {
+        let mut table = Arc::unwrap_or_clone(table);
+        for key in &mut table.foreign_keys {
+            key.ignores_parent = false;
+        }
+        catalog.install(table.into());
+    }
 }

@@ -90,6 +90,8 @@ pub enum Name {
     Slot(usize),
     /// The slots of a record's fields; none if nothing was assigned to it yet.
     Row(Vec<usize>),
+    /// A transition table: its id in `Source::Working`, and the table of its trigger.
+    Transition(usize, u32),
 }
 
 /// Names that stand for parameters: the variables of a procedure.

@@ -395,3 +395,47 @@ fn the_value_of_a_parameter_selects_a_partial_index() {
         assert_eq!(found.unwrap().rows, [[Value::Int4(id)]], "{state}");
     }
 }
+
+#[test]
+fn a_ctid_is_a_key_lookup() {
+    let mut db = database();
+    db.show("CREATE TABLE heap AS SELECT * FROM output");
+    db.steps_max = 200;
+    for table in ["job", "step", "heap"] {
+        let first = format!("SELECT ctid FROM {table} LIMIT 1");
+        for search in [
+            "WHERE ctid = 'TID'",
+            "WHERE ctid IN ('TID', '(0,1)')",
+            "WHERE ctid = ANY ('{\"TID\"}')",
+            "WHERE ctid = (FIRST)",
+            "WHERE ctid IN (FIRST FOR UPDATE SKIP LOCKED)",
+            "WHERE ctid = ANY (ARRAY(FIRST))",
+            "USING (FIRST) batch WHERE t.ctid = batch.ctid",
+        ] {
+            let tid = db.show(&first).concat();
+            let search = search.replace("TID", &tid).replace("FIRST", &first);
+            let sql = format!("DELETE FROM {table} t {search} RETURNING t.ctid");
+            assert_eq!(db.show(&sql), [tid], "{sql}");
+        }
+    }
+}
+
+#[test]
+fn transaction_ids_of_rows_are_refused_unless_a_column_has_their_name() {
+    let mut db = database();
+    for sql in [
+        "SELECT xmin FROM job",
+        "SELECT c.xmin FROM pg_class c",
+        "UPDATE job SET rank = 0 RETURNING xmax = 0",
+        "INSERT INTO job VALUES (0) RETURNING xmax",
+        "INSERT INTO job VALUES (0) RETURNING xmax = 1",
+        "INSERT INTO job VALUES (0) RETURNING (SELECT xmax = 0 FROM step)",
+    ] {
+        assert_eq!(db.fails(sql), "0A000", "{sql}");
+    }
+    db.show("CREATE TABLE shape (xmax int, ctid int)");
+    assert_eq!(
+        db.show("INSERT INTO shape VALUES (3, 4) RETURNING xmax + ctid"),
+        ["7"]
+    );
+}

@@ -32,6 +32,7 @@ fn texts(data_type: DataType) -> &'static str {
         Timestamp | Timestamptz => r"(1969|2000)-01-0[12] 0[01]:00:00(\.[0-9])?|-?infinity",
         Interval => "(-?[01] mons )?-?(1|30) days (-?24|0):00:00",
         Uuid => "[0f]{32}",
+        Tid => r"\([0-9]{1,3},[0-9]{1,3}\)|\(4294967294,1,(00|01|ff){1,3}\)",
         Json | Jsonb => r#"null|true|"[ab]?"|-?[01](\.0)?|\[([12](,"a")?)?\]|\{("[ab]":[12])?\}"#,
         Tsvector => "([abé]{1,2}(:[1-3][AB]?(,[1-3])?)? ){0,3}",
         Tsquery => r"(!?[abé](:[*A])?( (\||<->|<2>) (a|!\(a & b\))){0,2})?",
@@ -187,4 +188,23 @@ fn a_released_response_is_still_read() {
     let values = codec::value::take_all(&stored, &mut &stored[..]).unwrap();
     let shown: Vec<_> = values.iter().filter_map(text::to_text).collect();
     assert_eq!(shown, ["1.50", "{7,NULL}", "(t)"]);
+}
+
+proptest! {
+    #![proptest_config(config())]
+
+    #[test]
+    fn a_forged_tid_gives_a_valid_key_or_none(
+        tag in 0..32_u8,
+        rest in prop::collection::vec(prop_oneof![0..4_u8, any::<u8>()], 0..24),
+    ) {
+        use kernel_sql_types::packed::tid;
+        let bytes = [&[0xff, 0xff, 0xff, 0xfe, 0, 1, 1, tag], &rest[..]].concat();
+        let forged = Value::packed(DataType::Tid, bytes);
+        for of in DataType::built_in().filter(|of| tid::is_readable(*of)) {
+            let encoded = key::encode(&[tid::key_field(&forged, 0, of)], &[]);
+            let mut left = &encoded[..];
+            prop_assert!(key::skip_value(&mut left, of).is_ok() && left.is_empty());
+        }
+    }
 }

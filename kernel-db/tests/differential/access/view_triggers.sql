@@ -45,5 +45,21 @@ DELETE FROM i.v WHERE k = 2;
 SELECT * FROM i.v ORDER BY k;
 CREATE TRIGGER other INSTEAD OF INSERT ON i.v FOR EACH ROW EXECUTE FUNCTION i.put();
 RESET ROLE;
+
+-- Only a superuser suspends foreign keys, and only the owner changes a trigger.
+SET ROLE i_own;
+CREATE TABLE i.tree (k int PRIMARY KEY, up int REFERENCES i.tree);
+CREATE FUNCTION i.idle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
+CREATE TRIGGER idle AFTER TRUNCATE ON i.tree EXECUTE FUNCTION i.idle();
+ALTER TABLE i.tree DISABLE TRIGGER ALL;
+ALTER TABLE i.tree DISABLE TRIGGER USER;
+SELECT set_config('session_replication_role', 'replica', false);
+ALTER FUNCTION i.idle() SET session_replication_role = replica;
+GRANT ALL ON i.tree TO i_ann;
+SET ROLE i_ann;
+ALTER TABLE i.tree ENABLE TRIGGER idle;
+ALTER TRIGGER idle ON i.tree RENAME TO other;
+COMMENT ON TRIGGER idle ON i.tree IS 'mine';
+RESET ROLE;
 DROP SCHEMA i CASCADE;
 DROP ROLE i_own, i_ann;

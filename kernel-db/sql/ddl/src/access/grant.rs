@@ -25,7 +25,8 @@ pub(super) fn acl_kind(kind: Kind) -> AclKind {
         | Kind::MaterializedView
         | Kind::Index
         | Kind::Column
-        | Kind::Constraint => AclKind::Table,
+        | Kind::Constraint
+        | Kind::Trigger => AclKind::Table,
     }
 }
 

@@ -156,7 +156,14 @@ fn setting_value(change: &Change<'_>, name: &str, value: &SettingValue) -> Resul
         SettingValue::FromCurrent => settings::shown(change.env.context.as_deref(), name)
             .ok_or_else(|| settings::unrecognized(name))?,
     };
-    settings::check(name, Some(&text))
+    let value = settings::check(name, Some(&text))?;
+    if name == settings::REPLICATION_ROLE && value.as_deref() == Some("replica") {
+        change
+            .catalog
+            .require_superuser("set session_replication_role")?;
+        change.require_new_formats("a default of replica")?;
+    }
+    Ok(value)
 }
 
 /// Checks a SET clause of CREATE FUNCTION, and returns it as it is stored.

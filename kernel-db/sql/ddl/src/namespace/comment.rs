@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::target::{owned_target, wrong_kind};
 use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Object, Table};
+use kernel_sql_engine::catalog::{Object, Table, Trigger};
 use kernel_sql_syntax::ddl::namespace::{Kind, Target};
 
 type Slot<'a> = Option<&'a mut Option<String>>;
@@ -17,6 +17,9 @@ pub(super) fn comment(
 ) -> Result<()> {
     let mut object = owned_target(change, target)?;
     let (name, relation) = (target.name(), object.name().to_string());
+    if target.kind == Kind::Trigger {
+        change.require_new_formats("COMMENT ON TRIGGER")?;
+    }
     let slot = match (target.kind, &mut object) {
         (Kind::Column, Object::Table(table)) => {
             let columns = &mut Arc::make_mut(table).columns;
@@ -34,6 +37,10 @@ pub(super) fn comment(
                 .find(|own| own.name == name)
                 .map(|own| &mut own.comment)
         }
+        (Kind::Trigger, Object::Table(table)) => {
+            of_trigger(&mut Arc::make_mut(table).triggers, name)
+        }
+        (Kind::Trigger, Object::View(view)) => of_trigger(&mut Arc::make_mut(view).triggers, name),
         (Kind::Index, Object::Table(table)) => of_index(Arc::make_mut(table), name),
         (Kind::Constraint, Object::Table(table)) => of_constraint(Arc::make_mut(table), name),
         (Kind::Table, Object::View(_) | Object::Sequence(_)) => {
@@ -77,4 +84,9 @@ fn of_constraint<'a>(table: &'a mut Table, name: &str) -> Slot<'a> {
         .map(|k| (&k.name, &mut k.comment));
     let mut all = unique.chain(checks).chain(keys);
     all.find(|(own, _)| *own == name).map(|(_, slot)| slot)
+}
+
+fn of_trigger<'a>(triggers: &'a mut [Trigger], name: &str) -> Slot<'a> {
+    let found = triggers.iter_mut().find(|own| own.name == name);
+    found.map(|own| &mut own.comment)
 }

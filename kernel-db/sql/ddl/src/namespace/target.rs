@@ -31,7 +31,7 @@ pub(super) fn no_database(name: &str) -> Error {
 
 /// The object that `target` names. For a part of a relation it is the relation.
 pub(crate) fn find_target(change: &mut Change<'_>, target: &Target) -> Result<Object> {
-    let is_part = matches!(target.kind, Kind::Column | Kind::Constraint);
+    let is_part = matches!(target.kind, Kind::Column | Kind::Constraint | Kind::Trigger);
     let (schema, name) = match &target.parts[..target.parts.len() - usize::from(is_part)] {
         [] => {
             return Err(Error::syntax("column name must be qualified"));
@@ -146,10 +146,10 @@ fn find_relation(
         (Relation::Table(table), Kind::MaterializedView) if table.materialized.is_some() => {
             Ok(Object::Table(table.clone()))
         }
-        (Relation::Table(table), Kind::Table | Kind::Column | Kind::Constraint)
+        (Relation::Table(table), Kind::Table | Kind::Column | Kind::Constraint | Kind::Trigger)
         | (Relation::Index(table, _), Kind::Index) => Ok(Object::Table(table.clone())),
         // ALTER TABLE also takes views and sequences.
-        (Relation::View(view), Kind::View | Kind::Column | Kind::Table) => {
+        (Relation::View(view), Kind::View | Kind::Column | Kind::Table | Kind::Trigger) => {
             Ok(Object::View(view.clone()))
         }
         (Relation::Sequence(sequence), Kind::Sequence | Kind::Table) => {

@@ -210,6 +210,9 @@ fn run_action<'s>(
         Action::ForceRowSecurity(on) => {
             change.revise(target.oid, |t| t.row_security.is_forced = *on)?
         }
+        Action::SwitchTriggers(triggers, state) => {
+            super::alter_trigger::switch(change, target.oid, triggers, *state)?
+        }
         Action::Owner => {
             let error = Error::unsupported("OWNER TO beside other actions");
             return Err(error.hint("use an ALTER TABLE of its own"));

@@ -172,6 +172,8 @@ pub(super) fn add_foreign_key(
         deferral: constraint.deferral,
         not_valid,
         comment: None,
+        ignores_child: false,
+        ignores_parent: false,
     });
     change.catalog.put(child);
     change.revise(parent.meta.oid, |parent| {

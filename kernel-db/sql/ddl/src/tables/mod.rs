@@ -6,6 +6,7 @@
 
 mod alter;
 mod alter_column;
+mod alter_trigger;
 mod capture;
 mod columns;
 mod constraints;
@@ -63,6 +64,10 @@ impl DdlStatement for Statement {
             Self::CreateTrigger(create) => {
                 trigger::create_trigger(change, create)?;
                 "CREATE TRIGGER".to_string()
+            }
+            Self::RenameTrigger { name, table, new } => {
+                alter_trigger::rename(change, table, name, new)?;
+                "ALTER TRIGGER".to_string()
             }
             Self::DropTrigger(drop) => {
                 trigger::drop_trigger(change, drop)?;

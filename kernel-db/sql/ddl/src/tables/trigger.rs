@@ -39,7 +39,11 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
         events: create.events.clone(),
         condition: None,
         arguments: create.arguments.clone(),
+        old_table: create.old_table.clone(),
+        new_table: create.new_table.clone(),
+        ..Trigger::default()
     };
+    check_table_features(change, &table, &trigger)?;
     if let Some(condition) = &create.condition {
         let condition = &without_stars(condition);
         trigger.condition = Some(stored_text(&change.catalog, condition));
@@ -49,14 +53,75 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
         .triggers
         .binary_search_by(|own| own.name.cmp(&trigger.name));
     if place.is_ok() && !create.or_replace {
-        let (name, table) = (&trigger.name, &table.name);
-        let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
-        return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+        return Err(duplicate_trigger(&table, &trigger.name));
     }
     revise_triggers(change, table.meta.oid, |triggers| match place {
-        Ok(at) => triggers[at] = trigger,
+        Ok(at) => {
+            trigger.comment = triggers[at].comment.take();
+            triggers[at] = trigger;
+        }
         Err(at) => triggers.insert(at, trigger),
     })
+}
+
+/// Checks the use of TRUNCATE and of transition tables.
+fn check_table_features(change: &Change<'_>, table: &Table, trigger: &Trigger) -> Result<()> {
+    let is_on = |event| trigger.events.contains(&event);
+    let (truncates, has_tables) = (
+        is_on(TriggerEvent::Truncate),
+        trigger.has_transition_table(),
+    );
+    if !truncates && !has_tables {
+        return Ok(());
+    }
+    if table.is_view {
+        let message = format!("\"{}\" is a view", table.name);
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message)
+            .detail("Views cannot have TRUNCATE triggers or transition tables."));
+    }
+    let refused = |what| Err(Error::unsupported(what));
+    let invalid = |message| Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+    if truncates && trigger.is_per_row {
+        refused("a TRUNCATE trigger FOR EACH ROW")
+    } else if !has_tables {
+        change.require_new_formats("a trigger on TRUNCATE")
+    } else if trigger.is_before {
+        invalid("transition table name can only be specified for an AFTER trigger")
+    } else if truncates || trigger.events.len() > 1 || !trigger.columns.is_empty() {
+        refused("a transition table with TRUNCATE, several events or a column list")
+    } else if trigger.new_table.is_some() && is_on(TriggerEvent::Delete) {
+        invalid("NEW TABLE can only be specified for an INSERT or UPDATE trigger")
+    } else if trigger.old_table.is_some() && is_on(TriggerEvent::Insert) {
+        invalid("OLD TABLE can only be specified for a DELETE or UPDATE trigger")
+    } else if trigger.old_table == trigger.new_table {
+        invalid("OLD TABLE name and NEW TABLE name cannot be the same")
+    } else {
+        change.require_new_formats("a transition table")
+    }
+}
+
+pub(super) fn duplicate_trigger(table: &Table, name: &str) -> Error {
+    let table = &table.name;
+    let message = format!("trigger \"{name}\" for relation \"{table}\" already exists");
+    Error::new(sqlstate::DUPLICATE_OBJECT, message)
+}
+
+pub(super) fn position_of(table: &Table, name: &str) -> Result<usize> {
+    let found = table.triggers.iter().position(|own| own.name == name);
+    found.ok_or_else(|| {
+        let table = &table.name;
+        let message = format!("trigger \"{name}\" for table \"{table}\" does not exist");
+        Error::new(sqlstate::UNDEFINED_OBJECT, message)
+    })
+}
+
+/// The table, or the one that stands for the view; 42501 unless the current role owns it.
+pub(super) fn owned_relation(catalog: &Catalog, name: &Name) -> Result<Arc<Table>> {
+    let Some(Relation::View(view)) = find_relation(catalog, name) else {
+        return owned_table(catalog, name);
+    };
+    catalog.require_owner(view.secured())?;
+    Ok(view.as_table(catalog))
 }
 
 /// Edits the triggers of a table or a view, and records what it then depends on.
@@ -148,24 +213,15 @@ pub(super) fn drop_trigger(change: &mut Change<'_>, drop: &DropTrigger) -> Resul
         change.tell(format!("relation \"{table}\" does not exist, skipping"));
         return Ok(());
     }
-    let found = match find_relation(&change.catalog, table) {
-        Some(Relation::View(view)) => {
-            change.catalog.require_owner(view.secured())?;
-            view.as_table(&change.catalog)
+    let found = owned_relation(&change.catalog, table)?;
+    match position_of(&found, name) {
+        Ok(at) => {
+            return revise_triggers(change, found.meta.oid, |triggers| {
+                triggers.remove(at);
+            });
         }
-        _ => owned_table(&change.catalog, table)?,
-    };
-    if found.triggers.iter().any(|own| own.name == *name) {
-        return revise_triggers(change, found.meta.oid, |triggers| {
-            triggers.retain(|own| own.name != *name);
-        });
-    }
-    if !drop.if_exists {
-        let message = format!(
-            "trigger \"{name}\" for table \"{}\" does not exist",
-            found.name
-        );
-        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+        Err(error) if !drop.if_exists => return Err(error),
+        Err(_) => {}
     }
     let message = format!("trigger \"{name}\" for relation \"{table}\" does not exist, skipping");
     change.tell(message);

@@ -2,15 +2,17 @@
 //! they leave the history window.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::sequence::{owned_sequences, restart_counter};
 use super::storage::assign_storage;
 use super::{check_no_pending, permitted_table};
 use crate::Change;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Emptied, Privileges, Sequence, Table};
-use kernel_sql_engine::exec::{branch, capture};
+use kernel_sql_engine::catalog::{Emptied, NameScope, Privileges, Sequence, Table, TriggerEvent};
+use kernel_sql_engine::exec::{branch, capture, fire_truncate};
 use kernel_sql_syntax::ddl::tables::Truncate;
+use kernel_sql_types::settings::name_scope;
 
 /// Earlier contents of one table that stay readable. The bound keeps the definition small when a
 /// test suite truncates a table all the time.
@@ -39,6 +41,7 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
             tables.push(child);
         }
     }
+    fire_triggers(change, &tables, true)?;
     for table in &tables {
         check_no_pending(change, table, "TRUNCATE")?;
         if change.catalog.branch.is_some() {
@@ -61,6 +64,40 @@ pub(super) fn truncate_tables(change: &mut Change<'_>, truncate: &Truncate) -> R
                 change.catalog.put(sequence);
             }
         }
+    }
+    fire_triggers(change, &tables, false)
+}
+
+fn fire_triggers(change: &mut Change<'_>, tables: &[Arc<Table>], is_before: bool) -> Result<()> {
+    for table in tables {
+        if !table
+            .triggers
+            .iter()
+            .any(|own| own.events.contains(&TriggerEvent::Truncate))
+        {
+            continue;
+        }
+        if change.is_read_only() {
+            let message = "cannot execute TRUNCATE TABLE in a read-only transaction";
+            return Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        // A BEFORE trigger must see every row that is removed.
+        change.lock_table(table)?;
+        // DDL has no purpose, but the trigger reads on behalf of the session.
+        let purpose = change
+            .env
+            .context
+            .as_ref()
+            .and_then(|own| name_scope(own).purpose);
+        let mut catalog = change.catalog.clone();
+        catalog.set_scope(Arc::new(NameScope {
+            purpose,
+            ..NameScope::clone(catalog.scope())
+        }));
+        let table = change.definition(table.meta.oid)?;
+        change.with_executor_in(&Arc::new(catalog), |ctx| {
+            fire_truncate(&table, is_before, ctx)
+        })?;
     }
     Ok(())
 }

@@ -211,6 +211,10 @@ impl Binder<'_> {
     pub(super) fn condition(&mut self, typed: Typed, what: &str) -> Result<Expr> {
         let from = typed.data_type;
         match self.coerce(typed, DataType::Bool, CastContext::Implicit)? {
+            Some(mut expr) if matches!(what, "WHERE" | "JOIN/ON") => {
+                self.add_tid_lookups(&mut expr);
+                Ok(expr)
+            }
             Some(expr) => Ok(expr),
             None => Err(Error::new(
                 sqlstate::DATATYPE_MISMATCH,

@@ -246,6 +246,9 @@ impl Binder<'_> {
         {
             return self.cte(position, alias);
         }
+        if let Some(mut factor) = self.transition_table(schema.as_deref(), &plain) {
+            return factor.rename(alias).map(|()| factor);
+        }
         let table = match self.catalog.readable_relation(schema.as_deref(), &plain) {
             Some(Relation::Table(table)) if self.withholds(table) => {
                 return self.expanded(plain, alias, |binder| binder.permitted_rows(table));
@@ -441,6 +444,9 @@ impl Binder<'_> {
     /// The table a statement writes to.
     pub(super) fn target(&self, name: &ast::ObjectName) -> Result<Arc<Table>> {
         let (schema, plain) = object_name(name)?;
+        if self.transition_table(schema.as_deref(), &plain).is_some() {
+            return Err(Error::unsupported("writing to a transition table"));
+        }
         let found = self.catalog.readable_relation(schema.as_deref(), &plain);
         let Some(Relation::Table(table)) = found else {
             if self.catalog.view(schema.as_deref(), &plain).is_some() {

@@ -50,7 +50,10 @@ mod set_function;
 pub mod stored;
 mod subquery;
 mod system;
+mod system_columns;
 mod table_function;
+mod tid_lookup;
+mod transition;
 pub mod view;
 mod window;
 mod window_frame;
@@ -87,6 +90,7 @@ pub use rules::{
     Definition, action_rules, bind_default, bind_definition, column_defaults, table_rules,
 };
 use scope::Scope;
+pub(crate) use transition::transition_name;
 
 /// How deep queries and expressions may nest.
 const DEPTH_MAX: usize = 200;
@@ -293,6 +297,7 @@ pub fn prepare_expression(
 
 /// What the catalogue may keep: no subquery, and no `'now'`, which in PostgreSQL would stay the time of CREATE.
 fn lasting(expr: Expr, place: &str) -> Result<Expr> {
+    system_columns::refuse_in(&expr, place)?;
     let mut names_time = false;
     expr.walk(&mut |e| {
         names_time |= matches!(e, Expr::Function { function, .. } if function.name == READ_TIME);

@@ -186,7 +186,7 @@ impl Binder<'_> {
             .ok_or_else(|| Error::internal("no query level"))
     }
 
-    fn place(depth: usize, column: usize, data_type: DataType) -> Typed {
+    pub(super) fn place(depth: usize, column: usize, data_type: DataType) -> Typed {
         let expr = if depth == 0 {
             Expr::Column(column)
         } else {
@@ -202,6 +202,7 @@ impl Binder<'_> {
                 let data_type = self.params.get(*slot).copied().flatten();
                 Typed::new(Expr::Param(*slot), data_type.unwrap_or(DataType::Unknown))
             }
+            Name::Transition(..) => return None,
             Name::Row(slots) if slots.is_empty() => {
                 Typed::new(Expr::Const(Value::Null), DataType::Record)
             }
@@ -239,7 +240,7 @@ impl Binder<'_> {
             .iter()
             .filter_map(|(name, meaning)| match meaning {
                 Name::Slot(slot) => Some((*slot, name.strip_prefix(record)?.strip_prefix('.')?)),
-                Name::Row(_) => None,
+                Name::Row(_) | Name::Transition(..) => None,
             });
         let fields: std::collections::HashMap<_, _> = fields.collect();
         let name = |slot| fields.get(slot).unwrap_or(&"?column?").to_string();
@@ -251,7 +252,17 @@ impl Binder<'_> {
         let name = ident(id);
         self.note_column(id);
         let column = self.column(&name).map_err(|e| self.at(e, id.span))?;
-        match (column, self.variable(&name)) {
+        let variable = self.variable(&name);
+        // Users' columns and variables may have the names of system columns, and then hide them.
+        if variable.is_none()
+            && column
+                .as_ref()
+                .is_none_or(|own| own.data_type == DataType::Tid)
+            && let Some(found) = self.system_column(None, &name)?
+        {
+            return Ok(found);
+        }
+        match (column, variable) {
             (Some(found), Some(_)) if self.columns_win => Ok(found),
             (Some(_), Some(_)) => Err(self.at(either(&name), id.span)),
             (Some(found), None) | (None, Some(found)) => Ok(found),
@@ -375,11 +386,18 @@ impl Binder<'_> {
             Some(row) if place.is_none() => Some(self.select_field(row, &parts[parts.len() - 1])?),
             _ => variable,
         };
+        if let (Some(None), None) = (&place, &variable)
+            && let Some(found) = self.system_column(Some(table), column)?
+        {
+            return Ok(found);
+        }
         let record = self.names.get(&owner);
         let error = match (place, variable, record) {
             (Some(Some(found)), Some(_), _) if self.columns_win => return Ok(found),
             (Some(Some(_)), Some(_), _) => either(&names.join(".")),
-            (Some(Some(found)), None, None | Some(Name::Slot(_))) => return Ok(found),
+            (Some(Some(found)), None, None | Some(Name::Slot(_) | Name::Transition(..))) => {
+                return Ok(found);
+            }
             (_, Some(variable), _) => return Ok(variable),
             (_, None, Some(Name::Row(fields))) => match fields.is_empty() {
                 true => Error::new(
@@ -427,6 +445,7 @@ impl Binder<'_> {
             .any(|scope| !matches!(scope.table(&own), Ok(None)));
         let fields = match self.names.get(&own).filter(|_| !is_hidden)? {
             Name::Row(slots) => self.field_names(&own, slots),
+            Name::Transition(..) => return None,
             Name::Slot(slot) => {
                 let of = self.params[*slot].filter(|own| own.is_composite())?;
                 self.columns_of(of)

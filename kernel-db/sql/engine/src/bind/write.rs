@@ -82,6 +82,11 @@ impl Binder<'_> {
         let subqueries = in_values(&source)
             || conflict.as_ref().is_some_and(in_conflict)
             || returning.iter().flatten().any(Expr::has_subquery);
+        let returns_xmax = super::system_columns::check_returning(
+            &table,
+            returning.as_deref().unwrap_or_default(),
+            subqueries,
+        )?;
         Ok((
             Insert {
                 rules,
@@ -89,6 +94,7 @@ impl Binder<'_> {
                 conflict,
                 returning,
                 subqueries,
+                returns_xmax,
             },
             columns,
         ))
@@ -103,7 +109,8 @@ impl Binder<'_> {
         let Some(items) = items else {
             return Ok((None, Vec::new()));
         };
-        let target = Self::target_scope(table, alias.to_string(), 0);
+        let mut target = Self::target_scope(table, alias.to_string(), 0);
+        self.add_xmax(table, &mut target);
         self.scopes.push(Scope::of(target));
         let bound = self.without_aggregates("RETURNING", |b| b.returning(Some(items)));
         self.scopes.pop();

@@ -147,7 +147,7 @@ impl Writer<'_> {
             return Ok(());
         }
         if rules.table.is_view {
-            return self.report(&row, None, ctx);
+            return self.report(&row, false, None, ctx);
         }
         let early = self.early(&row, ctx)?;
         self.put(row, early, ctx)
@@ -205,7 +205,7 @@ impl Writer<'_> {
         };
         let returned = match (&self.insert.returning, &row) {
             (Some(returning), Some(row)) => {
-                Some(eval_all(returning, &self.frame.with_row(row), ctx)?)
+                Some(self.returned_of(returning, row, in_the_way.is_some(), ctx)?)
             }
             _ => None,
         };
@@ -241,6 +241,7 @@ impl Writer<'_> {
             true => None,
             false => conflict_of(rules, &row, &key, conflict, self.fields, ctx)?,
         };
+        let is_update = found.is_some();
         let (row, early) = match found {
             None => {
                 if let Some(updated) = &mut self.updated
@@ -259,20 +260,40 @@ impl Writer<'_> {
                 None => return Ok(()),
             },
         };
-        self.report(&row, early, ctx)
+        self.report(&row, is_update, early, ctx)
     }
 
     /// Counts a row that was written, and computes its RETURNING list.
     #[inline]
-    fn report(&mut self, row: &[Value], early: Option<Early>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    fn report(
+        &mut self,
+        row: &[Value],
+        is_update: bool,
+        early: Option<Early>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
         self.count += 1;
         if let Some(returning) = &self.insert.returning {
             self.returned.push(match early.and_then(|e| e.returned) {
                 Some(returned) => returned,
-                None => eval_all(returning, &self.frame.with_row(row), ctx)?,
+                None => self.returned_of(returning, row, is_update, ctx)?,
             });
         }
         Ok(())
+    }
+
+    fn returned_of(
+        &self,
+        list: &[Expr],
+        row: &[Value],
+        is_update: bool,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Vec<Value>> {
+        if !self.insert.returns_xmax {
+            return eval_all(list, &self.frame.with_row(row), ctx);
+        }
+        let row = [row, &[Value::Int4(is_update.into())]].concat();
+        eval_all(list, &self.frame.with_row(&row), ctx)
     }
 
     /// What ON CONFLICT does about a conflict of this kind; none if it is an error.

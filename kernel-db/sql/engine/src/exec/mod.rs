@@ -52,6 +52,7 @@ pub mod statement;
 pub mod steps;
 mod storage_quota;
 mod stream;
+mod transition;
 mod triggers;
 pub mod truth;
 mod user_aggregate;
@@ -85,7 +86,7 @@ pub use scan::rows_within;
 pub use sorted_index::run as sort_index;
 pub use state::{TxnCounters, TxnState};
 pub use stream::Stream;
-pub use triggers::set_copying;
+pub use triggers::{fire_truncate, set_copying};
 
 /// Calls of functions within functions.
 pub const CALL_DEPTH_MAX: u32 = 64;
@@ -351,7 +352,8 @@ fn with_events<'c, T>(
         return done;
     }
     let fire = |ctx: &mut ExecCtx<'_>| {
-        foreign_keys::fire(events, ctx)?;
+        // PostgreSQL runs referential actions as triggers.
+        triggers::nested(None, ctx, |ctx| foreign_keys::fire(events, ctx))?;
         triggers::fire(queued, ctx)
     };
     let done = done.and_then(|done| as_statement(ctx, fire).map(|()| done));

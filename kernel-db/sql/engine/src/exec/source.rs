@@ -45,6 +45,10 @@ pub fn rows(
             streamed(rows, ctx, f)
         }
         Source::Working { id, name, .. } => {
+            let tables = ctx.state.firing.tables.clone();
+            if let Some(rows) = tables.as_ref().and_then(|own| own.rows(*id)) {
+                return listed(rows, ctx, f);
+            }
             let rows = ctx.working(*id);
             let rows = rows.ok_or_else(|| Error::internal(format!("{name} outside of itself")))?;
             listed(&rows, ctx, f)

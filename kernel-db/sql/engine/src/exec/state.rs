@@ -15,6 +15,8 @@ pub struct TxnState {
     /// How many index entries with a stamp the transaction has written.
     pub(super) stamps: u32,
     pub(super) copying: Option<Box<super::triggers::Copying>>,
+    /// It is here because the queries of a trigger's DDL run in a context of their own.
+    pub(crate) firing: super::transition::Firing,
     pub outbox: super::notify::Outbox,
     pub advisory: super::advisory::Held,
     pub(super) captured: super::capture::Numbers,
@@ -62,6 +64,7 @@ impl TxnState {
             deferred,
             stamps,
             copying,
+            firing: _,
             outbox,
             advisory,
             captured,

@@ -120,9 +120,12 @@ impl Walk<'_> {
         sink: &mut RowSink<'_>,
     ) -> Result<ControlFlow<()>> {
         let joined = match &step.each {
-            Some(Each::Joined { step, column, scan }) => {
-                Some((self.kept(*step, ctx)?, *column, scan))
-            }
+            Some(Each::Joined {
+                step,
+                column,
+                scan,
+                tid_key,
+            }) => Some((self.kept(*step, ctx)?, *column, scan, *tid_key)),
             _ => None,
         };
         let prefix = row.clone();
@@ -132,7 +135,7 @@ impl Walk<'_> {
             fill(row)?;
             self.candidate(i, step, row, ctx, matched, sink)
         };
-        let Some((later, column, scan)) = joined else {
+        let Some((later, column, scan, tid_key)) = joined else {
             return source::rows(step, &frame, ctx, each);
         };
         let Some(rows) = later
@@ -141,7 +144,10 @@ impl Walk<'_> {
         else {
             return source::table_rows(step, scan, &frame, ctx, each);
         };
-        let values = rows.iter().map(|row| row[column].clone());
+        let values = rows.iter().map(|row| match tid_key {
+            Some(of) => kernel_sql_types::packed::tid::key_field(&row[column], 0, of),
+            None => row[column].clone(),
+        });
         source::lookups(step, &source::distinct(values.collect()), &frame, ctx, each)
     }
 

@@ -2,13 +2,17 @@
 //!
 //! BEFORE triggers run at once. AFTER triggers are queued, and run when their statement and its
 //! foreign key actions have ended: first those for each row, then those for the statement.
+//! The rows of transition tables wait in the same queue, so they include those of referential
+//! actions and of all parts of a WITH or a COPY.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::snapshot::Snapshot;
+use super::transition::{Firing, Transition};
 use super::{ExecCtx, eval, keys, row_bytes, write};
 use crate::Value;
-use crate::catalog::{FunctionDef, Returned, TriggerEvent};
+use crate::catalog::{FunctionDef, Returned, Table, TriggerEvent};
 use crate::plan::{BoundTrigger, RowRules};
 use kernel_base::error::{Error, Result};
 
@@ -17,8 +21,17 @@ use kernel_base::error::{Error, Result};
 pub(super) struct Queued {
     trigger: Arc<BoundTrigger>,
     arguments: Vec<Value>,
+    role: Role,
     /// Of the arguments of this and all earlier entries.
     bytes: u64,
+}
+
+/// What the values of a queue entry are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Call,
+    OldRow,
+    NewRow,
 }
 
 /// COPY inserts in several statements, which are one statement for triggers and stable functions.
@@ -58,10 +71,28 @@ fn arguments(trigger: &BoundTrigger, old: Row<'_>, new: Row<'_>) -> Vec<Value> {
 }
 
 /// Calls the trigger's function.
-fn run(trigger: &BoundTrigger, arguments: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+fn run(
+    trigger: &BoundTrigger,
+    arguments: Vec<Value>,
+    tables: Option<Arc<Transition>>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Value> {
     let shared = trigger.shared_copy(ctx.catalog())?;
     let function = &shared.as_deref().unwrap_or(trigger).function;
-    call(function, arguments, ctx)
+    nested(tables, ctx, |ctx| call(function, arguments, ctx))
+}
+
+/// Runs `work` one trigger level deeper.
+pub(super) fn nested<'c, T>(
+    tables: Option<Arc<Transition>>,
+    ctx: &mut ExecCtx<'c>,
+    work: impl FnOnce(&mut ExecCtx<'c>) -> T,
+) -> T {
+    let depth = ctx.state.firing.depth + 1;
+    let outer = std::mem::replace(&mut ctx.state.firing, Firing { depth, tables });
+    let result = work(ctx);
+    ctx.state.firing = outer;
+    result
 }
 
 fn call(def: &Arc<FunctionDef>, arguments: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
@@ -72,13 +103,40 @@ fn call(def: &Arc<FunctionDef>, arguments: Vec<Value>, ctx: &mut ExecCtx<'_>) ->
     }
 }
 
-/// The arguments for the trigger's function, unless its WHEN condition rules the call out.
+/// True if `session_replication_role` suspends foreign keys and ordinary triggers. A setting has many
+/// sources, so the privilege is checked here, where it takes effect.
+pub(super) fn is_replica(ctx: &ExecCtx<'_>) -> Result<bool> {
+    let context = ctx.env.context.as_deref();
+    let Some(context) =
+        context.filter(|own| own.setting(crate::settings::REPLICATION_ROLE) == Some("replica"))
+    else {
+        return Ok(false);
+    };
+    let catalog = ctx.catalog();
+    // The kernel's own statements, such as those of an erasure, keep all rules.
+    if catalog.scope().actor.exempt.is_some() {
+        return Ok(false);
+    }
+    let may_set = context.role_id == 0 || catalog.is_superuser_role(context.role_id);
+    if may_set && catalog.is_superuser_role(ctx.role()) {
+        return Ok(true);
+    }
+    Err(crate::catalog::denied(
+        "must be superuser to write with session_replication_role = replica",
+    )
+    .hint("run SET session_replication_role = origin"))
+}
+
+/// The arguments for the trigger's function, unless its state or its WHEN rules the call out.
 fn if_due(
     trigger: &BoundTrigger,
     old: Row<'_>,
     new: Row<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Option<Vec<Value>>> {
+    if !trigger.call.trigger.state.fires(is_replica(ctx)?) {
+        return Ok(None);
+    }
     let arguments = arguments(trigger, old, new);
     let holds = match &trigger.condition {
         Some(condition) => call(condition, arguments.clone(), ctx)? == Value::Bool(true),
@@ -87,16 +145,20 @@ fn if_due(
     Ok(holds.then_some(arguments))
 }
 
-fn row_triggers(
-    rules: &RowRules,
-    is_before: bool,
-    (has_old, has_new): (bool, bool),
-) -> impl Iterator<Item = &Arc<BoundTrigger>> {
-    let event = match (has_old, has_new) {
+fn event_of((has_old, has_new): (bool, bool)) -> TriggerEvent {
+    match (has_old, has_new) {
         (false, _) => TriggerEvent::Insert,
         (true, true) => TriggerEvent::Update,
         (true, false) => TriggerEvent::Delete,
-    };
+    }
+}
+
+fn row_triggers(
+    rules: &RowRules,
+    is_before: bool,
+    rows: (bool, bool),
+) -> impl Iterator<Item = &Arc<BoundTrigger>> {
+    let event = event_of(rows);
     let triggers = rules.triggers.iter();
     triggers.filter(move |trigger| trigger.is(is_before, true) && trigger.call.event == event)
 }
@@ -142,7 +204,7 @@ fn run_before_row(
         for generated in &rules.generated {
             arguments[generated.column] = Value::Null;
         }
-        let Value::Record(returned) = run(trigger, arguments, ctx)? else {
+        let Value::Record(returned) = run(trigger, arguments, None, ctx)? else {
             return Ok(false);
         };
         if let Some(new) = &mut new {
@@ -263,8 +325,34 @@ pub(super) fn after_row(
     new: Row<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
+    if rules.triggers.is_empty() {
+        return Ok(());
+    }
+    queue_transition_rows(rules, old, new, ctx)?;
     row_triggers(rules, false, (old.is_some(), new.is_some()))
         .try_for_each(|trigger| queue(trigger, old, new, ctx))
+}
+
+fn queue_transition_rows(
+    rules: &RowRules,
+    old: Row<'_>,
+    new: Row<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let event = event_of((old.is_some(), new.is_some()));
+    let triggers = || rules.triggers.iter().filter(|own| own.call.event == event);
+    let of_old = triggers().find(|own| own.call.trigger.old_table.is_some());
+    let of_new = triggers().find(|own| own.call.trigger.new_table.is_some());
+    for (role, wanted) in [
+        (Role::OldRow, of_old.zip(old)),
+        (Role::NewRow, of_new.zip(new)),
+    ] {
+        if let Some((trigger, row)) = wanted {
+            let width = rules.table.visible_columns().len();
+            push(trigger, role, row[..width].to_vec(), ctx)?;
+        }
+    }
+    Ok(())
 }
 
 fn queue(
@@ -276,12 +364,22 @@ fn queue(
     let Some(arguments) = if_due(trigger, old, new, ctx)? else {
         return Ok(());
     };
+    push(trigger, Role::Call, arguments, ctx)
+}
+
+fn push(
+    trigger: &Arc<BoundTrigger>,
+    role: Role,
+    arguments: Vec<Value>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
     let bytes = ctx.queued.last().map_or(0, |last| last.bytes) + row_bytes(&arguments) + 64;
     ctx.env.budget.check_result(bytes)?;
     let trigger = Arc::clone(trigger);
     ctx.queued.push(Queued {
         trigger,
         arguments,
+        role,
         bytes,
     });
     Ok(())
@@ -301,7 +399,7 @@ pub(super) fn begin_statement(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result
         .filter(|trigger| trigger.is(true, false))
     {
         if let Some(arguments) = if_due(trigger, None, None, ctx)? {
-            run(trigger, arguments, ctx)?;
+            run(trigger, arguments, None, ctx)?;
         }
     }
     // An upsert fires its INSERT triggers first and last, as in PostgreSQL.
@@ -329,9 +427,36 @@ pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
 }
 
 fn call_all(mut queued: Vec<Queued>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let key = |entry: &Queued| (entry.trigger.call.table.meta.oid, entry.trigger.call.event);
+    let mut transitions = BTreeMap::<_, Arc<Transition>>::new();
+    for entry in queued.extract_if(.., |entry| entry.role != Role::Call) {
+        let Transition { old, new } = Arc::make_mut(transitions.entry(key(&entry)).or_default());
+        let rows = if entry.role == Role::OldRow { old } else { new };
+        rows.push(entry.arguments);
+    }
     queued.sort_by_key(|entry| !entry.trigger.call.trigger.is_per_row);
+    let mut fired = BTreeSet::new();
     for entry in queued {
-        run(&entry.trigger, entry.arguments, ctx)?;
+        let (trigger, mut tables) = (&entry.trigger.call.trigger, None);
+        if trigger.has_transition_table() {
+            // Several parts of the statement may have queued it, but it must see each row once.
+            if !trigger.is_per_row && !fired.insert((key(&entry), trigger.name.clone())) {
+                continue;
+            }
+            tables = Some(Arc::clone(transitions.entry(key(&entry)).or_default()));
+        }
+        run(&entry.trigger, entry.arguments, tables, ctx)?;
+    }
+    Ok(())
+}
+
+/// Runs a table's BEFORE TRUNCATE or AFTER TRUNCATE triggers.
+pub fn fire_truncate(table: &Arc<Table>, is_before: bool, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let triggers = BoundTrigger::all(ctx.catalog(), table, TriggerEvent::Truncate, |_| true)?;
+    for trigger in triggers.iter().filter(|own| own.is(is_before, false)) {
+        if let Some(arguments) = if_due(trigger, None, None, ctx)? {
+            run(trigger, arguments, None, ctx)?;
+        }
     }
     Ok(())
 }

@@ -57,6 +57,7 @@ lookups! {
     NextVal "nextval" (Regclass) -> Int8,
     CurrVal "currval" (Regclass) -> Int8,
     LastVal "lastval" () -> Int8,
+    TriggerDepth "pg_trigger_depth" () -> Int4,
     SetVal "setval" (Regclass, Int8) -> Int8,
     SetValCalled "setval" (Regclass, Int8, Bool) -> Int8,
     SequenceLastValue "pg_sequence_last_value" (Regclass) -> Int8,
@@ -138,6 +139,7 @@ impl Lookup {
         ctx.check_lookup(self)?;
         match self {
             Self::Notify => notify::send(args, ctx),
+            Self::TriggerDepth => Ok(Value::Int4(ctx.state.firing.depth)),
             _ if args.iter().any(Value::is_null) => Ok(Value::Null),
             // The ring holds the notifications of all databases.
             Self::Notifications if !ctx.catalog().is_superuser_role(ctx.role()) => {

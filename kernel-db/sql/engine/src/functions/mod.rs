@@ -7,6 +7,7 @@ mod enums;
 mod json_rows;
 mod leases;
 mod lookup;
+pub(crate) mod row_id;
 mod session;
 pub mod set;
 mod split_rows;

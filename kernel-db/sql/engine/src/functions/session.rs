@@ -130,6 +130,15 @@ impl<'a> Caller<'a> {
 
     /// Verifies a change of the role. Returns the changes of other settings that it implies.
     fn implied_by(&self, change: &SettingChange) -> Result<Vec<SettingChange>> {
+        // Another role's function must not switch off the rules of a superuser's session.
+        if change.name == settings::REPLICATION_ROLE
+            && change.value.as_deref() == Some("replica")
+            && !self
+                .catalog
+                .is_superuser_role(self.catalog.acting_role(&self.actor())?)
+        {
+            return Err(denied("must be superuser to set session_replication_role"));
+        }
         if !settings::is_identity(&change.name) {
             return Ok(Vec::new());
         }

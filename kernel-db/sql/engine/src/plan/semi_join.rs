@@ -126,13 +126,18 @@ pub(super) fn of_joins(
             continue;
         }
         for sides in conditions.iter().flat_map(equality_sides) {
-            if let (Expr::Column(first), Expr::Column(later)) = sides
-                && *first < steps[0].width
+            let (first, tid_key) = match (sides.0, sides.0.ctid_key()) {
+                (Expr::Column(first), _) => (*first, None),
+                (_, Some(key)) => (key[0].0, Some(key[0].1)),
+                _ => continue,
+            };
+            if let Expr::Column(later) = sides.1
+                && first < steps[0].width
                 && own.contains(later)
-                && compatible(types[*first], types[*later])
+                && (tid_key.is_some() || compatible(types[first], types[*later]))
             {
                 found.push(Candidate {
-                    column: *first,
+                    column: first,
                     op: CompareOp::Eq,
                     value: Expr::Column(0),
                     condition: None,
@@ -140,6 +145,7 @@ pub(super) fn of_joins(
                         step: index,
                         column: later - step.offset,
                         scan: Box::new(Access::full()),
+                        tid_key,
                     }),
                 });
             }

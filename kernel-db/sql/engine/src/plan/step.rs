@@ -70,6 +70,8 @@ pub enum Each {
         step: usize,
         column: usize,
         scan: Box<Access>,
+        /// The column holds `tid`s, and the values are their first key fields, of this type.
+        tid_key: Option<DataType>,
     },
 }
 

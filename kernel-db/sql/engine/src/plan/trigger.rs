@@ -14,6 +14,7 @@ use crate::catalog::{
     Catalog, FunctionDef, NameScope, Object, Table, Trigger, TriggerCall, TriggerEvent,
 };
 use kernel_base::error::{Error, Result};
+use kernel_sql_syntax::ddl::options::TriggerState;
 
 /// One trigger for one event. Its functions take the fields of NEW, then those of OLD.
 #[derive(Debug)]
@@ -74,7 +75,9 @@ impl BoundTrigger {
         let fires = |trigger: &&Trigger| {
             let mut positions = trigger.columns.iter().filter_map(|n| table.position_of(*n));
             let any_column = event != TriggerEvent::Update || trigger.columns.is_empty();
-            trigger.events.contains(&event) && (any_column || positions.any(&is_assigned))
+            trigger.state != TriggerState::Disabled
+                && trigger.events.contains(&event)
+                && (any_column || positions.any(&is_assigned))
         };
         let bind = |trigger: &Trigger| {
             let call = TriggerCall {
@@ -109,4 +112,10 @@ pub(super) fn stay_local(
         found.trigger(&trigger);
     }
     Ok(matches!(found.finish().0, Routing::Nothing))
+}
+
+impl BoundTrigger {
+    /// The ids of the transition tables in `Source::Working`.
+    pub const OLD_TABLE: usize = usize::MAX - 1;
+    pub const NEW_TABLE: usize = usize::MAX;
 }

@@ -138,6 +138,8 @@ pub struct Insert {
     pub conflict: Option<Conflict>,
     /// Over the new row.
     pub returning: Option<Vec<Expr>>,
+    /// `returning` also reads the place behind the row: 1 if ON CONFLICT updated it, or else 0.
+    pub returns_xmax: bool,
     /// Something evaluated for each row contains one, so all rows are evaluated before the first
     /// is written. False under [`RowRules::in_order`].
     pub subqueries: bool,

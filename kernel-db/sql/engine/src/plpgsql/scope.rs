@@ -60,6 +60,8 @@ pub struct Scopes {
     pub columns_win: bool,
     /// A trigger must tell NULL from a row of NULLs.
     pub is_trigger: bool,
+    /// The transition tables of a trigger, which EXECUTE sees too.
+    pub tables: HashMap<String, prepare::Name>,
 }
 
 impl Scopes {
@@ -288,7 +290,7 @@ impl Scopes {
 
     /// The names a statement at this place can use.
     pub fn params(&self) -> ParamScope {
-        let mut names = HashMap::new();
+        let mut names = self.tables.clone();
         for level in &self.levels {
             for (name, variable, _) in &level.names {
                 let qualified = level.label.as_ref().map(|label| format!("{label}.{name}"));

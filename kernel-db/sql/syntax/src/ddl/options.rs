@@ -65,6 +65,7 @@ pub enum TriggerEvent {
     Insert,
     Delete,
     Update,
+    Truncate,
 }
 
 impl TriggerEvent {
@@ -73,6 +74,7 @@ impl TriggerEvent {
             Self::Insert => "INSERT",
             Self::Delete => "DELETE",
             Self::Update => "UPDATE",
+            Self::Truncate => "TRUNCATE",
         }
     }
 }
@@ -84,4 +86,39 @@ pub enum PolicyCommand {
     Insert,
     Update,
     Delete,
+}
+
+/// What ENABLE TRIGGER or DISABLE TRIGGER has chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TriggerState {
+    #[default]
+    Enabled,
+    Always,
+    Replica,
+    Disabled,
+}
+
+impl TriggerState {
+    pub fn is_default(&self) -> bool {
+        *self == Self::Enabled
+    }
+
+    pub fn fires(self, is_replica: bool) -> bool {
+        match self {
+            Self::Enabled => !is_replica,
+            Self::Replica => is_replica,
+            Self::Always => true,
+            Self::Disabled => false,
+        }
+    }
+
+    /// `pg_trigger.tgenabled`.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Enabled => "O",
+            Self::Always => "A",
+            Self::Replica => "R",
+            Self::Disabled => "D",
+        }
+    }
 }

@@ -225,6 +225,7 @@ fn user(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 
 fn comment_in(catalog: &Catalog, class: u32, oid: u32) -> Option<&str> {
     match class {
+        oid::PG_TRIGGER => super::relations::triggers::comment(catalog, oid),
         oid::PG_CLASS => Class::by_oid(catalog, oid)?.comment(0),
         oid::PG_NAMESPACE => schema_comment(catalog, schema_by_oid(catalog, oid)?),
         oid::PG_PROC => function_by_oid(catalog, oid)?.meta.comment.as_deref(),
@@ -248,7 +249,14 @@ fn object_comment(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         let name = system::by_oid(*class).map(|table| table.name.as_str());
         args.get(1).is_none_or(|asked| asked.as_str() == name)
     };
-    let classes = [PG_CLASS, PG_NAMESPACE, PG_PROC, PG_CONSTRAINT, PG_TYPE];
+    let classes = [
+        PG_CLASS,
+        PG_NAMESPACE,
+        PG_PROC,
+        PG_CONSTRAINT,
+        PG_TYPE,
+        oid::PG_TRIGGER,
+    ];
     let comment = |class| comment_in(catalog_of(ctx), class, oid_of(&args[0]));
     Ok(classes
         .into_iter()

@@ -202,7 +202,7 @@ pub(super) static GENERAL: &[Definition] = &[
     fixed("server_version_num", "150000", "integer"),
     free("session_authorization", "dbos", "string", any),
     free("session_replication_role", "origin", "enum", |v| {
-        only(v, &["origin", "local"])
+        one_of(v, &["origin", "replica", "local"])
     }),
     fixed("ssl", "off", "bool"),
     reported(always_on("standard_conforming_strings")),

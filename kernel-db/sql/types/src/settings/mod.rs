@@ -70,6 +70,9 @@ pub fn purpose(setting: &str) -> Option<String> {
     Some(setting.trim().to_lowercase()).filter(|name| !name.is_empty())
 }
 
+/// The value `replica` suspends foreign keys and ordinary triggers.
+pub const REPLICATION_ROLE: &str = "session_replication_role";
+
 /// The setting of SET ROLE.
 pub const ROLE: &str = "role";
 pub const SESSION_AUTHORIZATION: &str = "session_authorization";

@@ -36,6 +36,12 @@ pub struct ForeignKey {
     pub delete_sets: Vec<u16>,
     pub match_full: bool,
     pub deferral: Deferral,
+    /// DISABLE TRIGGER ALL on the child table: its writes are not checked.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_child: bool,
+    /// DISABLE TRIGGER ALL on the referenced table: its writes cause no checks and no actions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_parent: bool,
     /// Rows that existed before the constraint have not been checked.
     pub not_valid: bool,
     pub comment: Option<String>,

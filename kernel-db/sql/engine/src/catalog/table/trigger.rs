@@ -1,6 +1,7 @@
 //! Triggers, as the definition of a table or a view holds them.
 
 use crate::catalog::TriggerEvent;
+use kernel_sql_syntax::ddl::options::TriggerState;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,9 +21,22 @@ pub struct Trigger {
     /// SQL text of WHEN, over `new` and `old`.
     pub condition: Option<String>,
     pub arguments: Vec<String>,
+    #[serde(skip_serializing_if = "TriggerState::is_default")]
+    pub state: TriggerState,
+    /// The names of the transition tables.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_table: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_table: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comment: Option<String>,
 }
 
 impl Trigger {
+    pub fn has_transition_table(&self) -> bool {
+        self.old_table.is_some() || self.new_table.is_some()
+    }
+
     pub fn timing(&self) -> &'static str {
         if self.is_instead {
             "INSTEAD OF"

@@ -50,7 +50,7 @@ impl Compiler {
         let table = &plan.rules.table;
         let mut wanted = self.wanted(&plan.rules, plan.subqueries)?;
         let (values, query) = match &plan.source {
-            _ if table.hidden_row_id => return None,
+            _ if table.hidden_row_id || plan.returns_xmax => return None,
             InsertSource::Values(rows) if rows.len() > VALUES_ROWS_MAX => return None,
             InsertSource::Values(rows) => (&rows[..], None),
             InsertSource::Query { query, columns } => {

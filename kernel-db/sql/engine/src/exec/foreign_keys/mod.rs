@@ -86,7 +86,7 @@ pub(super) fn note(
         note_parent(rules, old, new, ctx);
     }
     let Some(new) = new else { return };
-    for link in &rules.parents {
+    for link in rules.parents.iter().filter(|link| !link.key.ignores_child) {
         if old.is_none_or(|old| differs(&link.child, old, new))
             && let Some(key) = constrained_key(link, new)
         {
@@ -97,7 +97,11 @@ pub(super) fn note(
 }
 
 fn note_parent(rules: &RowRules, old: &[Value], new: Option<&[Value]>, ctx: &mut ExecCtx<'_>) {
-    for link in &rules.children {
+    for link in rules
+        .children
+        .iter()
+        .filter(|link| !link.key.ignores_parent)
+    {
         let cause = match new {
             None => Cause::ParentDeleted,
             Some(new) if differs(&link.parent, old, new) => {
@@ -115,6 +119,9 @@ fn note_parent(rules: &RowRules, old: &[Value], new: Option<&[Value]>, ctx: &mut
 
 /// Handles the events from `first` on, and those that their actions cause.
 pub(super) fn fire(first: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    if ctx.events.len() > first && triggers::is_replica(ctx)? {
+        ctx.events.truncate(first);
+    }
     let mut firing = Firing::default();
     while ctx.events.len() > first {
         let mut groups: Vec<Vec<Event>> = Vec::new();

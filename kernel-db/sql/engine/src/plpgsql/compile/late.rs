@@ -11,7 +11,7 @@ use super::{Compiler, Enclosing};
 use crate::catalog::{Catalog, Dependencies, FunctionDef, NameScope};
 use crate::plpgsql::code::{Code, Place, ResultShape, Target};
 use crate::plpgsql::scope::{Level, Scopes, Variable};
-use crate::prepare::Column;
+use crate::prepare::{Column, ParamScope};
 use crate::settings::name_scope;
 use kernel_base::context::Context;
 use kernel_base::error::Result;
@@ -106,6 +106,14 @@ impl<'p> LateCompiler<'p> {
             context: None,
         };
         (compiler, body)
+    }
+
+    /// What the command of EXECUTE can name: its parameters, and the transition tables.
+    pub fn command_scope(&self, types: &[Option<crate::DataType>]) -> ParamScope {
+        ParamScope {
+            names: self.scopes.tables.clone(),
+            ..ParamScope::positional(types)
+        }
     }
 
     /// The slots that the call's frame needs so far.

@@ -1,9 +1,11 @@
 //! The variables of a trigger function. It is compiled once for each table and event.
 
 use super::Compiler;
+use crate::bind::transition_name;
 use crate::catalog::{ColumnDef, TriggerCall, oid};
+use crate::plan::BoundTrigger;
 use crate::plpgsql::code::ResultShape;
-use crate::prepare::Column;
+use crate::prepare::{Column, Name};
 use crate::{DataType, Value, array};
 use kernel_base::error::Result;
 
@@ -36,6 +38,15 @@ impl Compiler<'_> {
         for (record, is_present) in records {
             let slot = self.scopes.track_null(record)?;
             self.constants.push((slot, Value::Bool(is_present)));
+        }
+        for (id, name) in [
+            (BoundTrigger::OLD_TABLE, &call.trigger.old_table),
+            (BoundTrigger::NEW_TABLE, &call.trigger.new_table),
+        ] {
+            let table = Name::Transition(id, call.table.meta.oid);
+            self.scopes
+                .tables
+                .extend(name.as_ref().map(|name| (transition_name(name), table)));
         }
         self.declare_trigger_variables(call)
     }

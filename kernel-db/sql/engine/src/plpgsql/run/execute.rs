@@ -5,7 +5,7 @@ use crate::exec::ExecCtx;
 use crate::plpgsql::code::{Destination, ExecuteCode, Place};
 use crate::plpgsql::compile::{LateBody, LateCompiler};
 use crate::plpgsql::scope::Variable;
-use crate::prepare::{Column, Kind, ParamScope, prepare_syntax};
+use crate::prepare::{Column, Kind, prepare_syntax};
 use crate::{Value, text};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::parse_many;
@@ -118,7 +118,7 @@ impl<'p> Run<'p> {
         let params = code.using.iter().map(|value| value.eval(ctx, &self.frame));
         let params = params.collect::<Result<Vec<Value>>>()?;
         let types: Vec<_> = code.using.iter().map(|v| Some(v.data_type)).collect();
-        let scope = ParamScope::positional(&types);
+        let scope = self.compiler()?.command_scope(&types);
         let steps = STATEMENT_STEPS + command.len() / TEXT_BYTES_PER_STEP;
         ctx.env.budget.step(steps as u64)?;
         let mut last = Executed::default();

@@ -110,10 +110,11 @@ pub enum Kind {
     Domain,
     Column,
     Constraint,
+    Trigger,
 }
 
 impl Kind {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Database,
         Self::Schema,
         Self::Table,
@@ -127,6 +128,7 @@ impl Kind {
         Self::Domain,
         Self::Column,
         Self::Constraint,
+        Self::Trigger,
     ];
 
     /// The keyword, in lower case.
@@ -145,6 +147,7 @@ impl Kind {
             Self::Domain => "domain",
             Self::Column => "column",
             Self::Constraint => "constraint",
+            Self::Trigger => "trigger",
         }
     }
 }

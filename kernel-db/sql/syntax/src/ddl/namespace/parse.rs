@@ -152,11 +152,11 @@ fn kind(p: &mut Parser<'_>, kinds: &[Kind]) -> Option<Kind> {
 
 pub(in crate::ddl) fn target(p: &mut Parser<'_>, kind: Kind) -> Parsed<Target> {
     let mut parts = match kind {
-        Kind::Database | Kind::Schema | Kind::Constraint => vec![name(p)?],
+        Kind::Database | Kind::Schema | Kind::Constraint | Kind::Trigger => vec![name(p)?],
         _ => dotted_name(p)?,
     };
     let mut args = None;
-    if kind == Kind::Constraint {
+    if matches!(kind, Kind::Constraint | Kind::Trigger) {
         expect(p, "on")?;
         parts.splice(..0, dotted_name(p)?);
     } else if matches!(kind, Kind::Function | Kind::Aggregate) && p.consume_token(&Token::LParen) {

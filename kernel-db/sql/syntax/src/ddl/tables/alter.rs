@@ -115,6 +115,9 @@ impl Reader<'_, '_> {
         ]) {
             return Ok(Action::ForceRowSecurity(on));
         }
+        if let Some(action) = self.switch_triggers()? {
+            return Ok(action);
+        }
         self.refuse("ALTER TABLE", MISSING)?;
         if self.take("owner to") {
             self.identifier().map(|_| Action::Owner)

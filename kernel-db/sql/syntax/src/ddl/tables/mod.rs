@@ -75,14 +75,13 @@ impl Reader<'_, '_> {
         ]) {
             return self.create_trigger(or_replace).map(Some);
         }
+        if self.take("alter trigger") {
+            return self.alter_trigger().map(Some);
+        }
         if self.take("drop trigger") {
             return self.drop_trigger().map(Some);
         }
-        let missing = [
-            "create constraint trigger",
-            "create event trigger",
-            "alter trigger",
-        ];
+        let missing = ["create constraint trigger", "create event trigger"];
         if let Some(words) = missing.iter().find(|words| self.sees(words)) {
             return unsupported(words.to_uppercase());
         }

@@ -3,7 +3,7 @@
 use sqlparser::ast::{DataType, Expr, Query};
 
 use crate::ddl::options::{
-    Deferral, Identity, IndexMethod, OnCommit, ReferentialAction, TriggerEvent,
+    Deferral, Identity, IndexMethod, OnCommit, ReferentialAction, TriggerEvent, TriggerState,
 };
 
 #[derive(Debug)]
@@ -13,6 +13,11 @@ pub enum Statement {
     CreateSequence(CreateSequence),
     CreateTrigger(Box<CreateTrigger>),
     DropTrigger(DropTrigger),
+    RenameTrigger {
+        name: String,
+        table: Name,
+        new: String,
+    },
     Alter(Alter),
     Drop(DropRelations),
     Truncate(Truncate),
@@ -244,6 +249,7 @@ pub enum Action {
     SetUnlogged(bool),
     EnableRowSecurity(bool),
     ForceRowSecurity(bool),
+    SwitchTriggers(Triggers, TriggerState),
     /// OWNER TO of an index, or beside other actions. `namespace` has the other forms.
     Owner,
     /// A setting that has no counterpart here.
@@ -304,6 +310,9 @@ pub struct CreateTrigger {
     /// Of UPDATE OF.
     pub columns: Vec<String>,
     pub condition: Option<Expr>,
+    /// Of REFERENCING.
+    pub old_table: Option<String>,
+    pub new_table: Option<String>,
     pub function: Name,
     pub arguments: Vec<String>,
 }
@@ -313,4 +322,13 @@ pub struct DropTrigger {
     pub if_exists: bool,
     pub name: String,
     pub table: Name,
+}
+
+/// The triggers that ENABLE TRIGGER or DISABLE TRIGGER names.
+#[derive(Debug)]
+pub enum Triggers {
+    Named(String),
+    User,
+    /// Includes the foreign keys from and to the table, which PostgreSQL implements as triggers.
+    All,
 }

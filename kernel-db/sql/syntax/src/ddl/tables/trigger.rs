@@ -1,9 +1,12 @@
-//! CREATE TRIGGER and DROP TRIGGER.
+//! CREATE, ALTER and DROP TRIGGER, and the actions of ALTER TABLE that switch triggers.
 
 use sqlparser::tokenizer::Token;
 
-use super::{CreateTrigger, DropTrigger, Read, Reader, Statement, invalid, unsupported};
-use crate::ddl::options::TriggerEvent;
+use super::{
+    Action, CreateTrigger, DropTrigger, Read, Reader, Statement, Triggers, invalid, unsupported,
+};
+use crate::ddl::options::{TriggerEvent, TriggerState};
+use kernel_base::error::Error;
 
 impl Reader<'_, '_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Read<Statement> {
@@ -14,9 +17,7 @@ impl Reader<'_, '_> {
         let columns = self.trigger_events(&mut events)?;
         self.expect("on")?;
         let table = self.name()?;
-        if self.sees("referencing") {
-            return unsupported("a trigger with transition tables");
-        }
+        let [old_table, new_table] = self.transition_tables()?;
         if self.take("for") {
             self.take("each");
             is_per_row = self.choose(&[("row", true), ("statement", false)])?;
@@ -41,21 +42,44 @@ impl Reader<'_, '_> {
             table,
             columns,
             condition,
+            old_table,
+            new_table,
             function,
             arguments,
         })))
     }
 
+    /// The names of OLD TABLE and of NEW TABLE.
+    fn transition_tables(&mut self) -> Read<[Option<String>; 2]> {
+        let mut names = [None, None];
+        let mut has_more = self.take("referencing");
+        while has_more {
+            let (at, kind) = self.choose(&[("old", (0, "OLD")), ("new", (1, "NEW"))])?;
+            if self.sees("row") {
+                return unsupported("ROW variable naming in the REFERENCING clause");
+            }
+            self.expect("table")?;
+            self.take("as");
+            if names[at].replace(self.identifier()?).is_some() {
+                let message = format!("{kind} TABLE cannot be specified multiple times");
+                return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message).into());
+            }
+            has_more = self.sees("old") || self.sees("new");
+        }
+        Ok(names)
+    }
+
     /// Returns the columns of UPDATE OF.
     fn trigger_events(&mut self, events: &mut Vec<TriggerEvent>) -> Read<Vec<String>> {
-        use TriggerEvent::{Delete, Insert, Update};
+        use TriggerEvent::{Delete, Insert, Truncate, Update};
         let mut columns = Vec::new();
         loop {
-            if self.sees("truncate") {
-                return unsupported("a trigger on TRUNCATE");
-            }
-            let event =
-                self.choose(&[("insert", Insert), ("update", Update), ("delete", Delete)])?;
+            let event = self.choose(&[
+                ("insert", Insert),
+                ("update", Update),
+                ("delete", Delete),
+                ("truncate", Truncate),
+            ])?;
             if events.contains(&event) {
                 return invalid("duplicate trigger events specified");
             }
@@ -80,6 +104,39 @@ impl Reader<'_, '_> {
             }
             _ => self.identifier(),
         }
+    }
+
+    pub(super) fn alter_trigger(&mut self) -> Read<Statement> {
+        let name = self.identifier()?;
+        self.expect("on")?;
+        let table = self.name()?;
+        self.refuse("ALTER TRIGGER", &["depends", "no depends"])?;
+        self.expect("rename to")?;
+        let new = self.identifier()?;
+        Ok(Statement::RenameTrigger { name, table, new })
+    }
+
+    pub(super) fn switch_triggers(&mut self) -> Read<Option<Action>> {
+        use TriggerState::{Always, Disabled, Enabled, Replica};
+        let Some(state) = self.any(&[
+            ("enable trigger", Enabled),
+            ("enable always trigger", Always),
+            ("enable replica trigger", Replica),
+            ("disable trigger", Disabled),
+        ]) else {
+            return Ok(None);
+        };
+        if matches!(state, Always | Replica) && (self.sees("all") || self.sees("user")) {
+            return self.unexpected("a name");
+        }
+        let triggers = if self.take("all") {
+            Triggers::All
+        } else if self.take("user") {
+            Triggers::User
+        } else {
+            Triggers::Named(self.identifier()?)
+        };
+        Ok(Some(Action::SwitchTriggers(triggers, state)))
     }
 
     pub(super) fn drop_trigger(&mut self) -> Read<Statement> {

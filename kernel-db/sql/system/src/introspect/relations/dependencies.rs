@@ -249,4 +249,7 @@ pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
         let oid = constraint.oid(catalog);
         add((oid::PG_CONSTRAINT, oid, 0), constraint.comment());
     }
+    for (oid, _, trigger) in super::triggers::all(catalog) {
+        add((oid::PG_TRIGGER, oid, 0), trigger.comment.as_deref());
+    }
 }

@@ -12,7 +12,7 @@ use kernel_sql_types::Value;
 use kernel_sql_types::quote::quoted_identifier;
 
 /// Each trigger with its oid, and its table or the one that stands for its view.
-fn all(catalog: &Catalog) -> Vec<(u32, Arc<Table>, Trigger)> {
+pub(in crate::introspect) fn all(catalog: &Catalog) -> Vec<(u32, Arc<Table>, Trigger)> {
     let views = catalog.views().filter(|view| !view.triggers.is_empty());
     let views = views.map(|view| view.as_table(catalog));
     let mut found = Vec::new();
@@ -43,7 +43,9 @@ pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
             tgname = &trigger.name,
             tgfoid = catalog.object(trigger.function).map_or(0, |f| oid::object(f.meta())),
             tgtype = i16::from(trigger.is_per_row) | timing | events.sum::<i16>(),
-            tgenabled = "O",
+            tgenabled = trigger.state.code(),
+            tgoldtable = trigger.old_table.clone(),
+            tgnewtable = trigger.new_table.clone(),
             tgnargs = trigger.arguments.len(),
             tgattr = trigger.columns.clone(),
             tgargs = Value::Bytea(arguments.collect()),
@@ -55,7 +57,12 @@ pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
 pub(super) fn information(rows: &mut Rows<'_>, catalog: &Catalog) {
     for (_, table, trigger) in &all(catalog) {
         let schema = catalog.schema_name(&table.meta);
-        for event in &trigger.events {
+        // The SQL standard has no triggers on TRUNCATE.
+        for event in trigger
+            .events
+            .iter()
+            .filter(|own| **own != TriggerEvent::Truncate)
+        {
             let kind = |own: &Trigger| (own.is_before, own.is_per_row, own.events.contains(event));
             let peers = table
                 .triggers
@@ -71,6 +78,8 @@ pub(super) fn information(rows: &mut Rows<'_>, catalog: &Catalog) {
                 action_statement = action(catalog, trigger),
                 action_orientation = trigger.level(),
                 action_timing = trigger.timing(),
+                action_reference_old_table = trigger.old_table.clone(),
+                action_reference_new_table = trigger.new_table.clone(),
             );
             name(rows, catalog, "trigger", schema, &trigger.name);
         }
@@ -117,7 +126,7 @@ pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<S
         other => other.name().to_string(),
     };
     Some(format!(
-        "CREATE TRIGGER {} {} {} ON {} FOR EACH {} {}{}",
+        "CREATE TRIGGER {} {} {} ON {} {}FOR EACH {} {}{}",
         quoted_identifier(&trigger.name),
         trigger.timing(),
         trigger
@@ -127,6 +136,7 @@ pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<S
             .collect::<Vec<_>>()
             .join(" OR "),
         table_name(catalog, table),
+        referencing(trigger),
         trigger.level(),
         trigger
             .condition
@@ -134,4 +144,27 @@ pub(in crate::introspect) fn definition(catalog: &Catalog, oid: u32) -> Option<S
             .map_or_else(String::new, |text| format!("WHEN ({text}) ")),
         action(catalog, trigger)?,
     ))
+}
+
+fn referencing(trigger: &Trigger) -> String {
+    if !trigger.has_transition_table() {
+        return String::new();
+    }
+    let mut clause = "REFERENCING ".to_string();
+    for (kind, name) in [("OLD", &trigger.old_table), ("NEW", &trigger.new_table)] {
+        clause.extend(
+            name.as_ref()
+                .map(|name| format!("{kind} TABLE AS {} ", quoted_identifier(name))),
+        );
+    }
+    clause
+}
+
+pub(in crate::introspect) fn comment(catalog: &Catalog, oid: u32) -> Option<&str> {
+    let tables = catalog.tables().map(|own| (&own.meta, &own.triggers));
+    let views = catalog.views().map(|own| (&own.meta, &own.triggers));
+    tables.chain(views).find_map(|(meta, triggers)| {
+        let is_meant = |own: &&Trigger| oid::part(catalog, meta, Part::trigger(&own.name)) == oid;
+        triggers.iter().find(is_meant)?.comment.as_deref()
+    })
 }

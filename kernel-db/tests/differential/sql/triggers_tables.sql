@@ -1,0 +1,153 @@
+-- Triggers on TRUNCATE, transition tables, and enabling, disabling and renaming triggers.
+CREATE TABLE t (k int PRIMARY KEY, v int);
+CREATE TABLE child (id int PRIMARY KEY, k int REFERENCES t ON DELETE CASCADE);
+CREATE TABLE log (n int PRIMARY KEY, what text);
+CREATE VIEW shown AS SELECT * FROM t;
+CREATE FUNCTION say(said text) RETURNS void LANGUAGE sql AS $$ INSERT INTO log SELECT count(*), said FROM log $$;
+CREATE FUNCTION said() RETURNS text LANGUAGE sql AS $$ WITH gone AS (DELETE FROM log RETURNING *) SELECT string_agg(what, '; ' ORDER BY n) FROM gone $$;
+CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM say(concat_ws(' ', TG_NAME, TG_WHEN, TG_LEVEL, TG_OP, TG_TABLE_NAME, pg_trigger_depth(), (SELECT count(*) FROM t)));
+  RETURN NULL;
+END $$;
+
+-- TRUNCATE
+CREATE TRIGGER a BEFORE TRUNCATE ON t EXECUTE FUNCTION tell();
+CREATE TRIGGER b AFTER TRUNCATE OR INSERT ON t EXECUTE FUNCTION tell();
+CREATE TRIGGER c BEFORE TRUNCATE ON child EXECUTE FUNCTION tell();
+CREATE TRIGGER d AFTER TRUNCATE ON child WHEN (false) EXECUTE FUNCTION tell();
+CREATE TRIGGER bad AFTER TRUNCATE ON t FOR EACH ROW EXECUTE FUNCTION tell();
+CREATE TRIGGER bad AFTER TRUNCATE ON shown EXECUTE FUNCTION tell();
+INSERT INTO t VALUES (1, 1), (2, NULL);
+TRUNCATE t;
+BEGIN READ ONLY;
+TRUNCATE t CASCADE;
+ROLLBACK;
+TRUNCATE t CASCADE;
+SELECT said(), pg_trigger_depth();
+CREATE FUNCTION refill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO t VALUES (length(TG_WHEN), 0); RETURN NULL; END $$;
+CREATE TRIGGER e BEFORE TRUNCATE ON t EXECUTE FUNCTION refill();
+CREATE TRIGGER f AFTER TRUNCATE ON t EXECUTE FUNCTION refill();
+DO $$ BEGIN TRUNCATE child, t; END $$;
+SELECT *, said() FROM t;
+INSERT INTO t VALUES (6, 6);
+TRUNCATE t, child;
+SELECT * FROM t ORDER BY k;
+DROP FUNCTION refill CASCADE;
+BEGIN;
+TRUNCATE log, t, child;
+SELECT said();
+COMMIT;
+
+-- ENABLE and DISABLE
+ALTER TABLE t DISABLE TRIGGER b, ENABLE REPLICA TRIGGER a;
+ALTER TABLE ONLY child ENABLE ALWAYS TRIGGER c;
+ALTER TABLE t DISABLE TRIGGER missing;
+ALTER TABLE t ENABLE ALWAYS TRIGGER ALL;
+ALTER TABLE shown DISABLE TRIGGER ALL;
+TRUNCATE t, child;
+INSERT INTO t VALUES (1, 1), (2, 2), (3, 3);
+SELECT said();
+SELECT tgname, tgtype, tgenabled, pg_get_triggerdef(oid, true) FROM pg_trigger WHERE tgrelid IN ('t'::regclass, 'child'::regclass) AND NOT tgisinternal ORDER BY 1;
+ALTER TABLE child DISABLE TRIGGER USER;
+INSERT INTO child VALUES (9, 9);
+BEGIN;
+ALTER TABLE child DISABLE TRIGGER ALL;
+INSERT INTO child VALUES (9, 9), (1, 1), (2, 2), (3, 3);
+DELETE FROM t WHERE k = 1;
+ALTER TABLE child ENABLE TRIGGER ALL;
+COMMIT;
+ALTER TABLE t DISABLE TRIGGER ALL;
+DELETE FROM t WHERE k = 2;
+INSERT INTO child VALUES (8, 8);
+ALTER TABLE t ENABLE TRIGGER ALL;
+DELETE FROM t WHERE k = 3;
+SELECT * FROM child ORDER BY id;
+
+-- session_replication_role
+SET session_replication_role = replica;
+INSERT INTO child VALUES (7, 7);
+INSERT INTO t VALUES (7, 7);
+DELETE FROM t;
+ALTER TABLE t ENABLE REPLICA TRIGGER b;
+INSERT INTO t VALUES (8, 8);
+SET session_replication_role = origin;
+ALTER TABLE t ENABLE TRIGGER b;
+SELECT said(), count(*) FROM child;
+
+-- RENAME and COMMENT
+COMMENT ON TRIGGER a ON t IS 'first';
+COMMENT ON TRIGGER missing ON t IS 'none';
+ALTER TRIGGER a ON t RENAME TO b;
+ALTER TRIGGER missing ON t RENAME TO z;
+ALTER TRIGGER a ON t RENAME TO z;
+CREATE OR REPLACE TRIGGER z AFTER TRUNCATE ON t EXECUTE FUNCTION tell();
+SELECT tgname, obj_description(oid, 'pg_trigger'), description FROM pg_trigger JOIN pg_description ON objoid = oid WHERE tgrelid = 't'::regclass;
+TRUNCATE t, child;
+SELECT said();
+
+-- Transition tables
+CREATE FUNCTION changes() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE r record;
+BEGIN
+  IF TG_OP = 'INSERT' THEN
+    FOR r IN SELECT * FROM added ORDER BY 1 LOOP PERFORM say('new ' || r::text); END LOOP;
+  ELSIF TG_OP = 'UPDATE' THEN
+    PERFORM say(concat(TG_LEVEL, string_agg(concat(' ', o.v, '>', n.v), '' ORDER BY k))) FROM removed o JOIN added n USING (k);
+  ELSE
+    PERFORM say(concat('old ', (SELECT json_agg(to_jsonb(removed) ORDER BY removed)::jsonb FROM removed)));
+  END IF;
+  RETURN NULL;
+END $$;
+CREATE TRIGGER i AFTER INSERT ON t REFERENCING NEW TABLE AS added EXECUTE FUNCTION changes();
+CREATE TRIGGER u AFTER UPDATE ON t REFERENCING NEW TABLE added OLD TABLE removed EXECUTE FUNCTION changes();
+CREATE TRIGGER w AFTER UPDATE ON t REFERENCING OLD TABLE removed NEW TABLE added FOR EACH ROW WHEN (NEW.k = 1) EXECUTE FUNCTION changes();
+CREATE TRIGGER x AFTER DELETE ON child REFERENCING OLD TABLE AS removed EXECUTE FUNCTION changes();
+SELECT tgname, tgoldtable, tgnewtable, pg_get_triggerdef(oid, true) FROM pg_trigger WHERE tgrelid = 't'::regclass AND tgname IN ('i', 'u') ORDER BY 1;
+SELECT trigger_name, event_manipulation, action_reference_old_table, action_reference_new_table FROM information_schema.triggers WHERE event_object_table = 't' AND trigger_schema = current_schema ORDER BY 1;
+DROP FUNCTION tell CASCADE;
+INSERT INTO t VALUES (1, 1), (2, NULL), (3, 3);
+UPDATE t SET v = v + 1;
+UPDATE t SET v = 0 WHERE false;
+SELECT said();
+INSERT INTO t VALUES (3, 30), (4, 40) ON CONFLICT (k) DO UPDATE SET v = excluded.v;
+WITH one AS (INSERT INTO t VALUES (5, 5)) INSERT INTO shown VALUES (6, 6);
+MERGE INTO t USING (VALUES (5), (6)) s (k) ON t.k = s.k WHEN MATCHED AND s.k = 5 THEN UPDATE SET v = 50 WHEN MATCHED THEN UPDATE SET v = 60;
+INSERT INTO child VALUES (1, 1), (2, 2), (3, 3);
+DELETE FROM t WHERE k < 3;
+SELECT said();
+-- They hide a table, also in EXECUTE and in DDL, but not in a function that the trigger calls.
+CREATE TABLE added (k int);
+CREATE FUNCTION stored() RETURNS bigint LANGUAGE sql AS $$ SELECT count(*) FROM added $$;
+CREATE FUNCTION nest() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE total int;
+BEGIN
+  INSERT INTO t SELECT k + 100, 0 FROM added;
+  EXECUTE 'SELECT sum(k) FROM added' INTO total;
+  CREATE TABLE copied AS SELECT * FROM added;
+  PERFORM say(concat_ws(' ', total, stored(), (SELECT count(*) FROM copied)));
+  RETURN NULL;
+END $$;
+INSERT INTO added VALUES (1);
+CREATE TRIGGER n AFTER INSERT ON added REFERENCING NEW TABLE AS added EXECUTE FUNCTION nest();
+INSERT INTO added VALUES (2), (3);
+SELECT said();
+CREATE OR REPLACE FUNCTION nest() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN DELETE FROM added; RETURN NULL; END $$;
+INSERT INTO added VALUES (4);
+CREATE TRIGGER bad BEFORE INSERT ON t REFERENCING NEW TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER INSERT ON t REFERENCING OLD TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER DELETE ON t REFERENCING NEW TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER INSERT OR UPDATE ON t REFERENCING NEW TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER UPDATE OF v ON t REFERENCING NEW TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER UPDATE ON t REFERENCING NEW TABLE a OLD TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER UPDATE ON t REFERENCING NEW TABLE a NEW TABLE b EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER UPDATE ON t REFERENCING NEW ROW a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER TRUNCATE ON t REFERENCING OLD TABLE a EXECUTE FUNCTION changes();
+CREATE TRIGGER bad AFTER INSERT ON shown REFERENCING NEW TABLE a EXECUTE FUNCTION changes();
+
+-- pg_trigger_depth() ends a recursion.
+CREATE TABLE deep (k int PRIMARY KEY);
+CREATE FUNCTION again() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO deep VALUES (pg_trigger_depth()); RETURN NULL; END $$;
+CREATE TRIGGER again AFTER INSERT ON deep FOR EACH ROW WHEN (pg_trigger_depth() < 3) EXECUTE FUNCTION again();
+INSERT INTO deep VALUES (0);
+SELECT * FROM deep ORDER BY k;
