@@ -92,6 +92,11 @@ async fn psycopg() {
 }
 
 #[tokio::test]
+async fn user_types() {
+    check("user_types").await;
+}
+
+#[tokio::test]
 async fn transact_python() {
     check("transact_python").await;
 }

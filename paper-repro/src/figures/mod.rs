@@ -201,6 +201,7 @@ pub const ALL: [&Figure; 63] = [
     &tenants::SANDBOX,
     &branches::STATEMENT_COST,
     &branches::SIZE_COST,
+    &services::WORKFLOW_HISTORY,
     &branches::ATOMIC_COST,
     &costs::IDLE_BRANCHES,
     &costs::AGE,

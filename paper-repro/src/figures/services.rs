@@ -82,6 +82,17 @@ pub const WORKFLOWS: Figure = Figure {
     ..TRANSFERS
 };
 
+pub const WORKFLOW_HISTORY: Figure = Figure {
+    name: "workflow-history",
+    title: "Workflows beside many stored ones",
+    unit: "operations/s",
+    plan: plan_workflow_history,
+    view: |data| super::chart::cases(data, &[[MANY_STORED, NONE_STORED]]),
+    ..super::costs::COST
+};
+const MANY_STORED: &str = "DBOS, with stored workflows";
+const NONE_STORED: &str = "DBOS, without them";
+
 /// The same load on one durable node and on PostgreSQL, which gets a connection per core and more.
 fn both(kind: &Kind, in_flight: u32, scale: Scale, default_ms: u64) -> [(&'static str, Load); 2] {
     let load = |system| {
@@ -236,6 +247,27 @@ fn plan_workflows(scale: Scale) -> Plan {
     let ours = "64 clients send the statements of DBOS Transact for Python. A workflow has three \
         steps. A queued one is also enqueued and dequeued, and its result is read.";
     Plan::new(ours, points, 4)
+}
+
+fn plan_workflow_history(scale: Scale) -> Plan {
+    let (many, mut points) = (
+        scale.pick(&[2000], &[1_000_000], &[1_000_000])[0],
+        Vec::new(),
+    );
+    for (x, (label, shape)) in (0..).map(f64::from).zip(WORKFLOW_SHAPES).skip(1) {
+        for (series, name, stored) in [
+            (NONE_STORED, "workflows-none", 0),
+            (MANY_STORED, "workflows-many", many),
+        ] {
+            let kind = Kind::Workflow(workflow::Spec { shape, stored });
+            let load = runs::load(System::own(name, 1), kind, 64, runs::duration(scale, 3000));
+            points.push(runs::point(series, x, load, 3000).labelled(label));
+        }
+    }
+    let ours = format!(
+        "64 clients run the load of the figure `workflows` on two durable nodes in turn. One stores {many} finished workflows."
+    );
+    Plan::new(&ours, points, 200)
 }
 
 fn view_workflows(data: &Data<'_>) -> View {

@@ -16,6 +16,7 @@ mod plans;
 mod procedures;
 mod routes;
 mod scripts;
+mod user_types;
 mod users;
 mod value_formats;
 mod verify;

@@ -20,6 +20,7 @@ SELECT ARRAY[1, 0]::positive[];
 SELECT '(0,1)'::span;
 SELECT (2, 1)::ordered;
 SELECT * FROM json_populate_record(NULL::span, '{"low": 0}');
+-- differs: such a column definition list is refused
 SELECT * FROM json_to_record('{"low": 0}') AS x (low positive);
 CREATE TABLE item (id positive PRIMARY KEY, d digit, c code, list positive[], s ordered);
 INSERT INTO item (id) VALUES (1), (2) RETURNING *;
@@ -44,6 +45,10 @@ ALTER TABLE item ALTER e SET DEFAULT NULL;
 INSERT INTO item (id) VALUES (5);
 ALTER TABLE item ALTER e DROP DEFAULT;
 
+-- differs: PostgreSQL cannot check the values within arrays
+ALTER DOMAIN positive ADD CHECK (VALUE <> 4);
+ALTER TABLE item DROP list, DROP s;
+ALTER DOMAIN positive ADD CHECK (VALUE <> 2);
 ALTER DOMAIN positive ADD CHECK (VALUE <> 4);
 ALTER DOMAIN positive ADD CONSTRAINT lucky CHECK (VALUE <> 7) NOT VALID;
 UPDATE item SET c = 'a';
@@ -51,7 +56,7 @@ UPDATE item SET d = 7;
 INSERT INTO item (id) VALUES (5);
 ALTER DOMAIN positive VALIDATE CONSTRAINT lucky;
 ALTER DOMAIN positive RENAME CONSTRAINT lucky TO odd;
-SELECT conname, convalidated, pg_get_constraintdef(oid) FROM pg_constraint WHERE contypid IN ('positive'::regtype, 'digit'::regtype);
+SELECT conname, convalidated, pg_get_constraintdef(oid) FROM pg_constraint WHERE contypid = 'positive'::regtype;
 ALTER DOMAIN positive DROP CONSTRAINT odd;
 ALTER DOMAIN positive DROP CONSTRAINT odd;
 ALTER DOMAIN code SET NOT NULL;

@@ -62,5 +62,4 @@ SELECT * FROM sad;
 SELECT smallest();
 DROP TYPE feeling;
 DROP TYPE IF EXISTS feeling, nothing;
--- differs: composite types are not built
 CREATE TYPE pair AS (a int, b int);

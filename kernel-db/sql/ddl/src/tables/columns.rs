@@ -110,10 +110,9 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
     };
     check_storable(&column)?;
     match &spec.value {
-        Some(ValueSource::Default(expr)) if column.domain.is_some() => {
-            column.default = Some(stored_text(&change.catalog, expr))
+        Some(ValueSource::Default(expr)) => {
+            column.default = default_text(&change.catalog, &column, expr)
         }
-        Some(ValueSource::Default(expr)) => column.default = default_text(&change.catalog, expr),
         Some(ValueSource::Generated(expr)) => {
             column.generated = Some(stored_text(&change.catalog, expr))
         }
@@ -122,10 +121,14 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
     Ok(column)
 }
 
-/// None for DEFAULT NULL, which is the same as no default.
-pub(super) fn default_text(catalog: &Catalog, expr: &ast::Expr) -> Option<String> {
+/// None for DEFAULT NULL, which is the same as no default unless it overrides a domain's.
+pub(super) fn default_text(
+    catalog: &Catalog,
+    column: &ColumnDef,
+    expr: &ast::Expr,
+) -> Option<String> {
     let is_null = matches!(expr, ast::Expr::Value(v) if v.value == ast::Value::Null);
-    (!is_null).then(|| stored_text(catalog, expr))
+    (!is_null || column.domain.is_some()).then(|| stored_text(catalog, expr))
 }
 
 /// Creates the sequence of a serial or identity column. Does nothing for other columns.
@@ -187,6 +190,7 @@ pub(super) fn add_column(
     }
     let column = column_def(change, spec)?;
     let position = change.revise(target.oid, |table| table.add_column(column))?;
+    crate::types::check_nesting(&change.catalog, &mut vec![target.oid], &mut 0)?;
     create_column_sequence(change, target, position, spec)?;
     let mut table = Table::clone(&*change.definition(target.oid)?);
     check_values(change, &table)?;

@@ -11,6 +11,7 @@ use kernel_sql_engine::exec::rebuild;
 use kernel_sql_engine::plan::{Expr, Plan, Query, QueryBody, RowRules};
 use kernel_sql_syntax::ddl::tables::{CreateTable, Name, TableQuery};
 use kernel_sql_syntax::object_name;
+use kernel_sql_types::DataType;
 
 /// Puts `table` with the columns of a query. Returns the number of rows, if it stores them.
 pub(super) fn create_from_query(
@@ -29,6 +30,12 @@ pub(super) fn create_from_query(
     for (i, (column, origin)) in prepared.columns.iter().zip(prepared.origins()).enumerate() {
         let name = source.columns.get(i).unwrap_or(&column.name);
         let mut def = ColumnDef::new(name, column.data_type);
+        if column.data_type.scalar() == DataType::Record && query.has_named_fields(i) {
+            return Err(
+                Error::unsupported("a new column of whole rows without a cast")
+                    .hint("cast the row to its table's type"),
+            );
+        }
         check_storable(&def)?;
         def.max_len = match origin {
             Some(origin) => column.data_type.modifier_of(origin.type_modifier),

@@ -102,11 +102,7 @@ fn check(catalog: &Catalog, table: &Table) -> Result<()> {
             return refuse(cannot("the subject column"), by_id);
         } else if table.primary_key.contains(&position) {
             return refuse(cannot("in the primary key"), by_id);
-        } else if std::iter::successors(Some(column), |own| {
-            Some(&catalog.domain_of(own.domain?)?.value)
-        })
-        .any(|own| own.not_null)
-        {
+        } else if column.not_null || catalog.refuses_null(column.declared_type()) {
             let hint =
                 "erasure sets it to NULL: use ALTER TABLE ... ALTER COLUMN ... DROP NOT NULL";
             return refuse(cannot("NOT NULL"), hint);

@@ -81,7 +81,12 @@ fn check_formats(change: &Change<'_>, object: &Object) -> Result<()> {
     })
 }
 
-fn check_nesting(catalog: &Catalog, path: &mut Vec<u32>, count: &mut usize) -> Result<()> {
+/// Checks the last type of `path`. `count` is the number of fields so far.
+pub(crate) fn check_nesting(
+    catalog: &Catalog,
+    path: &mut Vec<u32>,
+    count: &mut usize,
+) -> Result<()> {
     let Some(object) = path.last().and_then(|oid| catalog.object(*oid)) else {
         return Ok(());
     };

@@ -15,7 +15,7 @@ use sqlparser::ast::ObjectName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(crate) use follow::{follow_types, result_columns};
+pub(crate) use follow::{check_nesting, follow_types, result_columns};
 pub(crate) use stored::refresh_values;
 
 use crate::change::Change;

@@ -132,6 +132,9 @@ impl Binder<'_> {
         if let Some(parts) = column_parts(call) {
             return self.qualified_name(&parts);
         }
+        if let Some(call) = super::composites::with_whole_rows(call) {
+            return self.function(&call);
+        }
         let call_parts = parts(call)?;
         if let Some(folded) = self.user_aggregate(&call_parts, call.over.as_ref())? {
             return Ok(folded);

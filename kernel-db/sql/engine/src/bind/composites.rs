@@ -128,19 +128,26 @@ impl Binder<'_> {
     }
 
     /// In FROM, a function that returns a composite type has the type's fields as its columns.
-    pub(super) fn spread_call(&self, mut call: RowsCall) -> Result<RowsCall> {
-        let [(_, of @ DataType::Composite(_))] = call.columns[..] else {
-            return Ok(call);
+    /// Returns true for such a call.
+    pub(super) fn spread_call(&self, call: &mut RowsCall) -> Result<bool> {
+        let (of, columns) = match call.columns[..] {
+            [(_, of @ DataType::Composite(_))] if !call.has_row_type() => {
+                (of, Some(self.columns_of(of)?))
+            }
+            [(_, of @ DataType::Record)] if call.name == "unnest" => (
+                of,
+                call.args.first().and_then(|own| self.traced_fields(own)),
+            ),
+            _ => return Ok(false),
         };
-        if call.has_row_type() {
-            return Ok(call);
-        } else if let RowsFunction::BuiltIn(function) = &mut call.function {
-            *function = Arc::new(unnest_fields(of.array_of(), self.columns_of(of)?));
+        let Some(columns) = columns else {
+            return Ok(false);
+        };
+        if let RowsFunction::BuiltIn(function) = &mut call.function {
+            *function = Arc::new(unnest_fields(of.array_of(), columns.clone()));
         }
-        Ok(RowsCall {
-            columns: self.columns_of(of)?,
-            ..call
-        })
+        call.columns = columns;
+        Ok(true)
     }
 
     /// `json_populate_record`, `json_populate_recordset`, and the same for `jsonb`.
@@ -177,6 +184,28 @@ impl Binder<'_> {
             ..rows
         })
     }
+}
+
+/// The call with each argument `t.*` as an expression; none if it has no such argument.
+pub(super) fn with_whole_rows(call: &ast::Function) -> Option<ast::Function> {
+    use ast::{FunctionArg::Unnamed, FunctionArgExpr as Arg};
+    let ast::FunctionArguments::List(list) = &call.args else {
+        return None;
+    };
+    list.args
+        .iter()
+        .find(|arg| matches!(arg, Unnamed(Arg::QualifiedWildcard(_))))?;
+    let mut list = list.clone();
+    for arg in &mut list.args {
+        if let Unnamed(Arg::QualifiedWildcard(name)) = arg {
+            let star = ast::helpers::attached_token::AttachedToken::empty();
+            *arg = Unnamed(Arg::Expr(ast::Expr::QualifiedWildcard(name.clone(), star)));
+        }
+    }
+    Some(ast::Function {
+        args: ast::FunctionArguments::List(list),
+        ..call.clone()
+    })
 }
 
 fn node_count(expr: &Expr) -> usize {

@@ -26,7 +26,8 @@ impl Binder<'_> {
             E::CompoundIdentifier(parts) => self.qualified_name(parts),
             E::QualifiedWildcard(name, _) => {
                 let record = kernel_sql_syntax::object_name(name)?.1;
-                self.name(&ast::Ident::with_quote('"', record))
+                self.whole_row(&record)?
+                    .map_or_else(|| self.name(&ast::Ident::with_quote('"', record)), Ok)
             }
             E::Value(value) => self.literal(value),
             E::BinaryOp { left, op, right } => self.binary(left, op, right),

@@ -144,7 +144,7 @@ impl Binder<'_> {
         let offset = scope.width();
         let step = Step::new(factor.source, kind, offset, factor.columns.len());
         for (index, (_, data_type)) in factor.columns.iter().enumerate() {
-            if *data_type == DataType::Record {
+            if data_type.scalar() == DataType::Record {
                 let fields = super::record_fields::of_step(&step, index);
                 scope
                     .records

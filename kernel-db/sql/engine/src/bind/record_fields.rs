@@ -33,24 +33,38 @@ impl Binder<'_> {
         if record.data_type.is_composite() {
             return self.columns_of(record.data_type);
         }
+        self.traced_fields(&record.expr).ok_or_else(|| {
+            Error::unsupported("selecting a field of this record")
+                .hint("select the fields as columns in a subquery of FROM")
+        })
+    }
+
+    /// The fields of a record, or of the records in an array.
+    pub(super) fn traced_fields(&self, record: &Expr) -> Option<Columns> {
         let in_scope = |depth: usize, place: usize| {
             let scope = self.scopes.iter().rev().nth(depth)?;
             let found = scope.records.iter().find(|(at, _)| *at == place);
             found.map(|(_, fields)| fields.clone())
         };
-        let fields = match &record.expr {
+        match record {
+            Expr::Element { array, .. } => self.traced_fields(array),
+            Expr::Aggregate(index) => {
+                self.traced_fields(self.aggregates.last()?.calls.get(*index)?.args.first()?)
+            }
             Expr::Column(place) => {
                 let call = self.aggregates.last().and_then(|l| l.set_calls.at(*place));
-                let fields = call.map(|call| call.columns.clone());
+                let fields = call.and_then(|call| {
+                    if call.as_record {
+                        Some(call.columns.clone())
+                    } else {
+                        self.traced_fields(call.args.first()?)
+                    }
+                });
                 fields.or_else(|| in_scope(0, *place))
             }
             Expr::Outer { depth, column } => in_scope(*depth, *column),
             other => of_routine(other),
-        };
-        fields.ok_or_else(|| {
-            Error::unsupported("selecting a field of this record")
-                .hint("select the fields as columns in a subquery of FROM")
-        })
+        }
     }
 
     /// The columns of `(record).*`.
@@ -138,7 +152,23 @@ fn of_query(query: &Query, index: usize) -> Option<Columns> {
     };
     let expr = project.get(index)?;
     in_steps(&query.sets, expr).or_else(|| match (grouping, expr) {
-        (Some(grouping), Expr::Column(key)) => in_steps(steps, grouping.keys.get(*key)?),
+        (Some(grouping), Expr::Column(place)) => {
+            let collected = || {
+                grouping
+                    .calls
+                    .get(place - grouping.keys.len())?
+                    .args
+                    .first()
+            };
+            in_steps(steps, grouping.keys.get(*place).or_else(collected)?)
+        }
         _ => in_steps(steps, expr),
     })
+}
+
+impl Query {
+    /// Whether the records in a result column have known fields, as the rows of a table do.
+    pub fn has_named_fields(&self, index: usize) -> bool {
+        of_query(self, index).is_some()
+    }
 }

@@ -192,7 +192,7 @@ impl Binder<'_> {
         match column.identity {
             // An identity column needs no privilege on its sequence.
             Some(_) => self.unchecked(bind),
-            None => bind(self),
+            None => bind(self).and_then(|value| self.in_column(value, column)),
         }
     }
 }

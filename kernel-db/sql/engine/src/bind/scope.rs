@@ -283,6 +283,10 @@ impl Binder<'_> {
                 return Ok(Some(value));
             }
         }
+        self.whole_row(name)
+    }
+
+    pub(super) fn whole_row(&mut self, name: &str) -> Result<Option<Typed>> {
         let is_joined = |scope: &Scope| {
             scope.tables.len() > 1 && scope.tables.iter().any(|table| table.alias == name)
         };

@@ -22,6 +22,52 @@ impl Binder<'_> {
         ordinality: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<Factor> {
+        let mut calls = self.calls_in_from(name, args)?;
+        let mut is_row = false;
+        for call in &mut calls {
+            is_row |= self.spread_call(call)? || call.has_row_type();
+        }
+        let definitions = alias.map_or(&[][..], |alias| &alias.columns);
+        if definitions.iter().any(|column| column.data_type.is_some()) {
+            let columns = self.column_definitions(definitions)?;
+            define_columns(&mut calls, columns, ordinality)?;
+        }
+        if calls.iter().any(|call| call.columns.is_empty()) {
+            let message = "a column definition list is required for functions returning \"record\"";
+            return Err(Error::syntax(message));
+        }
+        let Some(first) = calls.first() else {
+            return Err(Error::syntax("ROWS FROM takes function calls"));
+        };
+        let alias_name = alias.and_then(alias_name);
+        let alias_name = alias_name.unwrap_or_else(|| first.name.clone());
+        let mut columns: Columns = calls.iter().flat_map(|c| c.columns.clone()).collect();
+        if matches!(columns.as_slice(), [(only, _)] if *only == first.name) && !is_row {
+            columns[0].0.clone_from(&alias_name);
+        }
+        let is_scalar = columns.len() == 1 && !ordinality && !is_row;
+        let is_defined = definitions.iter().any(|column| column.data_type.is_some());
+        if ordinality {
+            columns.push(("ordinality".to_string(), DataType::Int8));
+        }
+        let is_typed = !ordinality && matches!(&calls[..], [only] if only.has_row_type());
+        let source = Source::Functions { calls, ordinality };
+        let mut factor = Factor::new(source, String::new(), columns);
+        if is_typed {
+            factor.rename_typed(alias)?;
+        } else {
+            factor.rename(alias)?;
+        }
+        factor.alias = alias_name;
+        factor.is_scalar = is_scalar && !is_defined;
+        Ok(factor)
+    }
+
+    fn calls_in_from(
+        &mut self,
+        name: &ast::ObjectName,
+        args: &[FunctionArg],
+    ) -> Result<Vec<RowsCall>> {
         let mut calls = Vec::new();
         if is_rows_from(name) {
             for arg in args {
@@ -41,40 +87,7 @@ impl Binder<'_> {
                 _ => error,
             })?;
         }
-        let definitions = alias.map_or(&[][..], |alias| &alias.columns);
-        if definitions.iter().any(|column| column.data_type.is_some()) {
-            let columns = self.column_definitions(definitions)?;
-            define_columns(&mut calls, columns, ordinality)?;
-        }
-        if calls.iter().any(|call| call.columns.is_empty()) {
-            let message = "a column definition list is required for functions returning \"record\"";
-            return Err(Error::syntax(message));
-        }
-        let Some(first) = calls.first() else {
-            return Err(Error::syntax("ROWS FROM takes function calls"));
-        };
-        let alias_name = alias.and_then(alias_name);
-        let alias_name = alias_name.unwrap_or_else(|| first.name.clone());
-        let mut columns: Columns = calls.iter().flat_map(|c| c.columns.clone()).collect();
-        if matches!(columns.as_slice(), [(only, _)] if *only == first.name) {
-            columns[0].0.clone_from(&alias_name);
-        }
-        let is_scalar = columns.len() == 1 && !ordinality;
-        let is_defined = definitions.iter().any(|column| column.data_type.is_some());
-        if ordinality {
-            columns.push(("ordinality".to_string(), DataType::Int8));
-        }
-        let is_typed = !ordinality && matches!(&calls[..], [only] if only.has_row_type());
-        let source = Source::Functions { calls, ordinality };
-        let mut factor = Factor::new(source, String::new(), columns);
-        if is_typed {
-            factor.rename_typed(alias)?;
-        } else {
-            factor.rename(alias)?;
-        }
-        factor.alias = alias_name;
-        factor.is_scalar = is_scalar && !is_defined;
-        Ok(factor)
+        Ok(calls)
     }
 
     /// Appends the call to `calls`. `unnest` of several arrays is one call for each.
@@ -95,13 +108,13 @@ impl Binder<'_> {
     fn table_call(&mut self, call: &ast::Function, name: &str) -> Result<RowsCall> {
         let (bound, set_call) = self.only_set_call(|binder| binder.function(call))?;
         if let Some(set_call) = set_call {
-            return self.spread_call(RowsCall {
+            return Ok(RowsCall {
                 as_record: false,
                 ..set_call
             });
         }
         let bound = self.settle(bound)?;
-        self.spread_call(expression_call(name, bound.expr, bound.data_type))
+        Ok(expression_call(name, bound.expr, bound.data_type))
     }
 
     fn column_definitions(&mut self, list: &[ast::TableAliasColumnDef]) -> Result<Columns> {
@@ -116,8 +129,14 @@ impl Binder<'_> {
                 let message = format!("column name \"{name}\" specified more than once");
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
-            let null = ast::Expr::value(ast::Value::Null);
-            columns.push((name, self.cast(&null, data_type)?.data_type));
+            let column = self.catalog.column_of_type(&name, data_type)?;
+            if !super::domain_check(self.catalog, column.declared_type())?.is_empty() {
+                return Err(
+                    Error::unsupported("a constrained domain in a column definition list")
+                        .hint("cast the column in the select list"),
+                );
+            }
+            columns.push((name, column.data_type));
         }
         Ok(columns)
     }

@@ -127,6 +127,12 @@ impl Catalog {
         self.object(id)?.as_domain()
     }
 
+    /// Whether a declared type is a domain with NOT NULL, or a domain over one.
+    pub fn refuses_null(&self, declared: DataType) -> bool {
+        self.domain_of(declared)
+            .is_some_and(|def| def.value.not_null || self.refuses_null(def.value.declared_type()))
+    }
+
     /// The column's default, or else that of its domain.
     pub fn default_of<'a>(&'a self, column: &'a ColumnDef) -> Option<&'a String> {
         column

@@ -140,7 +140,7 @@ pub(super) fn lookups(
     let place = |row: &mut Vec<Value>, value: &Value| {
         row.resize(step.offset, Value::Null);
         match value {
-            Value::Record(fields) => row.extend_from_slice(fields),
+            Value::Record(fields) if fields.composite().is_none() => row.extend_from_slice(fields),
             one => row.push(one.clone()),
         }
     };

@@ -94,12 +94,20 @@ impl Compiler<'_> {
                 self.scopes.declare_record(name)?;
             }
             Declared::Row(columns) => {
+                let base = |own: &Column| Column {
+                    name: own.name.clone(),
+                    data_type: self.catalog.base_type(own.data_type),
+                };
+                let fields = Vec::from_iter(columns.iter().map(base));
                 let record = self.scopes.declare_record(name)?;
-                let slots = self.scopes.shape(record, &columns)?;
+                let slots = self.scopes.shape(record, &fields)?;
                 self.scopes.fix(record);
-                for slot in slots {
-                    let data_type = self.scopes.slots[slot].data_type;
-                    out.push((self.place(slot, data_type), None));
+                for (slot, column) in slots.into_iter().zip(&columns) {
+                    out.push((self.place(slot, self.scopes.slots[slot].data_type), None));
+                    // A query without a row stores NULL in each field.
+                    if !self.catalog.refuses_null(column.data_type) {
+                        self.constrain(slot, column.data_type)?;
+                    }
                 }
             }
         }
@@ -212,7 +220,7 @@ impl Compiler<'_> {
             .into_iter()
             .map(|c| Column {
                 name: c.name.clone(),
-                data_type: c.data_type,
+                data_type: c.declared_type(),
             })
             .collect())
     }
