@@ -23,13 +23,13 @@ DELETE FROM odd WHERE ctid = (SELECT ctid FROM odd ORDER BY k LIMIT 1) RETURNING
 DELETE FROM t WHERE ctid IN (SELECT ctid FROM t ORDER BY k LIMIT 3 FOR UPDATE SKIP LOCKED) RETURNING k;
 DELETE FROM pair WHERE ctid = ANY (ARRAY(SELECT ctid FROM pair ORDER BY v LIMIT 3)) RETURNING v;
 WITH batch AS (SELECT ctid FROM pair ORDER BY v LIMIT 4 FOR UPDATE) DELETE FROM pair USING batch WHERE pair.ctid = batch.ctid RETURNING v;
+WITH batch AS (SELECT ctid FROM pair ORDER BY v DESC LIMIT 4) UPDATE pair SET v = v + 1 FROM batch WHERE pair.ctid = batch.ctid RETURNING v;
 WITH batch AS (SELECT ctid FROM t WHERE k < 3) SELECT (SELECT count(*) FROM t WHERE ctid = batch.ctid) FROM batch;
 UPDATE t SET v = v WHERE ctid = (SELECT ctid FROM t ORDER BY random() LIMIT 1);
-BEGIN;
 UPDATE heap SET v = v WHERE ctid IN (SELECT ctid FROM heap ORDER BY random() LIMIT 7 FOR UPDATE);
 -- Duplicates
 DELETE FROM heap WHERE ctid NOT IN (SELECT min(ctid) FROM heap GROUP BY v);
-ROLLBACK;
+INSERT INTO heap SELECT g % 5 FROM generate_series(1, 15) g;
 DELETE FROM heap WHERE ctid IN (SELECT ctid FROM (SELECT ctid, row_number() OVER (PARTITION BY v ORDER BY ctid) n FROM heap) s WHERE n > 3);
 DELETE FROM heap a USING heap b WHERE a.ctid < b.ctid AND a.v = b.v;
 SELECT * FROM heap ORDER BY v;
@@ -69,7 +69,5 @@ INSERT INTO t VALUES (51, 1) ON CONFLICT (k) DO UPDATE SET v = 2 RETURNING t.xma
 INSERT INTO t VALUES (51, 1), (52, 1) ON CONFLICT (k) DO UPDATE SET v = (SELECT 3) RETURNING k, CASE WHEN xmax = '0' THEN 'new' ELSE 'old' END;
 INSERT INTO t VALUES (52, 1), (53, 1) ON CONFLICT DO NOTHING RETURNING k, xmax = 0;
 INSERT INTO heap VALUES (9) RETURNING xmax = 0, heap;
-BEGIN;
 INSERT INTO t VALUES (54, 1);
 WITH put AS (INSERT INTO t SELECT generate_series(54, 56) ON CONFLICT (k) DO UPDATE SET v = 0 RETURNING xmax = 0 AS new) SELECT count(*) FILTER (WHERE new) FROM put;
-COMMIT;
