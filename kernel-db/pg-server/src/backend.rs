@@ -297,6 +297,11 @@ pub trait ExplicitTxn {
     /// Undoes what was written since the mark; locks may stay.
     fn rollback_to(&self, mark: usize);
 
+    /// Undoes what was done since the mark, and starts a task that releases the locks taken since.
+    fn release_locks(&self, _mark: usize) -> Option<tokio::task::JoinHandle<()>> {
+        None
+    }
+
     /// Nobody returns to `mark` any more; `older` is the newest mark before it, or 0.
     fn release(&self, mark: usize, older: usize);
 

@@ -68,9 +68,17 @@ impl OpenExplicit {
     pub fn fail(&mut self) {
         if !self.failed && self.savepoints.is_empty() {
             self.txn.give_up();
+        } else if !self.failed {
+            // As in PostgreSQL, waiters need not wait for the ROLLBACK TO.
+            self.release_locks();
         }
         self.failed = true;
         self.keep_less();
+    }
+
+    /// Releases the locks that were taken since the newest savepoint.
+    pub fn release_locks(&self) -> Option<tokio::task::JoinHandle<()>> {
+        self.txn.release_locks(self.savepoints.last()?.1)
     }
 
     /// Number of savepoints.

@@ -120,11 +120,16 @@ impl Reader {
             TransactionCommand::RollbackTo(name) => {
                 let open = self.require_explicit("ROLLBACK TO SAVEPOINT")?;
                 let then = open.rollback_to(name)?;
+                let release = open.release_locks();
                 let left = open.savepoints();
                 // What is younger may show rows that are gone.
                 self.portals.retain(|portal| portal.savepoints < left);
                 self.cursors.rollback_to(left);
                 self.return_settings(then);
+                if let Some(release) = release {
+                    // If it fails, the locks stay until the transaction ends.
+                    let _ = release.await;
+                }
             }
         }
         Ok(done(tag, None))

@@ -107,6 +107,7 @@ mod tests {
                 txn: txn(number),
                 mode: LockMode::Share,
                 written: number == 3,
+                subtransaction: 0,
             };
             ranges.insert(range(from, to), holder);
         }

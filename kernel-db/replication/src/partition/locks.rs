@@ -15,6 +15,8 @@
 //! Adjacent ranges are merged because every key access checks the range locks. With one lock per
 //! page, the cost of a large statement would grow quadratically.
 
+mod savepoints;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
@@ -35,6 +37,8 @@ pub struct Holder {
     pub mode: LockMode,
     /// The owner is prepared and has written the key, or what is in the range: nobody may read it.
     pub written: bool,
+    /// The subtransaction that took it first.
+    pub subtransaction: u32,
 }
 
 /// A lock in somebody's way.
@@ -59,6 +63,7 @@ impl Conflict {
 
 #[derive(Debug, Default)]
 struct Owner {
+    /// In the order in which it took them.
     keys: Vec<Bytes>,
     ranges: usize,
     /// Its entries in `Locks::leased`.
@@ -69,6 +74,7 @@ struct Owner {
     heard_us: u64,
     epoch: u64,
     requester: Requester,
+    savepoints: savepoints::History,
 }
 
 impl Owner {
@@ -280,7 +286,15 @@ impl Locks {
             LockMode::Share
         };
         let written = is_claim;
-        self.leased.insert(range, Holder { txn, mode, written });
+        self.leased.insert(
+            range,
+            Holder {
+                txn,
+                mode,
+                written,
+                subtransaction: 0,
+            },
+        );
         self.count += 1;
     }
 
@@ -294,10 +308,19 @@ impl Locks {
         if written && !std::mem::replace(&mut owner.has_written, true) {
             self.writers += 1;
         }
-        let holder = Holder { txn, mode, written };
+        let subtransaction = owner.savepoints.newest;
+        let holder = Holder {
+            txn,
+            mode,
+            written,
+            subtransaction,
+        };
         if span.is_key() {
             let holders = self.keys.entry(span.from.clone()).or_default();
             if let Some(held) = holders.iter_mut().find(|held| held.txn == txn) {
+                if held.mode < mode && held.subtransaction < subtransaction {
+                    owner.savepoints.note_upgrade(span.from, held.mode);
+                }
                 held.mode = held.mode.max(mode);
                 held.written |= written;
                 return;
@@ -325,14 +348,18 @@ impl Locks {
     }
 
     /// Drops the locks of `txn` that a lock of `mode` on `range` will cover. The caller takes that
-    /// lock next, so no waiter may run in between.
-    pub fn absorb(&mut self, txn: TxnId, range: &Span, mode: LockMode) {
+    /// lock next, so no waiter may run in between. A rollback to a savepoint cannot undo this, so
+    /// it is left out after a savepoint unless the owner has more than `few` locks.
+    pub fn absorb(&mut self, txn: TxnId, range: &Span, mode: LockMode, few: usize) {
         let Some(owner) = self.owners.get_mut(&txn) else {
             return;
         };
         let is_covered =
             |holder: &Holder| holder.txn == txn && holder.mode <= mode && !holder.written;
         let (before, all_ranges) = (owner.keys.len() + owner.ranges, self.ranges.len());
+        if owner.savepoints.newest > 0 && before <= few {
+            return;
+        }
         owner.keys.retain(|key| {
             let Some(holders) = self.keys.get_mut(key).filter(|_| range.contains(key)) else {
                 return true;
@@ -346,7 +373,11 @@ impl Locks {
         });
         (self.ranges).retain(|(span, holder)| !(is_covered(holder) && is_within(span, range)));
         owner.ranges -= all_ranges - self.ranges.len();
-        self.count -= before - (owner.keys.len() + owner.ranges);
+        let absorbed = before - (owner.keys.len() + owner.ranges);
+        self.count -= absorbed;
+        if absorbed > 0 {
+            owner.savepoints.pin();
+        }
     }
 
     /// Locks of one owner.
@@ -435,14 +466,16 @@ impl Locks {
 
 /// True if the owner's lock on the range `held` is all that one on `span` would add, or became so.
 fn take_in(held: &mut Span, by: &mut Holder, span: &Span, more: Holder) -> bool {
-    if held == span {
+    // The locks of two subtransactions stay apart, so that the later one can be released.
+    let is_peer = by.subtransaction == more.subtransaction;
+    if held == span && is_peer {
         by.mode = by.mode.max(more.mode);
         by.written |= more.written;
         return true;
     }
     let (within, alike) = (
         held.from <= span.from && span.to <= held.to,
-        (by.mode, by.written) == (more.mode, more.written),
+        is_peer && (by.mode, by.written) == (more.mode, more.written),
     );
     if within && by.mode >= more.mode && by.written >= more.written {
         return true;

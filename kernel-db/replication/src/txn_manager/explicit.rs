@@ -6,6 +6,7 @@
 //! meanwhile, so it does not starve.
 
 mod relock;
+mod savepoints;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -26,7 +26,7 @@ use kernel_base::transaction::RowLock;
 const LOCK_KEYS_MAX: usize = 2048;
 
 /// For a leader to confirm that a request has left its queue.
-const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const WITHDRAW_WITHIN: Duration = Duration::from_secs(2);
 
 /// READ COMMITTED looks again, now that it has the lock.
 fn changed_since() -> Error {
@@ -381,6 +381,7 @@ impl TxnManager {
             withdraw: Some(Withdraw {
                 txn: holds.id,
                 request: requester.request,
+                undone: None,
             }),
         };
         let until = lock_wait.map(|wait| self.now() + wait);

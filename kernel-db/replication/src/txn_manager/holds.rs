@@ -53,8 +53,10 @@ pub(super) struct Holds {
     pub lost: Cell<bool>,
     /// A lock was granted whose last holder may still be committing.
     pub is_early: Cell<bool>,
-    /// The tables whose shared table lock it holds.
-    tables: RefCell<BTreeSet<u32>>,
+    /// The tables whose shared table lock it holds, each with the subtransaction that took it.
+    tables: RefCell<BTreeMap<u32, u32>>,
+    /// By group, the last subtransaction that has asked for a lock there. Empty without savepoints.
+    askers: RefCell<BTreeMap<u32, u32>>,
     /// The highest schema version that a leader has reported to it.
     pub schema_version: Cell<u64>,
 }
@@ -102,6 +104,7 @@ impl Registry {
             lost: Cell::new(false),
             is_early: Cell::new(false),
             tables: RefCell::default(),
+            askers: RefCell::default(),
             schema_version: Cell::new(0),
         }
     }
@@ -129,6 +132,23 @@ impl Holds {
     /// A lock is being requested: it may be held from now on.
     pub fn ask(&self, group: u32) {
         self.update(|epochs| epochs.ask(group));
+        if self.requester.subtransaction > 0 {
+            self.askers
+                .borrow_mut()
+                .insert(group, self.requester.subtransaction);
+        }
+    }
+
+    /// Forgets the table locks from subtransaction `first` on. Returns the groups that may have
+    /// granted any lock since.
+    pub fn forget_since(&self, first: u32) -> Vec<u32> {
+        self.tables.borrow_mut().retain(|_, taker| *taker < first);
+        let askers = self.askers.borrow();
+        askers
+            .iter()
+            .filter(|(_, last)| **last >= first)
+            .map(|(group, _)| *group)
+            .collect()
     }
 
     /// The only request to `group` has turned out to need no lock.
@@ -164,23 +184,28 @@ impl Holds {
 
     /// The tables whose shared table lock it holds.
     pub fn tables(&self) -> Vec<u32> {
-        self.tables.borrow().iter().copied().collect()
+        self.tables.borrow().keys().copied().collect()
     }
 
     pub fn has_table(&self, table: u32) -> bool {
-        self.tables.borrow().contains(&table)
+        self.tables.borrow().contains_key(&table)
     }
 
     /// Those of `tables` whose table lock it does not hold yet, each once.
     pub fn unlocked_tables(&self, tables: impl Iterator<Item = u32>) -> Vec<u32> {
         let held = self.tables.borrow();
-        let missing: BTreeSet<u32> = tables.filter(|table| !held.contains(table)).collect();
+        let missing: BTreeSet<u32> = tables.filter(|table| !held.contains_key(table)).collect();
         missing.into_iter().collect()
     }
 
     /// Notes what a leader's response says besides its rows.
     pub fn note(&self, locked_tables: &[u32], schema_version: u64) {
-        self.tables.borrow_mut().extend(locked_tables);
+        for table in locked_tables {
+            self.tables
+                .borrow_mut()
+                .entry(*table)
+                .or_insert(self.requester.subtransaction);
+        }
         (self.schema_version).set(self.schema_version.get().max(schema_version));
     }
 

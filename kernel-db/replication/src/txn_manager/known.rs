@@ -4,7 +4,8 @@
 //! ends, the gateway fetches the row, and it runs again (with the same environment, so to the same
 //! point). A statement that needs many rounds or many steps moves to a thread of its own and waits
 //! there for each row instead. What is read at a snapshot is forgotten after the statement; what is
-//! read under a lock stays true until the transaction ends, and is kept.
+//! read under a lock stays true until the transaction ends, and is kept, unless a ROLLBACK TO
+//! releases the lock.
 
 mod at_leader;
 mod base;
@@ -17,6 +18,7 @@ mod numbers;
 mod quota;
 mod read_set;
 mod rows;
+mod savepoints;
 mod sequences;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -163,6 +165,7 @@ pub(super) struct Known {
     /// Bytes of `held` and `spans`, and of the locked ranges: what lasts longer than a statement.
     kept: usize,
     escalation: Escalation,
+    pub grants: savepoints::Grants,
     bases: base::Bases,
     cancel: Arc<AtomicBool>,
     quota: Quota,
@@ -193,6 +196,7 @@ impl Known {
             spans: BTreeMap::new(),
             kept: 0,
             escalation: Escalation::default(),
+            grants: savepoints::Grants::default(),
             bases: base::Bases::default(),
             cancel: Arc::default(),
             quota: Quota::new(limits, false),
@@ -265,7 +269,8 @@ impl Known {
                 .keys()
                 .any(|range| matches!(range.how, How::Newest(Some(_))))
         };
-        serializable && (keys() || ranges() || self.escalation.has_evicted)
+        serializable
+            && (keys() || ranges() || self.escalation.has_evicted || self.grants.has_released_reads)
     }
 
     /// Memory of what lasts until the transaction's end, roughly.
@@ -290,6 +295,7 @@ impl Known {
     /// Its locks were given back: nothing that was read under them is known any more.
     pub fn forget_locked(&mut self) {
         self.held.clear();
+        self.grants.clear();
         self.escalation = Escalation::default();
         // Row ids belong to a lock epoch.
         self.drawn.clear();
@@ -349,6 +355,7 @@ impl Known {
                 }
                 (Need::Table { table, mode }, Got::Owned { changed }) => {
                     self.learn_owned(table, mode, changed);
+                    self.grants.pin();
                 }
                 (_, Got::Sources(sources)) => self.bases.sources.extend(sources),
                 (
@@ -385,6 +392,7 @@ impl Known {
         self.escalation.fetched_bytes += bytes + range.from.len() + range.to.len();
         if let How::Newest(Some((mode, _))) = how {
             self.escalation.count(&range.from, mode, RANGE_WEIGHT);
+            self.note_range_grant(&range, mode);
         }
         let before = self.ranges.insert(range, (rows, limit));
         if matches!(how, How::Newest(Some(_))) {
@@ -431,6 +439,7 @@ impl Known {
                 self.skipped.insert((self.calls, (group, key.clone())));
             }
         }
+        self.note_key_grant(group, &key, lock.mode);
         let before = self.held.get(&(group, key.clone()));
         let mode = before.map_or(lock.mode, |held| held.mode.max(lock.mode));
         // A head does not replace its row.

@@ -95,7 +95,11 @@ pub fn work(words: &[&str], known: Known) -> Result<Work> {
             more: Vec::new(),
         }),
         "inspect" => Work::Inspect(Inspect::default()),
-        "withdraw" => Work::Withdraw(Withdraw { txn, request: 0 }),
+        "withdraw" => Work::Withdraw(Withdraw {
+            txn,
+            request: 0,
+            undone: None,
+        }),
         "interrupt" => Work::Interrupt(Interrupt {
             term: words.number()?,
             ticket: words.number()?,

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::cancelled_by;
@@ -280,13 +281,18 @@ impl ExplicitTxn for GatewayTxn {
 
     fn savepoint(&self) -> usize {
         let mut state = self.state.borrow_mut();
-        state.as_mut().map_or(0, OpenTxn::savepoint)
+        state.as_mut().map_or(0, OpenTxn::client_savepoint)
     }
 
     fn rollback_to(&self, mark: usize) {
         if let Some(state) = &mut *self.state.borrow_mut() {
             state.rollback_to(mark);
         }
+    }
+
+    fn release_locks(&self, mark: usize) -> Option<JoinHandle<()>> {
+        let release = self.state.borrow_mut().as_mut()?.release_locks(mark)?;
+        Some(tokio::task::spawn_local(release))
     }
 
     fn release(&self, mark: usize, _older: usize) {

@@ -4,6 +4,8 @@
 //! the schema locks that the run wanted, and catches up with every version that the run has met. If
 //! that changes anything that the run looked up, the run is undone and repeated.
 
+mod savepoints;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -49,6 +51,7 @@ pub(in crate::gateway) struct OpenTxn {
     snapshot_version: Option<u64>,
     /// The write buffer's mark and the state of each savepoint, oldest first.
     savepoints: Vec<(usize, TxnState)>,
+    lock_marks: savepoints::LockMarks,
     /// The objects that the last dynamic statement looked up.
     pub looked_up: Vec<u32>,
     /// Present from the first streamed statement on.
@@ -110,6 +113,7 @@ impl OpenTxn {
             },
             snapshot_version: None,
             savepoints: Vec::new(),
+            lock_marks: savepoints::LockMarks::default(),
             looked_up: Vec::new(),
             hold: None,
         }
@@ -226,7 +230,10 @@ impl OpenTxn {
             let lock = RowLock { mode, wait };
             (self.txn.lock(group, sequences, Vec::new(), lock, bounds)).await?;
         }
-        self.access.held.extend(wanted);
+        for (lock, mode) in wanted {
+            let before = self.access.held.insert(lock, mode);
+            self.lock_marks.schema_locks.push((lock, before));
+        }
         Ok(tables.remove(&LockMode::Update).unwrap_or_default())
     }
 }

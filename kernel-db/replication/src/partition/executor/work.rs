@@ -16,7 +16,7 @@ use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 use crate::partition::{RowStore, Scan};
 use crate::txn::messages::{
     Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
-    WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
+    Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
@@ -72,7 +72,10 @@ impl<S: StateStore> Executor<S> {
                 return self.tell(id, Answer::Done(Nothing {}), out);
             }
             Work::Withdraw(withdraw) => {
-                self.withdraw(withdraw, out);
+                match withdraw.undone {
+                    Some(undone) => self.release_undone(withdraw.txn, undone, out),
+                    None => self.withdraw(withdraw, out),
+                }
                 // A deposed leader must not confirm it: the request may wait at its successor.
                 Ok(Step::Leased(Answer::Done(Nothing {})))
             }
@@ -209,6 +212,20 @@ impl<S: StateStore> Executor<S> {
         self.refuse_all(left, cancelled, out);
     }
 
+    /// ROLLBACK TO: ends the waits and the locks of the undone subtransactions.
+    fn release_undone(&mut self, txn: TxnId, undone: Undone, out: &mut Vec<Output>) {
+        let left = self.queues.remove(|Parked { wait, .. }| {
+            wait.want.txn == Some(txn) && wait.want.requester.subtransaction < undone.next
+        });
+        // A later request that has overtaken this message may rely on one of the locks.
+        let is_late = self.locks.newest_subtransaction(txn) >= undone.next;
+        if !is_late {
+            self.locks.release_since(txn, undone.first);
+            self.queues.released(txn);
+        }
+        self.refuse_all(left, cancelled, out);
+    }
+
     fn asker(&self, now: Now, request: u64, txn: TxnId, requester: Requester) -> Asker {
         let turn = self.queues.turn(request);
         Asker {
@@ -236,6 +253,10 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
+        if !spans.is_empty() {
+            self.locks
+                .enter_subtransaction(asker.txn, asker.requester.subtransaction);
+        }
         self.locks.keep_alive(asker.txn, now.mono_us);
         for span in spans {
             if !self.locks.covers(asker.txn, &span, mode) {
@@ -298,7 +319,9 @@ impl<S: StateStore> Executor<S> {
         drop(view);
         let respond = self.response_about(&spans);
         for range in &lock.ranges {
-            self.locks.absorb(txn, range, mode);
+            self.locks
+                .enter_subtransaction(txn, lock.requester.subtransaction);
+            self.locks.absorb(txn, range, mode, config.locks_max / 8);
         }
         self.grant(now, &asker, spans, mode);
         Ok(respond(Answer::Locked(Locked {

@@ -158,3 +158,37 @@ fn sharers_are_all_named() {
     locks.release(txn(1));
     assert_eq!(who(&locks.conflicts(Some(txn(3)), &key("a"), Update)), [2]);
 }
+
+#[test]
+fn a_rollback_restores_the_locks_of_its_savepoint() {
+    let mut locks = Locks::default();
+    locks.acquire(txn(1), key("a"), KeyShare, 0);
+    locks.acquire(txn(1), range("b", "d"), Share, 0);
+    let before = (locks.held(txn(1)), locks.epoch(txn(1)), locks.len());
+    for (number, mode) in [(1, Share), (2, Update)] {
+        locks.enter_subtransaction(txn(1), number);
+        for span in [key("a"), key("x"), range("b", "d"), range("d", "f")] {
+            locks.acquire(txn(1), span, mode, 0);
+        }
+    }
+    locks.release_since(txn(1), 2);
+    assert_eq!(locks.mode_of(txn(1), b"x"), Some(Share));
+    locks.release_since(txn(1), 1);
+    assert_eq!(
+        (locks.held(txn(1)), locks.epoch(txn(1)), locks.len()),
+        before
+    );
+}
+
+#[test]
+fn a_range_that_has_replaced_older_locks_outlives_a_rollback() {
+    for (few, kept) in [(0, range("a", "z")), (1, key("b"))] {
+        let mut locks = Locks::default();
+        locks.acquire(txn(1), key("b"), Update, 0);
+        locks.enter_subtransaction(txn(1), 1);
+        locks.absorb(txn(1), &range("a", "z"), Update, few);
+        locks.acquire(txn(1), range("a", "z"), Update, 0);
+        locks.release_since(txn(1), 1);
+        assert_eq!(locks.held(txn(1)), [(kept, Update)]);
+    }
+}

@@ -49,6 +49,9 @@ pub struct Requester {
     /// The gateway's wall clock when it first sent the request, in microseconds.
     #[prost(uint64, tag = "5")]
     pub since_us: u64,
+    /// Grows at each SAVEPOINT and ROLLBACK TO. The leader marks the request's locks with it.
+    #[prost(uint32, tag = "6")]
+    pub subtransaction: u32,
 }
 
 /// Read leases that a transaction passes, because their holder is its own client. Older leaders ignore
@@ -61,8 +64,8 @@ pub struct KeptLeases {
     pub numbers: Vec<i64>,
 }
 
-/// Ends a request that waits for a lock with 57014. The transaction keeps its locks.
-/// Answer: `Done`.
+/// Ends a request that waits for a lock with 57014. The transaction keeps its locks, except
+/// those that `undone` names. Answer: `Done`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Withdraw {
     #[prost(message, required, tag = "1")]
@@ -70,6 +73,19 @@ pub struct Withdraw {
     /// As `Requester::request`.
     #[prost(uint64, tag = "2")]
     pub request: u64,
+    /// Older leaders ignore this, and keep the locks until the transaction ends.
+    #[prost(message, optional, tag = "3")]
+    pub undone: Option<Undone>,
+}
+
+/// The subtransactions that a ROLLBACK TO has undone.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Undone {
+    #[prost(uint32, tag = "1")]
+    pub first: u32,
+    /// The one that begins with the rollback.
+    #[prost(uint32, tag = "2")]
+    pub next: u32,
 }
 
 /// Asks who waits for whom. Answer: `LockTable`.

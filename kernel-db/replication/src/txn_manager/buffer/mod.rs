@@ -201,6 +201,15 @@ impl Buffer {
         }
     }
 
+    /// Forgets the tables whose writes are all undone. The buffer must not have spilled.
+    pub fn forget_unwritten_tables(&mut self) {
+        self.tables.retain(|table, _| {
+            let prefix = table.to_be_bytes();
+            let first = self.rows.range(Bytes::copy_from_slice(&prefix)..).next();
+            first.is_some_and(|(key, _)| key.starts_with(&prefix))
+        });
+    }
+
     /// No rollback will return to `mark` or a later one. `older` is the newest mark before it.
     pub fn release(&mut self, mark: usize, older: usize) {
         self.marked = older;

@@ -46,6 +46,8 @@ impl Explicit {
         };
         while let Some(left) = self.relocks_left.get().checked_sub(1) {
             self.relocks_left.set(left);
+            // The leaders will mark all locks with the current subtransaction.
+            self.work.known.grants.pin();
             self.manager.reopen(&mut self.holds);
             let got = match self.lock_again(&tables, &needs, &bounds).await {
                 Ok(got) => got,

@@ -51,6 +51,19 @@ impl Escalation {
         owned.filter(|owned| owned.mode >= mode)
     }
 
+    pub fn covers(&self, key: &[u8], mode: LockMode) -> bool {
+        self.owner_of(key, mode).is_some()
+    }
+
+    /// Reverses [`Self::count`] for a lock that was released.
+    pub fn discount(&mut self, key: &[u8], weight: usize) {
+        if let Some((held, _)) = user_table_of(key).and_then(|table| self.held.get_mut(&table)) {
+            let weight = weight.min(*held);
+            *held -= weight;
+            self.weight -= weight;
+        }
+    }
+
     /// Records a lock that a leader has granted.
     pub fn count(&mut self, key: &[u8], mode: LockMode, weight: usize) {
         if let Some(table) = user_table_of(key)
