@@ -17,6 +17,7 @@ mod outcome;
 mod positions;
 mod postgres;
 mod random;
+mod refusals;
 mod script;
 mod server;
 mod session;

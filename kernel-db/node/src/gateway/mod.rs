@@ -451,4 +451,5 @@ fn is_unknown_name(error: &Error) -> bool {
             | sqlstate::INVALID_SCHEMA_NAME
             | sqlstate::INSUFFICIENT_PRIVILEGE
     ) || is_missing_built_in(error)
+        || kernel_sql::errors::is_missing_type(error)
 }

@@ -13,6 +13,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::operand;
+use crate::misread;
 
 /// The language of statements, functions and expressions.
 #[derive(Debug)]
@@ -72,8 +73,12 @@ impl Dialect for Grammar {
             Keyword::ON => !is_next(0, &[Keyword::CONFLICT]),
             Keyword::FOR => !is_next(0, &[Keyword::UPDATE, Keyword::SHARE]),
             Keyword::WINDOW => !is_next(1, &[Keyword::AS]),
-            _ => POSTGRES.is_column_alias(keyword, parser),
+            _ => POSTGRES.is_column_alias(keyword, parser) || misread::is_foreign(*keyword),
         }
+    }
+
+    fn is_table_alias(&self, keyword: &Keyword, parser: &mut Parser) -> bool {
+        POSTGRES.is_table_alias(keyword, parser) || misread::is_foreign(*keyword)
     }
 
     /// A sign or a comment is no part of the operator before it: `a>-1` compares.
@@ -170,7 +175,8 @@ impl Dialect for Grammar {
                     .or_else(|| variadic(parser))
                     .or_else(|| crate::rewrite::element_assignment::parse(parser))
                     .or_else(|| name(parser))
-                    .or_else(|| typed_literal(parser))
+                    .or_else(|| misread::typed_literal(parser))
+                    .or_else(|| misread::missing_form(parser))
                     .or_else(|| national_string(parser).map(Ok))
                     .or_else(|| precise_interval(parser));
                 return found.or_else(|| trim(parser));
@@ -409,26 +415,6 @@ fn name(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
                 | Token::DollarQuotedString(_)
         );
     is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
-}
-
-/// `name 'text'` for a type whose name the parser does not know, as a cast.
-fn typed_literal(parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
-    let is_type = |keyword| matches!(keyword, Keyword::NoKeyword | Keyword::NAME);
-    let found = matches!(&parser.peek_token_ref().token, Token::Word(word) if is_type(word.keyword))
-        && matches!(
-            parser.peek_nth_token_ref(1).token,
-            Token::SingleQuotedString(_)
-        );
-    found.then(|| {
-        let data_type = parser.parse_data_type()?;
-        Ok(Expr::Cast {
-            kind: CastKind::Cast,
-            expr: Box::new(Expr::Value(parser.parse_value()?)),
-            data_type,
-            array: false,
-            format: None,
-        })
-    })
 }
 
 /// `N'text'`, as a cast to `character`.

@@ -22,6 +22,7 @@ pub mod lexer;
 pub mod literals;
 mod long_chains;
 pub mod long_lists;
+mod misread;
 mod names;
 mod operand;
 pub mod parser;
@@ -36,6 +37,7 @@ pub mod walk;
 mod words;
 
 use kernel_base::error::Result;
+pub use misread::is_value_keyword;
 pub use names::{ident, name_span, named_operator, object_name};
 pub use words::{quote, string_value};
 

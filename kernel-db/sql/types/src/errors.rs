@@ -27,6 +27,13 @@ pub fn no_type(name: &str) -> Error {
     Error::new(sqlstate::UNDEFINED_OBJECT, message)
 }
 
+pub(crate) const MISSING_TYPE_HINT: &str = "docs/reference/sql.md lists the types available here";
+
+/// Whether the error refuses a type of PostgreSQL. A newer catalogue may have a type of that name.
+pub fn is_missing_type(error: &Error) -> bool {
+    error.get_hint() == Some(MISSING_TYPE_HINT)
+}
+
 pub fn no_parameter(name: &str) -> Error {
     let message = format!("there is no parameter {name}");
     Error::new(sqlstate::UNDEFINED_PARAMETER, message)

@@ -100,6 +100,12 @@ impl Binder<'_> {
                         cte.alias.name.span,
                     ));
                 };
+                let mut later = with.cte_tables.iter().skip(self.ctes.len() - first + 1);
+                let is_used =
+                    |own: &ast::Cte| uses_of(&cte.query).contains_key(&ident(&own.alias.name));
+                if with.recursive && later.any(is_used) {
+                    return Err(Error::unsupported("a forward reference in WITH RECURSIVE"));
+                }
                 parts.push(self.writing_cte(cte, statement)?);
                 continue;
             }
@@ -232,6 +238,11 @@ impl Binder<'_> {
             return Ok(None);
         }
         check_form(&cte.query, &step)?;
+        if uses > 1 && uses_of(&cte.query).get(&name) == Some(&1) {
+            return Err(Error::unsupported(
+                "repeated use of a WITH query that has a recursive reference",
+            ));
+        }
         check_uses(&name, &step, id, uses)?;
         let step = same_types(&name, &base, step)?;
         let columns = base.columns.clone();

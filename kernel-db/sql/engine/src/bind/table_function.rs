@@ -169,6 +169,12 @@ fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) ->
             call.columns = columns;
             return Ok(());
         }
+        [call] if matches!(call.columns[..], [(_, DataType::Record)]) => {
+            return Err(Error::unsupported(format!(
+                "a column definition list for {}",
+                call.name
+            )));
+        }
         [_] => "a column definition list is only allowed for functions returning \"record\"",
         _ => "several functions cannot have a column definition list",
     };

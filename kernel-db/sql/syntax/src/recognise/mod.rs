@@ -71,10 +71,16 @@ fn missing_feature(text: &str, place: &str) -> Option<String> {
     let command = matcher::longest(&GRAMMAR, "command", &tokens).map(|end| {
         Vec::from_iter(tokens[..end.at].iter().map(|token| token.text.as_str())).join(" ")
     });
-    Some(format!(
-        "the syntax of {}{place}",
-        command.as_deref().unwrap_or("SELECT")
-    ))
+    let command = command.as_deref().unwrap_or("SELECT");
+    let token = place.split('"').nth(1).unwrap_or_default();
+    if command
+        .split(' ')
+        .skip(1)
+        .any(|word| word.eq_ignore_ascii_case(token))
+    {
+        return Some(command.to_owned());
+    }
+    Some(format!("the syntax of {command}{place}"))
 }
 
 #[cfg(test)]

@@ -169,8 +169,12 @@ pub fn is_custom(name: &str) -> bool {
         && definition(name).is_none()
 }
 
-/// 42704.
+/// 42704, or 0A000 for the other names of PostgreSQL 15's `pg_settings`.
 pub fn unrecognized(name: &str) -> Error {
+    let mut missing = include_str!("missing.txt").split_ascii_whitespace();
+    if missing.any(|known| known.eq_ignore_ascii_case(name)) {
+        return Error::unsupported(format!("configuration parameter \"{name}\""));
+    }
     let message = format!("unrecognized configuration parameter \"{name}\"");
     Error::new(sqlstate::UNDEFINED_OBJECT, message)
 }

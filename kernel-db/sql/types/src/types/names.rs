@@ -162,8 +162,7 @@ fn is_missing(name: &str) -> bool {
 }
 
 fn unsupported(name: &str) -> Error {
-    Error::unsupported(format!("type {name}"))
-        .hint("docs/reference/sql.md lists the types available here")
+    Error::unsupported(format!("type {name}")).hint(crate::errors::MISSING_TYPE_HINT)
 }
 
 fn characters(length: &Option<CharacterLength>) -> Option<i64> {

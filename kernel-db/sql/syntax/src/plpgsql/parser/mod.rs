@@ -192,7 +192,8 @@ impl Parser<'_> {
                 Kind::Symbol => self.text(&token),
                 _ => "",
             };
-            if parens == 0 && cases == 0 && stops.contains(&text) {
+            // CASE may be a column's label, and then has no END.
+            if parens == 0 && (cases == 0 || text == ";") && stops.contains(&text) {
                 return Ok(());
             }
             match text {
