@@ -6,7 +6,7 @@ use testkit::{Configs, LocalPostgres, NodeProcesses, Program};
 pub struct Servers {
     /// The node's client, and then PostgreSQL's.
     pub clients: [Client; 2],
-    _processes: (NodeProcesses, LocalPostgres),
+    processes: (NodeProcesses, LocalPostgres),
 }
 
 impl Servers {
@@ -23,8 +23,20 @@ impl Servers {
         ];
         Self {
             clients,
-            _processes: (node, postgres),
+            processes: (node, postgres),
         }
+    }
+
+    /// Replaces both connections by ones to another database.
+    pub fn reconnect(&mut self, database: &str) {
+        let (node, postgres) = &self.processes;
+        let logins = [
+            (node.configs().sql(1).port(), "dbos"),
+            (postgres.port(), "postgres"),
+        ];
+        self.clients = logins.map(|(port, user)| {
+            Client::connect_with(port, &[("user", user), ("database", database)])
+        });
     }
 
     /// Sends the same messages to both servers, and returns the replies, which must agree.
@@ -336,4 +348,11 @@ fn prepared_statements_take_arguments_as_assignments() {
             .execute("", 0)
             .sync()
     });
+}
+
+#[test]
+fn bit_strings_addresses_and_citext_have_postgresqls_binary_format() {
+    Servers::start().results(
+"CREATE EXTENSION citext
+         BEGIN; DECLARE c BINARY CURSOR FOR SELECT B'100000011', ''::varbit, '1.2.3.4/8'::inet, '{1::/16}'::cidr[], 'Ab'::citext; FETCH c");
 }

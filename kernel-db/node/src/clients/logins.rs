@@ -130,6 +130,7 @@ impl Logins {
             );
         }
         context.settings.extend(database.settings.clone());
+        context.put("lc_ctype", database.ctype.clone());
         let own = catalog
             .role(&context.user)
             .map(|role| role.settings.clone());

@@ -106,11 +106,12 @@ pub fn resolve_aggregate(name: &str, args: &[DataType]) -> Result<Option<Aggrega
             return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, format!("function {name}(unknown) is not unique"))
                 .hint("Could not choose a best candidate function. You might need to add explicit type casts."));
         }
+        (AggregateKind::Min | AggregateKind::Max, Cidr) => (Inet, Inet),
         (AggregateKind::ArrayAgg, element) => (element, element.array()?),
         (AggregateKind::Min | AggregateKind::Max, Unknown | Varchar | Name | Char) => (Text, Text),
         (
             AggregateKind::Min | AggregateKind::Max,
-            Bool | Uuid | Bytea | Void | Record | Jsonb | Xid,
+            Bool | Uuid | Bytea | Void | Record | Jsonb | Xid | Bit | Varbit | Tsvector | Tsquery,
         ) => {
             return Err(missing());
         }

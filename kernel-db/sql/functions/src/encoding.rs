@@ -4,10 +4,26 @@ use super::overload::{Overload, f};
 use super::{Args, FnCtx};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bytea, Name, Text};
-use kernel_sql_types::Value;
+use kernel_sql_types::{DataType, Value, binary};
 
 #[rustfmt::skip]
 pub(super) static FUNCTIONS: &[Overload] = &[
+    f("boolsend", &[DataType::Bool], Bytea, send),
+    f("int2send", &[DataType::Int2], Bytea, send),
+    f("int4send", &[DataType::Int4], Bytea, send),
+    f("int8send", &[DataType::Int8], Bytea, send),
+    f("float4send", &[DataType::Float4], Bytea, send),
+    f("float8send", &[DataType::Float8], Bytea, send),
+    f("numeric_send", &[DataType::Numeric], Bytea, send),
+    f("textsend", &[DataType::Text], Bytea, send),
+    f("uuid_send", &[DataType::Uuid], Bytea, send),
+    f("date_send", &[DataType::Date], Bytea, send),
+    f("timestamp_send", &[DataType::Timestamp], Bytea, send),
+    f("timestamptz_send", &[DataType::Timestamptz], Bytea, send),
+    f("bit_send", &[DataType::Bit], Bytea, send),
+    f("varbit_send", &[DataType::Varbit], Bytea, send),
+    f("inet_send", &[DataType::Inet], Bytea, send),
+    f("cidr_send", &[DataType::Cidr], Bytea, send),
     f("convert_from", &[Bytea, Name], Text, convert_from).stable(),
     f("convert_to", &[Text, Name], Bytea, |args, _| encode(args.text(0)?, args.text(1)?)).stable(),
     f("convert", &[Bytea, Name, Name], Bytea, convert).stable(),
@@ -149,4 +165,11 @@ fn unistr(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     let text = String::from_utf16(&units);
     text.map(Value::from)
         .map_err(|_| Error::syntax("invalid Unicode surrogate pair"))
+}
+
+/// A value in the protocol's binary format.
+fn send(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    let mut out = Default::default();
+    binary::to_binary(&args[0], &mut out);
+    Ok(Value::Bytea(out.freeze()))
 }

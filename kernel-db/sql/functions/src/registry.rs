@@ -17,6 +17,7 @@ static SUBJECTS: &[&[Overload]] = &[
     super::hashes::FUNCTIONS,
     super::json::FUNCTIONS,
     super::json::build::FUNCTIONS,
+    super::regex::letters::FUNCTIONS,
     super::math::FUNCTIONS,
     super::misc::FUNCTIONS,
     super::network::FUNCTIONS,

@@ -4,6 +4,7 @@ use super::overload::{Overload, TEXT_ARRAY, f};
 use super::{Args, FnCtx, Function, Volatility, mismatch, regex};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bool, Text};
+use kernel_sql_types::letters::{self, Mode};
 use kernel_sql_types::quote::unquote;
 use kernel_sql_types::{Value, array, like};
 
@@ -12,6 +13,9 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("string_to_array", &[Text, Text, Text], TEXT_ARRAY, string_to_array).accepts_null().optional(1),
     f("parse_ident", &[Text, Bool], TEXT_ARRAY, parse_ident).optional(1),
 ];
+
+/// An operator reads its left operand again for each element.
+const OPERAND_BYTES_PER_STEP: usize = 64;
 
 /// The parts of a text. The arguments are the text, the separator, and a text that stands for NULL.
 /// A NULL separator splits it into characters.
@@ -75,7 +79,7 @@ fn identifier(text: &str) -> Option<(String, &str)> {
 }
 
 /// `text op ANY (patterns)` for LIKE and regular expressions. The arguments are the text, the
-/// patterns, the operator's symbol, and whether ALL is meant.
+/// patterns, the operator's symbol after the patterns' mark, and whether ALL is meant.
 pub fn match_each() -> Function {
     Function {
         name: "match_each",
@@ -90,14 +94,19 @@ pub fn match_each() -> Function {
             let Some(patterns) = array::items(patterns) else {
                 return Ok(Value::Null);
             };
-            let (ignore_case, mut result) = (symbol.ends_with('*'), Value::Bool(*all));
+            let (symbol, mode) = letters::unmarked(symbol);
+            let marked = |pattern: &str| [mode.mark(), pattern].concat();
+            let (ignore_case, mut result) = (
+                symbol.ends_with('*') || mode == Mode::Citext,
+                Value::Bool(*all),
+            );
             for pattern in patterns.iter() {
                 let found = match (text.as_str(), pattern.as_str()) {
                     (Some(text), Some(pattern)) if symbol.contains("~~") => {
-                        like::like(text, pattern, Some('\\'), ignore_case)?
+                        like::like(text, &marked(pattern), Some('\\'), ignore_case)?
                     }
-                    (Some(_), Some(_)) => {
-                        regex::is_match(&[text.clone(), pattern.clone()], ignore_case)?
+                    (Some(_), Some(pattern)) => {
+                        regex::is_match(&[text.clone(), marked(pattern).into()], ignore_case)?
                     }
                     _ => {
                         result = Value::Null;
@@ -111,4 +120,49 @@ pub fn match_each() -> Function {
             Ok(result)
         },
     }
+}
+
+/// As [`match_each`], for any other operator. None unless it is strict and boolean.
+pub fn apply_each(operator: &Function) -> Option<Function> {
+    let [left, right] = operator.args[..] else {
+        return None;
+    };
+    (operator.strict && operator.ret == Bool && right.element().is_none()).then(|| Function {
+        name: "apply_each",
+        args: vec![left, right.array_of(), Text, Bool],
+        ret: Bool,
+        strict: false,
+        volatility: operator.volatility,
+        eval: |args, context| {
+            let [
+                left,
+                Value::Array { element, items, .. },
+                Value::Text(symbol),
+                all,
+            ] = args
+            else {
+                return Ok(Value::Null);
+            };
+            let mut result = all.clone();
+            if left.is_null() {
+                return Ok(if items.is_empty() {
+                    result
+                } else {
+                    Value::Null
+                });
+            }
+            let operator = crate::extension::resolve_bound(symbol, &[left.data_type(), *element])?;
+            for item in items.iter() {
+                context
+                    .budget
+                    .step(1 + (left.bytes() / OPERAND_BYTES_PER_STEP) as u64)?;
+                match operator.call(&[left.clone(), item.clone()], context)? {
+                    Value::Null => result = Value::Null,
+                    found if found != *all => return Ok(found),
+                    _ => {}
+                }
+            }
+            Ok(result)
+        },
+    })
 }

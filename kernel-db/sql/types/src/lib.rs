@@ -22,6 +22,7 @@ pub mod compare;
 pub mod errors;
 pub mod interval;
 pub mod json;
+pub mod letters;
 pub mod like;
 pub mod numeric;
 pub mod packed;

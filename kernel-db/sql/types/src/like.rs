@@ -1,11 +1,13 @@
 //! LIKE and ILIKE patterns.
 
+use crate::letters::{self, Mode};
 use kernel_base::error::{Error, Result};
 
 /// A pattern taken apart once, matched many times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LikePattern {
     parts: Vec<Part>,
+    is_unicode: bool,
     ignore_case: bool,
 }
 
@@ -23,6 +25,8 @@ enum Part {
 impl LikePattern {
     /// `escape` is the escape character, `None` for ESCAPE ''; without an ESCAPE clause it is a backslash.
     pub fn new(pattern: &str, escape: Option<char>, ignore_case: bool) -> Self {
+        let (pattern, mode) = letters::unmarked(pattern);
+        let is_unicode = mode != Mode::Ascii;
         let mut parts = Vec::with_capacity(pattern.len());
         let mut chars = pattern.chars();
         // Within `%_%_` every `%` but the first says nothing new.
@@ -32,7 +36,9 @@ impl LikePattern {
             behind_any &= wild;
             if Some(c) == escape {
                 match chars.next() {
-                    Some(literal) => parts.push(Part::Literal(fold(literal, ignore_case))),
+                    Some(literal) => {
+                        parts.push(Part::Literal(fold(literal, ignore_case, is_unicode)))
+                    }
                     None => parts.push(Part::Dangling),
                 }
             } else if c == '%' {
@@ -43,16 +49,23 @@ impl LikePattern {
             } else if c == '_' {
                 parts.push(Part::One);
             } else {
-                parts.push(Part::Literal(fold(c, ignore_case)));
+                parts.push(Part::Literal(fold(c, ignore_case, is_unicode)));
             }
         }
-        Self { parts, ignore_case }
+        Self {
+            parts,
+            ignore_case,
+            is_unicode,
+        }
     }
 
     /// 22025 if the text reaches an escape character at the pattern's end.
     pub fn matches(&self, text: &str) -> Result<bool> {
         if self.ignore_case {
-            let folded: Vec<char> = text.chars().map(|c| fold(c, true)).collect();
+            let folded: Vec<char> = text
+                .chars()
+                .map(|c| fold(c, true, self.is_unicode))
+                .collect();
             return self.run(&folded);
         }
         self.run(&text.chars().collect::<Vec<_>>())
@@ -122,11 +135,13 @@ fn dangling() -> Error {
     )
 }
 
-/// Letters of ASCII only, as in PostgreSQL's locale C.
-fn fold(c: char, ignore_case: bool) -> char {
-    match ignore_case {
-        true => c.to_ascii_lowercase(),
-        false => c,
+fn fold(c: char, ignore_case: bool, is_unicode: bool) -> char {
+    if !ignore_case {
+        c
+    } else if is_unicode {
+        letters::lower(c)
+    } else {
+        c.to_ascii_lowercase()
     }
 }
 

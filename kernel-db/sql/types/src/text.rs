@@ -31,6 +31,7 @@ pub fn write_text(value: &Value, out: &mut String) {
         | Value::Jsonb(text)
         | Value::Reg { name: text, .. }
         | Value::Enum { label: text, .. } => out.push_str(text),
+        Value::Bytea(bytes) if crate::time::style::escapes_bytes() => write_escaped(bytes, out),
         Value::Bytea(bytes) => {
             out.reserve(2 + 2 * bytes.len());
             out.push_str("\\x");
@@ -54,6 +55,19 @@ pub fn write_text(value: &Value, out: &mut String) {
         Value::Record(fields) => write_record(fields, out),
         Value::Packed(packed) => packed.write_text(out),
         Value::Array { .. } => array::write_text(value, out),
+    }
+}
+
+fn write_escaped(bytes: &[u8], out: &mut String) {
+    for &byte in bytes {
+        match byte {
+            b'\\' => out.push_str("\\\\"),
+            b' '..=b'~' => out.push(char::from(byte)),
+            _ => {
+                out.push('\\');
+                out.extend([6, 3, 0].map(|shift| char::from(b'0' + (byte >> shift & 7))));
+            }
+        }
     }
 }
 

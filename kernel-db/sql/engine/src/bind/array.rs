@@ -76,9 +76,7 @@ impl Binder<'_> {
         all: bool,
     ) -> Result<Typed> {
         let op = match op {
-            BinaryOperator::PGCustomBinaryOperator(path) => {
-                &kernel_sql_syntax::named_operator(path)?
-            }
+            BinaryOperator::PGCustomBinaryOperator(path) => &self.named_operator(path)?,
             op => op,
         };
         let Some(op) = compare_op(op) else {

@@ -1,6 +1,7 @@
 //! Calls: operators, built-in functions, special forms, functions of the user's.
 
 mod extension;
+mod letters;
 mod patterns;
 mod sequences;
 mod user_aggregate;
@@ -30,6 +31,7 @@ use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::{name_span, object_name, parser};
 use kernel_sql_types::errors::no_relation;
+use kernel_sql_types::letters::Mode;
 
 /// The parts of a call that matter here.
 pub struct Call<'a> {
@@ -307,6 +309,11 @@ impl Binder<'_> {
 
     /// A built-in function or operator over arguments cast to its types.
     fn apply(&mut self, function: Function, args: Vec<Typed>) -> Result<Typed> {
+        let variant = crate::functions::regex::letters::unicode_variant(&function);
+        let function = variant
+            .filter(|_| self.letter_mode(DataType::Text) == Mode::Unicode)
+            .unwrap_or(function);
+        let args = self.mark_regex(function.name, &function.args, args)?;
         let mut cast = Vec::with_capacity(args.len());
         for (arg, to) in args.into_iter().zip(function.args.clone()) {
             let arg = if to == DataType::Unknown {
@@ -398,7 +405,9 @@ impl Binder<'_> {
         for arg in list {
             args.push(self.expr(arg)?);
         }
-        self.builtin(name, args)
+        // Bit strings have no `strpos`, and that of `citext` ignores case.
+        let is_position = name == "strpos" && args.iter().any(|arg| arg.data_type.is_packed());
+        self.builtin(if is_position { "position" } else { name }, args)
     }
 
     fn all_args(&mut self, call: &Call<'_>, least: usize) -> Result<(Vec<Expr>, DataType)> {

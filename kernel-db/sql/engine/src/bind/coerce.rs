@@ -39,7 +39,10 @@ impl Binder<'_> {
             return Ok(None);
         }
         let is_literal = matches!(expr, Expr::Const(Value::Text(_)));
-        if cast::is_stable(data_type, to) && !is_literal {
+        // Plans and routes must not depend on `bytea_output`.
+        let prints_bytes =
+            data_type.scalar() == DataType::Bytea && expr.is_pure() && !self.authority.is_stored;
+        if prints_bytes || cast::is_stable(data_type, to) && !is_literal {
             return Ok(Some(stable_cast(expr, to)));
         }
         if (data_type, to) == (DataType::Char, DataType::Int4) {
@@ -85,6 +88,7 @@ impl Binder<'_> {
         let (to, modifier) = match typed.data_type {
             // Here `char` without a length does not mean `char(1)`.
             ast::DataType::Char(None) | ast::DataType::Character(None) => (DataType::Bpchar, None),
+            ast::DataType::Bit(None) => (DataType::Bit, None),
             ast::DataType::Custom(..) => {
                 return self.cast(&ast::Expr::Value(typed.value.clone()), &typed.data_type);
             }
@@ -131,6 +135,10 @@ impl Binder<'_> {
             return Ok(Typed::new(Expr::Const(value), to));
         }
         let from = bound.data_type;
+        if let (DataType::Int4 | DataType::Int8, DataType::Bit) = (from, to) {
+            let length = Expr::Const(Value::Int4(max_len.unwrap_or(1).cast_signed()));
+            return self.builtin("bit", vec![bound, Typed::new(length, DataType::Int4)]);
+        }
         // What is wrong with a literal is said of its place.
         let span = match inner {
             ast::Expr::Value(value) => value.span,
@@ -266,7 +274,14 @@ impl Binder<'_> {
         if l == r && l != DataType::Unknown || (l.is_int() && r.is_int()) || is_xid {
             return Ok((left.expr, right.expr));
         }
-        if let Some(common) = compared_as(l, r) {
+        // PostgreSQL reads a literal beside a `cidr` as an `inet`, but a cast of the column would
+        // keep it from its index.
+        let is_host = |e: &Expr| matches!(e, Expr::Const(text) if cast::cast(text, DataType::Cidr, CastContext::Explicit).is_err());
+        let widen = |common| match common {
+            DataType::Cidr if is_host(&left.expr) || is_host(&right.expr) => DataType::Inet,
+            other => other,
+        };
+        if let Some(common) = compared_as(l, r).map(widen) {
             let left = self.coerce(left, common, CastContext::Implicit)?;
             let right = self.coerce(right, common, CastContext::Implicit)?;
             if let (Some(left), Some(right)) = (left, right) {

@@ -12,10 +12,13 @@ use crate::plan::{CompareOp, Expr, InList};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::errors::no_parameter;
+use kernel_sql_types::letters::Mode;
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, e: &ast::Expr) -> Result<Typed> {
-        let bound = self.nested(|binder| binder.expr_inner(super::rows::unnested(e)));
+        let bound = self.nested(|binder| {
+            binder.with_collation(|binder| binder.expr_inner(super::rows::unnested(e)))
+        });
         bound.map_err(|error| self.at_expression(error, e))
     }
 
@@ -81,7 +84,9 @@ impl Binder<'_> {
             E::Collate { expr, collation } => {
                 let name = collation.to_string().to_lowercase();
                 match name.trim_start_matches("pg_catalog.").trim_matches('"') {
-                    "c" | "posix" | "default" => self.expr(expr),
+                    known @ ("c" | "posix" | "default") => self
+                        .expr(expr)
+                        .inspect(|_| self.has_c_collation = known != "default"),
                     _ => Err(Error::unsupported(format!("collation {collation}"))
                         .hint("text sorts as COLLATE \"C\"")),
                 }
@@ -151,6 +156,10 @@ impl Binder<'_> {
                 unknown(s)
             }
             V::DollarQuotedString(s) => unknown(&s.value),
+            V::SingleQuotedByteStringLiteral(digits) => {
+                bits('b', digits).map_err(|e| self.at(e, v.span))?
+            }
+            V::HexStringLiteral(digits) => bits('x', digits).map_err(|e| self.at(e, v.span))?,
             V::Boolean(b) => Typed::new(Expr::Const(Value::Bool(*b)), DataType::Bool),
             V::Null => Typed::new(Expr::Const(Value::Null), DataType::Unknown),
             V::Placeholder(name) => self.placeholder(name).map_err(|e| self.at(e, v.span))?,
@@ -195,7 +204,7 @@ impl Binder<'_> {
         let named;
         let op = match op {
             BinaryOperator::PGCustomBinaryOperator(path) => {
-                named = kernel_sql_syntax::named_operator(path)?;
+                named = self.named_operator(path)?;
                 &named
             }
             op => op,
@@ -418,8 +427,25 @@ impl Binder<'_> {
                 return Err(no_operator(symbol, l, r));
             }
         }
-        let x = self.settle(x)?.expr;
-        let pattern = self.assign(pattern, DataType::Text, None)?;
+        let l = if (l, r) == (DataType::Unknown, DataType::Citext) {
+            r
+        } else {
+            l
+        };
+        let insensitive = insensitive || l == DataType::Citext;
+        let x = if l == DataType::Citext {
+            self.assign(x, DataType::Text, None)?
+        } else {
+            self.settle(x)?.expr
+        };
+        let pattern = self.marked(
+            pattern,
+            if insensitive {
+                self.letter_mode(l)
+            } else {
+                Mode::Ascii
+            },
+        )?;
         let escape = escape.unwrap_or(Some('\\'));
         let expr = Expr::Like {
             expr: Box::new(x),
@@ -463,6 +489,11 @@ impl Binder<'_> {
         };
         Ok(Typed::new(case, data_type))
     }
+}
+
+fn bits(base: char, digits: &str) -> Result<Typed> {
+    let value = crate::text::from_text(&format!("{base}{digits}"), DataType::Bit)?;
+    Ok(Typed::new(Expr::Const(value), DataType::Bit))
 }
 
 /// A number literal: the smallest of int4, int8 and numeric that holds it.

@@ -168,6 +168,8 @@ pub(super) struct Binder<'a> {
     uses: Vec<u32>,
     /// The function of the last call that was bound, if its body has replaced the call.
     inlined_call: Option<u32>,
+    /// An operand of the node being bound has the collation `C`.
+    has_c_collation: bool,
     /// Of the columns that the next SELECT's rows go into.
     target_types: Vec<DataType>,
     /// While a view is being defined.
@@ -348,6 +350,7 @@ impl<'a> Binder<'a> {
             writes: false,
             uses: Vec::new(),
             inlined_call: None,
+            has_c_collation: false,
             target_types: Vec::new(),
             resolved: None,
             in_view: false,

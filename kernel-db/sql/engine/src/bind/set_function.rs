@@ -31,13 +31,16 @@ impl Binder<'_> {
             SUBSCRIPTS => self.subscripts(args)?,
             _ => match set::resolver(name).and_then(|resolve| resolve(&types)) {
                 None => None,
-                Some(function) => self.cast_all(args, &function.args)?.map(|args| RowsCall {
-                    name: function.name.to_string(),
-                    columns: function.columns.clone(),
-                    function: RowsFunction::BuiltIn(Arc::new(function)),
-                    args,
-                    as_record: false,
-                }),
+                Some(function) => {
+                    let args = self.mark_regex(name, &function.args, args)?;
+                    self.cast_all(args, &function.args)?.map(|args| RowsCall {
+                        name: function.name.to_string(),
+                        columns: function.columns.clone(),
+                        function: RowsFunction::BuiltIn(Arc::new(function)),
+                        args,
+                        as_record: false,
+                    })
+                }
             },
         };
         call.ok_or_else(|| does_not_exist(name, &types))

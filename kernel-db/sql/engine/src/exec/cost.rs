@@ -52,6 +52,7 @@ pub(super) fn of_value(value: &Value) -> u64 {
         Value::Bytea(bytes) => (bytes.len() / BYTES_PER_STEP) as u64,
         Value::Numeric(number) => (number.bits() / NUMERIC_BITS_PER_STEP).pow(2),
         Value::Json(text) | Value::Jsonb(text) => (text.len() / JSON_BYTES_PER_STEP) as u64,
+        Value::Packed(own) => (own.bytes.len() / TEXT_BYTES_PER_STEP) as u64,
         Value::Record(_) => (value.bytes() / BYTES_PER_STEP) as u64,
         Value::Array { items, .. } => {
             (items.len() / ELEMENTS_PER_STEP + value.bytes() / BYTES_PER_STEP) as u64

@@ -1,7 +1,9 @@
 //! Functions and operators of regular expressions. Positions count characters, from 1.
 
+pub mod letters;
 mod pattern;
 mod syntax;
+mod unicode;
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -10,6 +12,7 @@ use super::overload::{Overload, TEXT_ARRAY, f};
 use super::{Args, FnCtx, check_size};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bool, Int4, Text};
+use kernel_sql_types::letters::Mode;
 use kernel_sql_types::{Value, array};
 use pattern::{Match, Pattern};
 use syntax::{Options, similar_to_regex};
@@ -34,11 +37,21 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("similar_to_escape", &[Text, Text], Text, |args, _| similar(args).map(Value::from)).optional(1),
 ];
 
+/// A pattern without the binder's mark, and the options for matching it against `text`.
+fn unmarked<'a>(text: &str, pattern: &'a str) -> (&'a str, Options) {
+    let (pattern, mode) = kernel_sql_types::letters::unmarked(pattern);
+    let mut options = Options::default();
+    options.ignore_case = mode == Mode::Citext;
+    // Unicode classes are slow to compile, and make no difference within ASCII.
+    options.is_unicode = mode != Mode::Ascii && !(text.is_ascii() && pattern.is_ascii());
+    (pattern, options)
+}
+
 /// Whether the first argument matches the second.
 pub(super) fn is_match(args: &[Value], ignore_case: bool) -> Result<bool> {
-    let mut options = Options::default();
-    options.ignore_case = ignore_case;
-    Ok(Pattern::compile(args.text(1)?, options)?.is_match(args.text(0)?))
+    let (pattern, mut options) = unmarked(args.text(0)?, args.text(1)?);
+    options.ignore_case |= ignore_case;
+    Ok(Pattern::compile(pattern, options)?.is_match(args.text(0)?))
 }
 
 /// Compiles the second argument with the flags at `flags_index`, if the call has them. Also returns
@@ -48,17 +61,14 @@ fn compile(args: &[Value], flags_index: usize) -> Result<(Rc<Pattern>, bool)> {
         .get(flags_index)
         .and_then(Value::as_str)
         .unwrap_or_default();
-    let mut options = Options::default();
+    let (pattern, mut options) = unmarked(args.text(0)?, args.text(1)?);
     for flag in flags.chars().filter(|flag| *flag != 'g') {
         if !options.set(flag)? {
             let message = format!("invalid regular expression option: \"{flag}\"");
             return Err(Error::invalid_parameter(message));
         }
     }
-    Ok((
-        Pattern::compile(args.text(1)?, options)?,
-        flags.contains('g'),
-    ))
+    Ok((Pattern::compile(pattern, options)?, flags.contains('g')))
 }
 
 fn compile_without_global(args: &[Value], flags_index: usize) -> Result<Rc<Pattern>> {
@@ -236,7 +246,8 @@ fn split_to_array(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 
 /// The first group of the first match, or the whole match if the pattern has no group.
 fn substring(text: &str, pattern: &str) -> Result<Value> {
-    let found = Pattern::compile(pattern, Options::default())?.find(text, 0)?;
+    let (pattern, options) = unmarked(text, pattern);
+    let found = Pattern::compile(pattern, options)?.find(text, 0)?;
     Ok(found
         .and_then(|found| found.part(1))
         .map(|part| &text[part])
@@ -245,8 +256,7 @@ fn substring(text: &str, pattern: &str) -> Result<Value> {
 
 /// The arguments are a SIMILAR TO pattern and an optional escape character.
 fn similar(args: &[Value]) -> Result<String> {
-    similar_to_regex(
-        args.text(0)?,
-        args.get(1).and_then(Value::as_str).unwrap_or("\\"),
-    )
+    let (pattern, mode) = kernel_sql_types::letters::unmarked(args.text(0)?);
+    let escape = args.get(1).and_then(Value::as_str).unwrap_or("\\");
+    Ok([mode.mark(), &similar_to_regex(pattern, escape)?].concat())
 }

@@ -19,6 +19,9 @@ use kernel_base::error::{Error, Result};
 
 /// Memory one compiled expression may take, bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// The same for an expression with Unicode classes, of which fewer are cached.
+const WIDE_BYTES_MAX: usize = 16 << 20;
+const WIDE_CACHED: NonZeroUsize = NonZeroUsize::new(8).expect("positive");
 /// A longer pattern is refused before it is translated.
 const PATTERN_BYTES_MAX: usize = 64 << 10;
 /// Compiled expressions cached per thread.
@@ -28,6 +31,7 @@ type Cache = LruCache<(String, Options), Rc<Pattern>>;
 
 thread_local! {
     static COMPILED: RefCell<Cache> = RefCell::new(LruCache::new(CACHED));
+    static WIDE: RefCell<Cache> = RefCell::new(LruCache::new(WIDE_CACHED));
 }
 
 /// Byte ranges of the whole match and of each group. A group that took no part has none.
@@ -51,7 +55,11 @@ fn too_complex() -> Error {
 
 fn build(pattern: &str) -> Result<Regex> {
     let built = RegexBuilder::new(pattern)
-        .size_limit(COMPILED_BYTES_MAX)
+        .size_limit(if pattern.contains(r"\p") {
+            WIDE_BYTES_MAX
+        } else {
+            COMPILED_BYTES_MAX
+        })
         .build();
     built.map_err(|error| match error {
         regex::Error::Syntax(reason) => invalid(
@@ -70,7 +78,12 @@ impl Pattern {
         if pattern.len() > PATTERN_BYTES_MAX {
             return Err(too_complex());
         }
-        COMPILED.with_borrow_mut(|cache| {
+        let is_wide = options.is_unicode
+            && ["[:", r"\w", r"\W"]
+                .iter()
+                .any(|class| pattern.contains(class));
+        let cache = if is_wide { &WIDE } else { &COMPILED };
+        cache.with_borrow_mut(|cache| {
             let compiled = cache.try_get_or_insert((pattern.to_string(), options), || {
                 let source = translate(pattern, options)?;
                 let first = build(&source.pattern)?;

@@ -1,20 +1,27 @@
 //! Translates PostgreSQL's advanced regular expressions, and SIMILAR TO patterns, into the syntax
 //! of the `regex` crate.
 //!
-//! Character classes and case folding cover ASCII only, as in PostgreSQL's locale C. Back
+//! Character classes and case folding cover ASCII only, unless the options ask for Unicode. Back
 //! references and look-around cannot be matched in linear time, and are refused with 0A000.
 
 use std::fmt::Write;
 
 use kernel_base::error::{Error, Result};
+use kernel_sql_types::letters;
 
 /// PostgreSQL's bound for `{m,n}`.
 const REPETITIONS_MAX: u32 = 255;
+/// Bounds the letters whose other case one pattern looks up.
+const FOLDED_MAX: usize = 100_000;
+/// Bounds the Unicode classes of one pattern. Each has hundreds of ranges.
+const CLASSES_MAX: usize = 256;
 
 /// The flags of a pattern, from a function's argument or from `(?...)` at its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Options {
     pub ignore_case: bool,
+    /// Letters beyond ASCII have a case and a class.
+    pub is_unicode: bool,
     /// `.` and negated classes do not match a newline.
     newline_stops: bool,
     /// `^` and `$` match at newlines too.
@@ -61,6 +68,7 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
         rest: pattern,
         options,
         out: String::new(),
+        folded: 0,
         preference: Preference::default(),
         outer: Vec::new(),
     };
@@ -68,6 +76,12 @@ pub fn translate(pattern: &str, options: Options) -> Result<Translated> {
     let mut follows_atom = false;
     while let Some(c) = translator.next() {
         follows_atom = translator.token(c, follows_atom)?;
+    }
+    if options.is_unicode {
+        if translator.folded >= FOLDED_MAX || translator.out.matches("[:").count() > CLASSES_MAX {
+            return Err(invalid("regular expression is too complex"));
+        }
+        translator.out = super::unicode::widen(&translator.out);
     }
     Ok(Translated {
         pattern: translator.out,
@@ -79,6 +93,7 @@ struct Translator<'a> {
     rest: &'a str,
     options: Options,
     out: String,
+    folded: usize,
     /// Of the innermost open group, and of the groups around it.
     preference: Preference,
     outer: Vec<Preference>,
@@ -225,6 +240,16 @@ impl Translator<'_> {
             );
         };
         write(from, to);
+        if self.options.ignore_case && self.options.is_unicode {
+            for c in letters::cased_within(from, to).take(FOLDED_MAX - self.folded) {
+                self.folded += 1;
+                let cases = [letters::lower(c), letters::upper(c)].into_iter();
+                cases
+                    .filter(|other| !(from..=to).contains(other))
+                    .for_each(|other| write(other, other));
+            }
+            return;
+        }
         for (first, last) in [('a', 'z'), ('A', 'Z')] {
             let (from, to) = (from.max(first), to.min(last));
             if self.options.ignore_case && from <= to {

@@ -141,19 +141,44 @@ pub(super) fn type_by_oid(catalog: &Catalog, oid: u32) -> Option<DataType> {
     let found = DataType::from_oid(oid)?;
     if found.user_id().is_some() {
         object_by_oid(catalog, oid::object(catalog.type_object(found)?.meta()))?;
+    } else if found.scalar() == DataType::Citext {
+        catalog.type_extension(found)?;
     }
     Some(found)
 }
 
+pub(super) fn type_schema(catalog: &Catalog, data_type: DataType) -> &str {
+    match (
+        catalog.type_object(data_type),
+        catalog.type_extension(data_type),
+    ) {
+        (Some(def), _) => catalog.schema_name(def.meta()),
+        (_, Some(extension)) => catalog.extension_schema(extension),
+        _ => PG_CATALOG,
+    }
+}
+
+/// Whether the type belongs to an extension, and its plain name does not find it.
+pub(super) fn is_hidden_member(catalog: &Catalog, data_type: DataType) -> bool {
+    let scalar = data_type.scalar();
+    catalog.type_extension(scalar).is_some()
+        && catalog.named_type(None, scalar.name()) != Some(scalar)
+}
+
 pub(super) fn is_type_visible(catalog: &Catalog, def: &Object) -> bool {
-    let found = catalog.user_type(None, def.name());
-    found.is_some_and(|found| found.oid() == def.oid())
-        && DataType::from_internal_name(def.name()).is_none()
+    catalog.named_type(None, def.name()) == def.data_type()
+        && DataType::from_internal_name(def.name()).is_none_or(DataType::is_packed)
 }
 
 /// The name of a type without a modifier, with its schema if it is not visible.
 pub(crate) fn type_name(catalog: &Catalog, data_type: DataType) -> String {
     let Some(def) = catalog.type_object(data_type) else {
+        if is_hidden_member(catalog, data_type) {
+            return format!(
+                "{}.{data_type}",
+                quoted_identifier(type_schema(catalog, data_type))
+            );
+        }
         return data_type.name().to_string();
     };
     let name = if is_type_visible(catalog, def) {
@@ -170,7 +195,7 @@ pub(super) fn type_name_with(
     data_type: DataType,
     modifier: Option<u32>,
 ) -> String {
-    match data_type.user_id() {
+    match catalog.type_dependency(data_type) {
         Some(_) => type_name(catalog, data_type),
         None => data_type.name_with(modifier),
     }

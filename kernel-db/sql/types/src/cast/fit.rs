@@ -22,6 +22,9 @@ pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
             padded.extend(std::iter::repeat_n(' ', blanks));
             Ok(Value::Bpchar(padded.into()))
         }
+        Value::Packed(own) if matches!(own.data_type, DataType::Bit | DataType::Varbit) => {
+            crate::packed::bits::fit(own, length, context)
+        }
         Value::Numeric(number) => {
             let (precision, scale) = precision_and_scale(modifier);
             let rounded = numeric::round(number, scale)?;

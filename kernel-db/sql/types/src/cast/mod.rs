@@ -69,6 +69,9 @@ fn least_context(from: DataType, to: DataType) -> Option<CastContext> {
         (Regproc, Regprocedure) | (Regprocedure, Regproc) | (Text | Varchar, Regclass) => Implicit,
         (Date, Timestamp | Timestamptz) | (Timestamp, Timestamptz) => Implicit,
         (Time, Timetz | Interval) => Implicit,
+        (Citext, Text | Varchar) | (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) => Implicit,
+        (Inet, Cidr) => Assignment,
+        (Int4 | Int8, Bit) | (Bit, Int4 | Int8) => Explicit,
         (Timestamp, Date | Time) | (Timestamptz, Date | Time | Timetz | Timestamp) => Assignment,
         (Timetz | Interval, Time) | (Json, Jsonb) | (Jsonb, Json) => Assignment,
         (Jsonb, _) if to == Bool || to.is_number() => Explicit,
@@ -127,6 +130,9 @@ pub fn cast_in(
             return from_string(unpadded(text), to, session);
         }
         _ if value.is_of(to) => return Ok(value.clone()),
+        (Value::Packed(own), _) if own.data_type == DataType::Citext => {
+            return from_string(&String::from_utf8_lossy(&own.bytes), to, session);
+        }
         // A byte string is a parameter in binary format.
         (Value::Record(_) | Value::Bytea(_), DataType::Composite(_)) => {
             return resolve(value, to, session);
@@ -142,6 +148,9 @@ pub fn cast_in(
     let from = value.data_type();
     if !can_cast(from, to, context) {
         return Err(cannot_cast(from, to));
+    }
+    if let Some(made) = crate::packed::cast(value, to) {
+        return made;
     }
     match (value, to.category()) {
         // The cast spells out what the output function abbreviates.

@@ -100,3 +100,21 @@ pub(crate) fn parse(text: &str, to: DataType) -> Result<Value> {
 pub(crate) fn receive(sent: &[u8], to: DataType) -> Result<Value> {
     Ok(Value::packed(to, required(to)?.receive(sent, to)?))
 }
+
+/// The casts of bit strings and addresses that do not go through their text format.
+pub(crate) fn cast(value: &Value, to: DataType) -> Option<Result<Value>> {
+    use DataType::{Bit, Cidr, Inet, Int4, Int8, Varbit};
+    let address = || network::Address::read(value.as_packed()?);
+    Some(match (value.data_type(), to) {
+        (Bit | Varbit, Bit | Varbit) => Ok(Value::packed(to, value.as_packed()?)),
+        (Bit, Int4 | Int8) => bits::to_int(value.as_packed()?, to),
+        // The result depends on the length, so the binder plans this cast as a call.
+        (Int4 | Int8, Bit) => Err(
+            Error::unsupported("a cast of integers to bit in this place")
+                .hint("cast each integer on its own"),
+        ),
+        (Inet | Cidr, Inet | Cidr) => Ok(address()?.value(to)),
+        (Inet, _) if to != DataType::Name => to.parse(&address()?.with_prefix_text()),
+        _ => return None,
+    })
+}

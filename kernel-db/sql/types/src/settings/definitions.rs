@@ -86,7 +86,9 @@ pub(super) static GENERAL: &[Definition] = &[
     reported(free("application_name", "", "string", any)),
     always_on("array_nulls"),
     fixed("block_size", "8192", "integer"),
-    free("bytea_output", "hex", "enum", |v| only(v, &["hex"])),
+    free("bytea_output", "hex", "enum", |v| {
+        only(v, &["hex", "escape"])
+    }),
     flag("check_function_bodies", "on"),
     reported(free("client_encoding", "UTF8", "string", encoding)),
     free("client_min_messages", "notice", "enum", min_messages),

@@ -1,4 +1,4 @@
-//! The session's settings for dates and times: `TimeZone`, `DateStyle` and `IntervalStyle`.
+//! The session's settings `TimeZone`, `DateStyle`, `IntervalStyle` and `bytea_output`.
 //!
 //! They affect the text form of values, so they reach every cast, array, record and message. They
 //! are therefore held per thread instead of being passed down. The executor and the wire protocol
@@ -23,18 +23,20 @@ pub enum DateOrder {
 }
 
 /// The settings' names and defaults.
-const SETTINGS: [(&str, &str); 3] = [
+const SETTINGS: [(&str, &str); 4] = [
     ("timezone", "UTC"),
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
+    ("bytea_output", "hex"),
 ];
 
 struct Style {
     zone: Zone,
     order: DateOrder,
     iso_intervals: bool,
+    escapes_bytes: bool,
     /// The texts that the fields were read from.
-    names: [String; 3],
+    names: [String; 4],
 }
 
 enum Current {
@@ -80,6 +82,15 @@ pub fn enter_shared(context: Option<&Arc<Context>>) -> Scope {
     }
 }
 
+/// Applies the default `bytea_output`, so that an index key is the same for all sessions.
+pub fn enter_hex() -> Option<Scope> {
+    let names = read(|style| style.escapes_bytes.then(|| style.names.clone()))??;
+    let style = build([&names[0], &names[1], &names[2], "hex"]);
+    Some(Scope {
+        outer: CURRENT.replace(Current::Read(Some(style))),
+    })
+}
+
 /// Applies changed settings for the rest of the current scope.
 pub fn refresh(context: &Context) {
     CURRENT.set(Current::Read(style_of(context)));
@@ -90,8 +101,8 @@ fn style_of(context: &Context) -> Option<Rc<Style>> {
     (texts != SETTINGS.map(|setting| setting.1)).then(|| build(texts))
 }
 
-fn build(texts: [&str; 3]) -> Rc<Style> {
-    let [time_zone, date_style, interval_style] = texts;
+fn build(texts: [&str; 4]) -> Rc<Style> {
+    let [time_zone, date_style, interval_style, bytea_output] = texts;
     RECENT.with_borrow_mut(|recent| {
         recent.take_if(|style| style.names != texts);
         let new = || Style {
@@ -102,6 +113,7 @@ fn build(texts: [&str; 3]) -> Rc<Style> {
                 _ => DateOrder::Mdy,
             },
             iso_intervals: interval_style == "iso_8601",
+            escapes_bytes: bytea_output == "escape",
             names: texts.map(String::from),
         };
         recent.get_or_insert_with(|| Rc::new(new())).clone()
@@ -126,6 +138,10 @@ pub fn zone() -> Zone {
 
 pub fn date_order() -> DateOrder {
     read(|style| style.order).unwrap_or_default()
+}
+
+pub fn escapes_bytes() -> bool {
+    read(|style| style.escapes_bytes).unwrap_or(false)
 }
 
 pub fn iso_intervals() -> bool {

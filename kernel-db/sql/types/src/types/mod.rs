@@ -235,8 +235,11 @@ impl DataType {
 
     /// `pg_type.typispreferred`: the type of its category that overload resolution prefers.
     pub fn is_preferred(self) -> bool {
-        use DataType::{Bool, Float8, Interval, Oid, Text, Timestamptz};
-        matches!(self, Bool | Float8 | Oid | Text | Timestamptz | Interval)
+        use DataType::{Bool, Float8, Inet, Interval, Oid, Text, Timestamptz, Varbit};
+        matches!(
+            self,
+            Bool | Float8 | Oid | Text | Timestamptz | Interval | Inet | Varbit
+        )
     }
 
     /// Whether the type has arithmetic operators. Oids are in the same category, but have none.

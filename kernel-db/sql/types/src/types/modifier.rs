@@ -1,5 +1,5 @@
-//! Type modifiers: `varchar(n)`, `char(n)`, `numeric(p, s)`, `time(p)`, `timestamp(p)` and the
-//! fields of an interval.
+//! Type modifiers: `varchar(n)`, `char(n)`, `numeric(p, s)`, `time(p)`, `timestamp(p)`,
+//! `bit(n)` and the fields of an interval.
 //!
 //! A modifier is PostgreSQL's `atttypmod` without the 4 that PostgreSQL adds for strings and
 //! numerics. An array has the modifier of its elements.
@@ -66,7 +66,8 @@ impl DataType {
         let name = match (scalar, modifier) {
             // Plain `character` would mean `character(1)`.
             (Bpchar, None) => "bpchar".to_string(),
-            (Varchar | Bpchar, Some(length)) => format!("{scalar}({length})"),
+            (Bit, None) => "\"bit\"".to_string(),
+            (Varchar | Bpchar | Bit | Varbit, Some(length)) => format!("{scalar}({length})"),
             (Numeric, Some(modifier)) => {
                 let (precision, scale) = precision_and_scale(modifier);
                 format!("numeric({precision},{scale})")
@@ -92,9 +93,11 @@ pub(super) fn of_arguments(data_type: DataType, arguments: &[i64]) -> Result<Opt
     };
     match (data_type.scalar(), arguments) {
         (_, []) => Ok(None),
-        (Varchar | Bpchar, [length @ 1..=LENGTH_MAX]) => Ok(Some(*length as u32)),
-        (Varchar | Bpchar, [..=0]) => invalid(format!("length for type {name} must be at least 1")),
-        (Varchar | Bpchar, [_]) => {
+        (Varchar | Bpchar | Bit | Varbit, [length @ 1..=LENGTH_MAX]) => Ok(Some(*length as u32)),
+        (Varchar | Bpchar | Bit | Varbit, [..=0]) => {
+            invalid(format!("length for type {name} must be at least 1"))
+        }
+        (Varchar | Bpchar | Bit | Varbit, [_]) => {
             invalid(format!("length for type {name} cannot exceed {LENGTH_MAX}"))
         }
         (Numeric, [precision]) => of_numeric(*precision, 0).map(Some),

@@ -47,6 +47,17 @@ impl Binder<'_> {
         Ok(Some(function))
     }
 
+    /// `OPERATOR(schema.symbol)`, where the schema may be that of an extension with operators.
+    pub(in crate::bind) fn named_operator(&self, path: &[String]) -> Result<BinaryOperator> {
+        let is_in = |name: &str| {
+            self.catalog
+                .extension_in(Some(path[0].trim_matches('"')), name)
+                .is_some()
+        };
+        let has_schema = path.len() == 2 && (is_in(extension::CITEXT) || is_in(extension::TRIGRAM));
+        kernel_sql_syntax::named_operator(&path[usize::from(has_schema)..])
+    }
+
     /// Stored text does not qualify operators, so the search path does not apply to them.
     pub(super) fn operator_function(
         &mut self,

@@ -99,6 +99,40 @@ impl Binder<'_> {
         Ok(args)
     }
 
+    /// ANY and ALL for the other boolean operators, such as `address << ANY (networks)`.
+    fn apply_each(
+        &mut self,
+        left: &ast::Expr,
+        symbol: &str,
+        list: &ast::Expr,
+        all: bool,
+    ) -> Result<Typed> {
+        let refusal = || Error::unsupported(format!("{symbol} ANY"));
+        let left = self.expr(left)?;
+        let list = match unnested(list) {
+            ast::Expr::Subquery(query) => self.array_subquery(query)?,
+            other => self.expr(other)?,
+        };
+        let operator = self
+            .operator_function(
+                &BinaryOperator::Custom(symbol.into()),
+                left.data_type,
+                list.data_type.scalar(),
+            )
+            .map_err(|_| refusal())?;
+        let each = functions::split::apply_each(&operator).ok_or_else(refusal)?;
+        let left = self.coerce(left, each.args[0], CastContext::Implicit)?;
+        let list = self.coerce(list, each.args[1], CastContext::Implicit)?;
+        let (left, list) = left.zip(list).ok_or_else(refusal)?;
+        let args = vec![
+            left,
+            list,
+            Expr::Const(symbol.into()),
+            Expr::Const(all.into()),
+        ];
+        Ok(Typed::new(Expr::call(each, args), DataType::Bool))
+    }
+
     /// `text op ANY (patterns)` or, with `all`, `text op ALL (patterns)`.
     pub(in crate::bind) fn match_each(
         &mut self,
@@ -108,7 +142,7 @@ impl Binder<'_> {
         all: bool,
     ) -> Result<Typed> {
         if !PATTERN_OPERATORS.contains(&symbol) {
-            return Err(Error::unsupported(format!("{symbol} ANY")));
+            return self.apply_each(text, symbol, patterns, all);
         }
         let text = self.expr(text)?;
         let patterns = match unnested(patterns) {
@@ -116,6 +150,7 @@ impl Binder<'_> {
             other => self.expr(other)?,
         };
         let missing = no_operator(symbol, text.data_type, patterns.data_type.scalar());
+        let symbol = [self.letter_mode(text.data_type).mark(), symbol].concat();
         let text = match text.data_type {
             // Patterns see the padding.
             DataType::Bpchar => Some(text.expr),

@@ -8,7 +8,7 @@ use sqlparser::ast::{
 use super::super::reg;
 use super::{Printer, SEQUENCE_FUNCTIONS, bare, literal};
 use kernel_sql_engine::catalog::PG_CATALOG;
-use kernel_sql_engine::functions::{resolve_function, resolve_operator};
+use kernel_sql_engine::functions::{extension, resolve_function, resolve_operator};
 use kernel_sql_syntax::{ident, object_name};
 use kernel_sql_types::DataType;
 use kernel_sql_types::cast::common_type;
@@ -112,6 +112,9 @@ impl Printer<'_> {
     fn known(&self, e: &Expr) -> Option<Printed> {
         if let Some(digits) = literal::number(e) {
             return Some(atom(self.number(&digits)));
+        }
+        if let Some(digits) = literal::bits(e) {
+            return Some(atom(self.constant(Some(&digits), DataType::Bit, None)));
         }
         let test = |e: &Expr, words: &str| {
             let operand = Self::operand(self.expr(e), Shape::Operator, true);
@@ -249,15 +252,47 @@ impl Printer<'_> {
         self.node(format!("{left} {symbol} {right}"), shape)
     }
 
+    /// An extension's operator needs its schema, unless that is on the search path.
+    fn symbol(&self, symbol: &str, operands: [DataType; 2]) -> String {
+        let name = match extension::providing(symbol) {
+            Some(own)
+                if operands
+                    .iter()
+                    .all(|of| of.is_string() || *of == DataType::Unknown) =>
+            {
+                own.name
+            }
+            _ if operands == [DataType::Citext; 2]
+                || operands[0] == DataType::Citext && symbol.contains('~') =>
+            {
+                extension::CITEXT
+            }
+            _ => return symbol.into(),
+        };
+        match (
+            self.catalog.extension(name),
+            self.catalog.extension_in(None, name),
+        ) {
+            (Some(hidden), None) => format!(
+                "OPERATOR({}.{symbol})",
+                quoted_identifier(self.catalog.extension_schema(hidden))
+            ),
+            _ => symbol.into(),
+        }
+    }
+
     fn binary(&self, left: &Expr, op: &Op, right: &Expr) -> Option<Printed> {
         let given = [self.type_of(left)?, self.type_of(right)?];
         let wanted = operand_types(op, given);
         let left = self.cast(left, given[0], wanted[0], None);
         let right = self.cast(right, given[1], wanted[1], None);
-        Some(self.infix(left, &op.to_string(), right))
+        Some(self.infix(left, &self.symbol(&op.to_string(), wanted), right))
     }
 
     fn like(&self, text: &Expr, symbol: &str, pattern: &Expr) -> Option<Printed> {
+        if self.type_of(text)? == DataType::Citext {
+            return self.binary(text, &Op::Custom(symbol.into()), pattern);
+        }
         let side = |e: &Expr| {
             let from = self.type_of(e)?;
             let is_text = matches!(from, DataType::Unknown | DataType::Varchar);
@@ -288,7 +323,7 @@ impl Printer<'_> {
         let left = self.cast(left, types[0], wanted[0], None);
         Some(self.infix(
             left,
-            &op.to_string(),
+            &self.symbol(&op.to_string(), wanted),
             atom(format!("{word} ({})", array.text)),
         ))
     }
@@ -303,7 +338,7 @@ impl Printer<'_> {
         let left = self.cast(left, from, wanted[0], None);
         Some(self.infix(
             left,
-            &op.to_string(),
+            &self.symbol(&op.to_string(), wanted),
             atom(format!("{word} ({})", array.text)),
         ))
     }
@@ -359,11 +394,32 @@ impl Printer<'_> {
                     def.arg_types(),
                 )
             }
+            ([], _)
+                if self
+                    .catalog
+                    .function_extension(schema.as_deref(), &name)
+                    .is_some() =>
+            {
+                let wanted = extension::resolve(&name, &given).ok()?.args;
+                let is_visible = self.catalog.function_extension(None, &name).is_some()
+                    && self.catalog.functions_named(&name).is_empty();
+                (
+                    if is_visible {
+                        name
+                    } else {
+                        call.name.to_string()
+                    },
+                    wanted,
+                )
+            }
             ([], _) if schema.is_some_and(|schema| schema != PG_CATALOG) => return None,
             ([], "coalesce" | "greatest" | "least" | "nullif") => {
                 (name.to_uppercase(), vec![self.type_of(e)?; args.len()])
             }
             ([], "row") => return None,
+            ([], _) if name.starts_with("regexp_") && given.contains(&DataType::Citext) => {
+                return None;
+            }
             ([], _) if SEQUENCE_FUNCTIONS.contains(&&*name) => (name, vec![DataType::Regclass]),
             ([], _) => {
                 let wanted = resolve_function(&name, &given).map(|function| function.args);
@@ -393,6 +449,14 @@ fn operand_types(op: &Op, given: [DataType; 2]) -> [DataType; 2] {
             given.map(|side| if is_float(side) { side } else { Float8 })
         }
         [left, right] if left.is_number() && right.is_number() => [Numeric; 2],
+        // A cast to text would make the pattern heed case.
+        [DataType::Citext, right] if op.to_string().contains('~') => {
+            if right == Unknown {
+                [DataType::Citext; 2]
+            } else {
+                given
+            }
+        }
         [left, right] if !is_comparison(op) => {
             let found = resolve_operator(op, left, right).ok();
             found.and_then(|f| f.args.try_into().ok()).unwrap_or(given)

@@ -16,6 +16,16 @@ pub(super) fn string(e: &Expr) -> Option<&str> {
     }
 }
 
+/// A bit string literal in the type's input form.
+pub(super) fn bits(e: &Expr) -> Option<String> {
+    let Expr::Value(literal) = e else { return None };
+    match &literal.value {
+        ast::Value::SingleQuotedByteStringLiteral(digits) => Some(format!("b{digits}")),
+        ast::Value::HexStringLiteral(digits) => Some(format!("x{digits}")),
+        _ => None,
+    }
+}
+
 pub(super) fn is_untyped(e: &Expr) -> bool {
     string(e).is_some() || matches!(e, Expr::Value(literal) if literal.value == ast::Value::Null)
 }

@@ -1,6 +1,6 @@
 //! Databases and schemas, and the objects that are the same in every cluster.
 
-use super::super::model::{lists_kernel_schema, owner, schema_names, secured_schema};
+use super::super::model::{owner, schema_names, secured_schema};
 use super::super::oid;
 use super::super::privileges::acl_of;
 use super::super::rows::{Rows, row};
@@ -23,7 +23,7 @@ pub(super) fn databases(rows: &mut Rows<'_>, catalog: &Catalog) {
             datconnlimit = -1,
             dattablespace = oid::TABLESPACE,
             datcollate = "C",
-            datctype = "C",
+            datctype = database.ctype.as_deref().unwrap_or("C"),
         );
     }
 }
@@ -65,21 +65,4 @@ pub(super) fn access_methods(rows: &mut Rows<'_>, _: &Catalog) {
 
 pub(super) fn tablespaces(rows: &mut Rows<'_>, _: &Catalog) {
     row!(rows; oid = oid::TABLESPACE, spcname = "pg_default", spcowner = oid::OWNER);
-}
-
-pub(super) fn extensions(rows: &mut Rows<'_>, catalog: &Catalog) {
-    let kernel = (oid::KERNEL_EXTENSION, "dbos", env!("CARGO_PKG_VERSION"));
-    let kernel = lists_kernel_schema(catalog).then_some(kernel);
-    for (oid, name, version) in kernel
-        .into_iter()
-        .chain([(oid::PLPGSQL + 1, "plpgsql", "1.0")])
-    {
-        row!(rows;
-            oid = oid,
-            extname = name,
-            extowner = oid::OWNER,
-            extnamespace = oid::CATALOG_SCHEMA,
-            extversion = version,
-        );
-    }
 }

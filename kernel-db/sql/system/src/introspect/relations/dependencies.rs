@@ -88,6 +88,17 @@ pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
         }
         graph.defined_type(object, from);
     }
+    if let Some(extension) = catalog.type_extension(DataType::Citext) {
+        let [own, array] =
+            [DataType::Citext, DataType::Citext.array_of()].map(|of| (oid::PG_TYPE, of.oid(), 0));
+
+        graph.add(array, own, INTERNAL);
+        graph.add(
+            own,
+            (oid::PG_EXTENSION, oid::object(&extension.meta), 0),
+            EXTENSION,
+        );
+    }
     if lists_kernel_schema(catalog) {
         graph.kernel_extension();
     }
@@ -236,7 +247,12 @@ pub(super) fn comments(rows: &mut Rows<'_>, catalog: &Catalog) {
         let oid = oid::schema(catalog, name).unwrap_or(0);
         add((oid::PG_NAMESPACE, oid, 0), schema_comment(catalog, name));
     }
-    for (object, address) in members(catalog).filter(|(_, at)| at.0 != oid::PG_CLASS) {
+    for own in super::extensions::installed(catalog) {
+        add((oid::PG_EXTENSION, own.oid, 0), own.comment);
+    }
+    for (object, address) in
+        members(catalog).filter(|(_, at)| !matches!(at.0, oid::PG_CLASS | oid::PG_EXTENSION))
+    {
         add(address, object.meta().comment.as_deref());
     }
     for class in Class::all(catalog) {

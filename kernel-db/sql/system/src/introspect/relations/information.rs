@@ -109,11 +109,10 @@ fn views(rows: &mut Rows<'_>, catalog: &Catalog) {
 fn type_names(rows: &mut Rows<'_>, catalog: &Catalog, prefix: &str, data_type: DataType) {
     set!(rows; data_type = match data_type {
         DataType::Array(_) => "ARRAY".to_string(),
-        _ if data_type.user_id().is_some() => "USER-DEFINED".to_string(),
+        _ if reg::type_schema(catalog, data_type) != PG_CATALOG => "USER-DEFINED".to_string(),
         other => reg::type_name(catalog, other),
     });
-    let def = catalog.type_object(data_type);
-    let schema = def.map_or(PG_CATALOG, |def| catalog.schema_name(def.meta()));
+    let schema = reg::type_schema(catalog, data_type);
     let type_name = internal_name(catalog, data_type);
     name(rows, catalog, prefix, schema, &type_name);
 }
@@ -139,6 +138,7 @@ fn type_limits(rows: &mut Rows<'_>, data_type: DataType, modifier: i32) {
             numeric_precision_radix = 10,
             numeric_scale = size.map(|size| size & 0xffff),
         ),
+        DataType::Bit | DataType::Varbit => set!(rows; character_maximum_length = declared),
         DataType::Date => set!(rows; datetime_precision = 0),
         DataType::Time
         | DataType::Timetz

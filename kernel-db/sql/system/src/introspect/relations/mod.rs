@@ -5,6 +5,7 @@ mod classes;
 mod constraints;
 mod databases;
 mod dependencies;
+pub(super) mod extensions;
 mod information;
 mod kernel;
 mod roles;
@@ -75,6 +76,8 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_attrdef" => classes::defaults,
         "pg_attribute" => classes::attributes,
         "pg_auth_members" => roles::members,
+        "pg_available_extension_versions" => extensions::versions,
+        "pg_available_extensions" => extensions::available,
         "pg_class" => classes::classes,
         "pg_collation" => types::collations,
         "pg_constraint" => constraints::constraints,
@@ -84,7 +87,7 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_depend" => dependencies::dependencies,
         "pg_description" => dependencies::comments,
         "pg_enum" => types::enum_labels,
-        "pg_extension" => databases::extensions,
+        "pg_extension" => extensions::extensions,
         "pg_group" => roles::groups,
         "pg_index" => constraints::indexes,
         "pg_indexes" => constraints::index_definitions,

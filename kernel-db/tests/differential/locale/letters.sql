@@ -1,0 +1,24 @@
+-- Runs in a database with a UTF-8 locale, and in one without.
+SELECT datctype FROM pg_database WHERE datname = current_database();
+SELECT upper('straße ǆ ᾳ ı ÿ'), lower('ΟΔΟΣ İ ẞ Ⱥ'), initcap('élan éTÉ x²y ٣a o''ça'), upper(NULL), upper('é'::char(2));
+SELECT md5(upper(t)), md5(lower(t)) FROM (SELECT string_agg(chr(g), '' ORDER BY g) t FROM generate_series(1, 1400) g) s;
+SELECT upper('é' COLLATE "C"), upper('é') COLLATE "C", upper('é'::name), upper(('é' COLLATE "C") || 'é'), upper('é'), 'É' ILIKE 'é' COLLATE "C";
+CREATE TABLE words (k int PRIMARY KEY, w text, loud text GENERATED ALWAYS AS (upper(w)) STORED);
+INSERT INTO words VALUES (1, 'Émile Zola'), (2, 'ПРИВЕТ, мир'), (3, NULL), (4, 'plain'), (5, U&'日本\2003語\00a0«٣»');
+CREATE UNIQUE INDEX ON words (lower(w));
+INSERT INTO words VALUES (6, 'émile zola');
+SELECT k FROM words WHERE lower(w) = 'привет, мир';
+SELECT k, loud FROM words WHERE w ILIKE 'é%' OR w ~* 'МИР$' ORDER BY k;
+SELECT upper(w), count(*) FROM words GROUP BY 1 ORDER BY 1;
+SELECT w ILIKE loud, w ~* loud, w LIKE 'é%', w NOT ILIKE 'Xé%' ESCAPE 'X', w ILIKE ANY ('{é%,п%}'), w ~* ANY ('{é}'), w SIMILAR TO '[[:alpha:] ]+', w ~* '^[а-я]{6}', w ~ '(?i)é', w ~ '\mмир\M', w ~ '^[\w ]{1,64}$' FROM words ORDER BY k;
+SELECT regexp_replace(w, '\W', '-', 'g'), regexp_split_to_array(w, '\s'), substring(w FROM '\w+'), regexp_count(w, '\d'), substring(w FROM '#"[[:upper:]]#"%' FOR '#') FROM words ORDER BY k;
+SELECT regexp_matches('où ça', '\w+', 'g');
+SELECT regexp_replace(w, '[[:' || c || ':]]', '-', 'g') FROM words, unnest('{alnum,alpha,blank,cntrl,graph,lower,print,punct,space,upper,word}'::text[]) c ORDER BY k, c;
+CREATE FUNCTION shout(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN upper(t); END $$;
+UPDATE words SET w = shout(w) WHERE k = 2 RETURNING w;
+CREATE EXTENSION pg_trgm;
+CREATE INDEX ON words USING gin (w gin_trgm_ops);
+SELECT k FROM words WHERE w ILIKE '%ривет%';
+SELECT k FROM words WHERE w ~* 'ривет';
+SELECT k FROM words WHERE w ILIKE '%LAIN' AND w ~ 'lain';
+DROP EXTENSION pg_trgm;

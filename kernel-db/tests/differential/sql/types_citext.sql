@@ -1,0 +1,42 @@
+-- citext.
+
+CREATE EXTENSION citext;
+CREATE TABLE u (name citext PRIMARY KEY, mail citext UNIQUE, tags citext[], note text);
+CREATE TABLE post (k int PRIMARY KEY, name citext DEFAULT 'ANN' REFERENCES u ON UPDATE CASCADE ON DELETE CASCADE CHECK (name !~ 'x' AND name <> 'y' AND name NOT LIKE 'z%'));
+CREATE INDEX ON post (name);
+INSERT INTO u VALUES ('Ann', 'A@x.Org', '{Red,NULL}', 'ann'), ('bob', NULL, '{}', 'bob'), ('Cy', 'c@X', NULL, NULL), ('_', '', '{a}', '');
+INSERT INTO u VALUES ('aNN');
+INSERT INTO u VALUES ('Dan', 'a@X.org');
+INSERT INTO u VALUES ('CY'::text) ON CONFLICT (name) DO UPDATE SET note = excluded.name RETURNING *;
+INSERT INTO post VALUES (1, DEFAULT), (2, 'ann'), (3, 'BOB'), (4, NULL);
+INSERT INTO post VALUES (5, 'eve');
+SELECT * FROM u ORDER BY name;
+SELECT name FROM u WHERE name = 'ANN';
+SELECT name FROM u WHERE name = 'ANN'::text;
+SELECT name FROM u WHERE name IN ('ANN', 'ann', 'cy');
+SELECT name FROM u WHERE name = ANY ('{BOB,cy}') AND name > 'BOB';
+SELECT mail FROM u WHERE mail = 'a@x.org';
+SELECT name FROM u WHERE name LIKE 'a%';
+SELECT name FROM post WHERE name = 'Ann';
+SELECT name = note, name = note::varchar, name = note::citext, name IN (note, 'CY'), note LIKE name, name LIKE note, 'red' = ANY (tags), tags @> '{RED}', array_position(tags, 'rED') FROM u;
+SELECT name ~ '^a', name !~ 'B', name ILIKE 'c_', name LIKE ANY ('{a%,B%}'), name ~ ALL ('{a,N}'), name SIMILAR TO 'a%', 'ANN' LIKE name, 'ANN' ~ name, name OPERATOR(public.=) 'BOB' FROM u;
+SELECT lower(name), length(name), name || '!', to_json(name), to_jsonb(u), name::char(2), concat(name, 1), coalesce(mail, note), nullif(name, 'BOB'), CASE name WHEN 'cy' THEN 1 END, quote_literal(name), md5(name) FROM u;
+SELECT strpos(mail, 'X'), position('X' IN mail), replace(mail, 'X', '-'), replace(mail, '', '-'), split_part(mail, 'X', 2), split_part(mail, '', 1), translate(mail, 'xa', '1'), strpos(mail, 'X'::text) FROM u;
+SELECT regexp_match(mail, 'o.G'), regexp_match(mail, 'o.G', 'c'), regexp_replace(mail, 'X', '-'), regexp_split_to_array(mail, 'X'), regexp_count(mail, 'X'), substring(mail FROM 'X'), regexp_match(mail, 'X'::text) FROM u;
+SELECT regexp_matches(name, 'N', 'g'), regexp_split_to_table(mail, 'X') FROM u;
+SELECT min(name), max(name), pg_typeof(max(name)), string_agg(name, ',' ORDER BY name), jsonb_object_agg(name, mail) FROM u;
+SELECT count(DISTINCT name) FROM post;
+SELECT lower(name), count(*) FROM post GROUP BY name;
+SELECT k, u.name, post.name FROM u JOIN post USING (name);
+SELECT '12'::citext::int, 12::citext, true::citext, citext 'A', citext('A'::text), '2020-01-02'::citext::date, '{A}'::text[]::citext[] = '{a}', 'a '::char(3)::citext, '::1'::inet::citext;
+SELECT 'a'::citext = 1;
+SELECT 'a'::citext(3);
+UPDATE u SET name = 'AnN' WHERE name = 'ann' RETURNING name;
+DELETE FROM u WHERE name = 'Bob';
+SELECT * FROM u LEFT JOIN post ON post.name = u.name;
+ALTER TABLE u ALTER note TYPE citext, ALTER mail TYPE text;
+SELECT name FROM u WHERE name = note AND mail <> 'c@x';
+SELECT column_name, data_type, udt_schema, column_default FROM information_schema.columns WHERE table_name = 'post';
+SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'post'::regclass;
+-- differs: citext knows all letters, whatever the database's locale
+SELECT 'É'::citext = 'é';
