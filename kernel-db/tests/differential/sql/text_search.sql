@@ -88,3 +88,23 @@ SELECT id FROM page WHERE words = 'dog:1A' OR body @@ 'eating';
 SELECT id FROM page WHERE words @@ ANY (ARRAY['dog', 'eat']::tsquery[]);
 CREATE VIEW found AS SELECT id FROM page WHERE words @@ (!! to_tsquery('english', 'dog') && ('cat'::tsquery <-> 'eat')) AND words @@ !! !! 'cat'::tsquery;
 SELECT * FROM found;
+
+-- The triggers.
+CREATE TABLE film (id int PRIMARY KEY, "Ti'tle" varchar(50), plot text, config regconfig DEFAULT 'simple', fixed tsvector NOT NULL, own tsvector);
+CREATE TRIGGER fixed BEFORE INSERT OR UPDATE ON film FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger('fixed', 'pg_catalog.english', 'Ti''tle', 'plot');
+CREATE TRIGGER own BEFORE INSERT OR UPDATE ON film FOR EACH ROW WHEN (NEW.id > 1) EXECUTE PROCEDURE pg_catalog.tsvector_update_trigger_column(own, config, plot);
+SELECT tgfoid, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'fixed';
+INSERT INTO film VALUES (1, 'Cats of the', 'Fat rats'), (2, NULL, 'The dogs'), (3, NULL, NULL) RETURNING *;
+UPDATE film SET fixed = 'manual', config = 'english' RETURNING *;
+UPDATE film SET plot = plot WHERE id = 2 RETURNING *;
+INSERT INTO film VALUES (1, 'Birds') ON CONFLICT (id) DO UPDATE SET "Ti'tle" = excluded."Ti'tle" RETURNING *;
+INSERT INTO film VALUES (4, 'a', 'b', NULL);
+ALTER TABLE film RENAME plot TO story;
+INSERT INTO film VALUES (4);
+UPDATE film SET story = 'a';
+DROP TRIGGER own ON film;
+CREATE OR REPLACE TRIGGER fixed BEFORE INSERT ON film FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(fixed, english, story);
+INSERT INTO film VALUES (4);
+CREATE OR REPLACE TRIGGER fixed BEFORE INSERT ON film FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger(fixed, 'pg_catalog.simple', id);
+INSERT INTO film VALUES (4);
+DROP TABLE film;

@@ -12,6 +12,7 @@ use kernel_sql_engine::catalog::{
     Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
 };
 use kernel_sql_engine::functions::extension::TRIGRAM;
+use kernel_sql_engine::functions::text_search::UpdateTrigger;
 use kernel_sql_syntax::{ident, parser, walk};
 use kernel_sql_types::DataType;
 use kernel_sql_types::quote::{plain_literal, qualified};
@@ -87,9 +88,10 @@ impl References {
             .iter()
             .flat_map(|text| parser::parse_expression(text));
         let named = condition.flat_map(|expr| stored::qualify(catalog, &expr).1);
+        let function = Some(trigger.function).filter(|id| UpdateTrigger::with_id(*id).is_none());
         Self {
             columns: Vec::new(),
-            objects: named.chain([trigger.function]).collect(),
+            objects: named.chain(function).collect(),
         }
     }
 

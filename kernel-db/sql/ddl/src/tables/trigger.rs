@@ -13,10 +13,12 @@ use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::stored;
 use kernel_sql_engine::catalog::{
-    Catalog, Object, Privileges, Relation, Table, Trigger, TriggerEvent,
+    Catalog, Object, PG_CATALOG, Privileges, Relation, Table, Trigger, TriggerEvent,
 };
+use kernel_sql_engine::functions::text_search::UpdateTrigger;
 use kernel_sql_syntax::ddl::tables::{CreateTrigger, DropTrigger, Name};
 use kernel_sql_syntax::{ident, parser, walk};
+use kernel_sql_types::errors::no_function;
 
 pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) -> Result<()> {
     let table = match find_relation(&change.catalog, &create.table) {
@@ -30,7 +32,7 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
     }
     let number = |name: &String| Ok(table.number_of(column_of(&table, name)?));
     let mut trigger = Trigger {
-        function: trigger_function(&change.catalog, &create.function)?,
+        function: trigger_function(change, &create.function)?,
         columns: create.columns.iter().map(number).collect::<Result<_>>()?,
         name: create.name.clone(),
         is_before: create.is_before,
@@ -139,7 +141,8 @@ pub(crate) fn revise_triggers(
     complete(change, Target::existing(oid))
 }
 
-fn trigger_function(catalog: &Catalog, name: &Name) -> Result<u32> {
+fn trigger_function(change: &Change<'_>, name: &Name) -> Result<u32> {
+    let catalog = &change.catalog;
     let overloads = catalog.functions_in(name.schema.as_deref(), &name.name);
     match overloads.iter().find(|def| def.inputs().next().is_none()) {
         Some(def) if def.options.is_trigger => {
@@ -150,10 +153,13 @@ fn trigger_function(catalog: &Catalog, name: &Name) -> Result<u32> {
             sqlstate::INVALID_OBJECT_DEFINITION,
             format!("function {name} must return type trigger"),
         )),
-        None => Err(Error::new(
-            sqlstate::UNDEFINED_FUNCTION,
-            format!("function {name}() does not exist"),
-        )),
+        None => {
+            let is_system = name.schema.as_deref().is_none_or(|own| own == PG_CATALOG);
+            let built_in = UpdateTrigger::named(&name.name).filter(|_| is_system);
+            let built_in = built_in.ok_or_else(|| no_function(&format!("{name}()")))?;
+            change.require_new_formats(built_in.name)?;
+            Ok(built_in.id)
+        }
     }
 }
 

@@ -11,9 +11,11 @@ use super::Routing;
 use super::sites::Found;
 use crate::DataType;
 use crate::catalog::{
-    Catalog, FunctionDef, NameScope, Object, Table, Trigger, TriggerCall, TriggerEvent,
+    Catalog, FunctionDef, Language, Meta, NameScope, Object, Returns, Table, Trigger, TriggerCall,
+    TriggerEvent,
 };
 use kernel_base::error::{Error, Result};
+use kernel_sql_functions::text_search::UpdateTrigger;
 use kernel_sql_syntax::ddl::options::TriggerState;
 
 /// One trigger for one event. Its functions take the fields of NEW, then those of OLD.
@@ -29,6 +31,12 @@ pub struct BoundTrigger {
 
 impl BoundTrigger {
     fn of(catalog: &Catalog, call: TriggerCall) -> Result<Arc<Self>> {
+        if let Some(function) = UpdateTrigger::with_id(call.trigger.function) {
+            let call = Arc::new(call);
+            return Ok(catalog.bound_trigger(&call, || {
+                Self::new(catalog, &built_in(function, &call), &call)
+            }));
+        }
         let def = catalog.object(call.trigger.function);
         let def = def.and_then(Object::as_function);
         let def = def.ok_or_else(|| Error::internal("the function of a trigger does not exist"))?;
@@ -73,6 +81,14 @@ impl BoundTrigger {
         is_assigned: impl Fn(usize) -> bool,
     ) -> Result<Vec<Arc<Self>>> {
         let fires = |trigger: &&Trigger| {
+            // An update that assigns none of a vector's texts leaves the vector alone.
+            let mut texts = trigger.arguments.iter().skip(2);
+            if event == TriggerEvent::Update
+                && UpdateTrigger::with_id(trigger.function).is_some()
+                && !texts.any(|name| table.column(name).is_none_or(&is_assigned))
+            {
+                return false;
+            }
             let mut positions = trigger.columns.iter().filter_map(|n| table.position_of(*n));
             let any_column = event != TriggerEvent::Update || trigger.columns.is_empty();
             trigger.state != TriggerState::Disabled
@@ -93,6 +109,40 @@ impl BoundTrigger {
     pub fn is(&self, is_before: bool, is_per_row: bool) -> bool {
         (self.call.trigger.is_before, self.call.trigger.is_per_row) == (is_before, is_per_row)
     }
+}
+
+/// The definition of a built-in trigger function for one trigger and event.
+fn built_in(function: &UpdateTrigger, call: &TriggerCall) -> FunctionDef {
+    let TriggerCall { table, trigger, .. } = call;
+    let type_of = |name: &str| Some(table.columns[table.column(name)?].data_type);
+    let body = function.body(
+        &trigger.arguments,
+        trigger.is_before && call.has_new(),
+        &type_of,
+    );
+    let meta = Meta {
+        oid: function.id,
+        owner: table.meta.owner,
+        ..Meta::default()
+    };
+    let returns = Returns {
+        data_type: DataType::Record,
+        declared: None,
+        set: false,
+        columns: Vec::new(),
+    };
+    let name = function.name.to_owned();
+    let mut def = FunctionDef::new(
+        meta,
+        name,
+        Vec::new(),
+        returns,
+        Language::Plpgsql,
+        body,
+        false,
+    );
+    def.options.is_trigger = true;
+    def
 }
 
 /// True if the triggers that a referential action fires on `table` stay in the row's partition.

@@ -44,7 +44,7 @@ impl Document {
 }
 
 /// The vector of several texts, whose positions follow each other.
-pub fn vector_of(config: Config, texts: &[&str], budget: &mut Budget) -> Result<Value> {
+pub(super) fn vector_of(config: Config, texts: &[&str], budget: &mut Budget) -> Result<Value> {
     let mut document = Document::new(Language::of(config)?);
     for text in texts {
         document.add(admit(text, budget)?, budget)?;

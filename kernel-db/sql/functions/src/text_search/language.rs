@@ -25,7 +25,6 @@ impl Dictionary {
             "danish" => Algorithm::Danish,
             "dutch" => Algorithm::Dutch,
             "english" => Algorithm::English,
-            "finnish" => Algorithm::Finnish,
             "french" => Algorithm::French,
             "german" => Algorithm::German,
             "greek" => Algorithm::Greek,
@@ -54,7 +53,15 @@ impl Dictionary {
         if self.stop_words.contains(&*word) {
             return None;
         }
-        let stem = Stemmer::create(self.algorithm).stem(&word).into_owned();
+        let stemmer = Stemmer::create(self.algorithm);
+        let stem = match self.algorithm {
+            Algorithm::French if word.contains(['ë', 'ï']) => {
+                super::french::stem(&stemmer, &word)
+            }
+            // Snowball 2 added this step.
+            Algorithm::Russian => stemmer.stem(&word.replace('ё', "е")).into_owned(),
+            _ => stemmer.stem(&word).into_owned(),
+        };
         Some(if stem.is_empty() { word } else { stem })
     }
 }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 use kernel_base::error::Result;
 use kernel_base::transaction::Budget;
-use kernel_sql_types::text_search::{Operand, Query, Vector};
+use kernel_sql_types::text_search::{Operand, Position, Query, Vector};
 
 pub(super) trait Source {
     fn contains(&self, operand: Operand<'_>, budget: &mut Budget) -> Result<bool>;
@@ -48,15 +48,28 @@ impl Source for Vector<'_> {
 }
 
 /// For each operand, the indexes and positions of the items of a list that match it, in order.
-pub(super) type Occurrences<'a> = HashMap<Operand<'a>, Vec<(usize, u16)>>;
+#[derive(Default)]
+pub(super) struct Occurrences(HashMap<*const u8, Vec<(usize, u16)>>);
+
+impl Occurrences {
+    /// An operand is identified by its address, because equal ones have separate items in a headline.
+    pub fn add(&mut self, operand: Operand<'_>, index: usize, position: Position) {
+        self.0
+            .entry(operand.text.as_ptr())
+            .or_default()
+            .push((index, position.at));
+    }
+}
 
 /// The items of such a list with these indexes.
-pub(super) struct Stretch<'a>(pub &'a Occurrences<'a>, pub RangeInclusive<usize>);
+pub(super) struct Stretch<'a>(pub &'a Occurrences, pub RangeInclusive<usize>);
 
 impl Stretch<'_> {
-    fn of<'a>(&'a self, operand: Operand<'a>) -> &'a [(usize, u16)] {
-        let occurrences: &Occurrences<'a> = self.0;
-        let all = occurrences.get(&operand).map_or(&[][..], Vec::as_slice);
+    fn of(&self, operand: Operand<'_>) -> &[(usize, u16)] {
+        let Occurrences(by_operand) = self.0;
+        let all = by_operand
+            .get(&operand.text.as_ptr())
+            .map_or(&[][..], Vec::as_slice);
         let start = all.partition_point(|own| own.0 < *self.1.start());
         &all[start..all.partition_point(|own| own.0 <= *self.1.end())]
     }

@@ -7,6 +7,7 @@
 //! cancelled. Configurations and dictionaries of users are left out.
 
 mod documents;
+mod french;
 mod headline;
 mod language;
 pub(crate) mod letters;
@@ -14,9 +15,10 @@ mod matching;
 mod parser;
 mod queries;
 mod rank;
+mod trigger;
 mod vectors;
 
-pub use documents::vector_of;
+pub use trigger::UpdateTrigger;
 pub use vectors::unnest;
 
 use std::cell::RefCell;
@@ -103,6 +105,7 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
     f("<@", &[Tsquery, Tsquery], Bool, |args, _| queries::contains(args, 1)),
     f("numnode", &[Tsquery], Int4, queries::node_count),
     f("querytree", &[Tsquery], Text, queries::indexable),
+    f(trigger::OF_COLUMNS, &[Regconfig, Text], Tsvector, trigger::of_columns).variadic().accepts_null(),
 ];
 
 /// Charges the work of splitting a text into words. 54000 if it is too long.

@@ -3,7 +3,6 @@
 //! Applications compare ranks with thresholds, so the formulas, their constants and the points at
 //! which they round to `real` are PostgreSQL's.
 
-use std::collections::HashSet;
 use std::f64::consts::LN_2;
 
 use kernel_base::error::{Error, Result};
@@ -212,9 +211,9 @@ impl<'a> Ranking<'a> {
     }
 
     /// The positions of the words that match an operand, in order.
-    fn hits(&self, budget: &mut Budget) -> Result<(Vec<Position>, Occurrences<'a>)> {
+    fn hits(&self, budget: &mut Budget) -> Result<(Vec<Position>, Occurrences)> {
         let mut found = Vec::new();
-        for operand in self.query.operands().collect::<HashSet<_>>() {
+        for operand in self.query.operands() {
             for entry in self.vector.find(operand.text, operand.is_prefix) {
                 budget.step(1 + entry.positions().len() as u64)?;
                 let accepted = entry.positions().filter(|own| operand.accepts(own.weight));
@@ -224,14 +223,11 @@ impl<'a> Ranking<'a> {
         }
         reserve_large(size_of_val(&found[..]))?;
         found.sort_unstable_by_key(|own| own.0);
-        let (mut hits, mut occurrences) = (Vec::new(), Occurrences::new());
+        let (mut hits, mut occurrences) = (Vec::new(), Occurrences::default());
         for word in found.chunk_by(|a, b| a.0 == b.0) {
             let ((position, _), _) = word[0];
             for (_, operand) in word {
-                occurrences
-                    .entry(*operand)
-                    .or_default()
-                    .push((hits.len(), position.at));
+                occurrences.add(*operand, hits.len(), position);
             }
             hits.push(position);
         }

@@ -20,6 +20,7 @@ use kernel_sql_types::DataType::{
 };
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::qualified;
+use kernel_sql_types::text_search::Config;
 
 const UTF8: i64 = 6;
 
@@ -75,7 +76,7 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
     stable("pg_opfamily_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_operator_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_conversion_is_visible", &[Oid], Bool, no_such_object),
-    stable("pg_ts_config_is_visible", &[Oid], Bool, no_such_object),
+    stable("pg_ts_config_is_visible", &[Oid], Bool, is_configuration),
     stable("pg_ts_dict_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_ts_parser_is_visible", &[Oid], Bool, no_such_object),
     stable("pg_ts_template_is_visible", &[Oid], Bool, no_such_object),
@@ -107,6 +108,12 @@ fn is_pretty(args: &[Value]) -> bool {
 /// For kinds of object of which the catalogue lists none.
 fn no_such_object(_: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     Ok(Value::Null)
+}
+
+fn is_configuration(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
+    Ok(Config(oid_of(&args[0]))
+        .name()
+        .map_or(Value::Null, |_| true.into()))
 }
 
 fn trigger(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

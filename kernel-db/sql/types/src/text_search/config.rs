@@ -18,7 +18,6 @@ const BUILT: &[(u32, &str)] = &[
     (13160, "danish"),
     (13162, "dutch"),
     (13164, "english"),
-    (13166, "finnish"),
     (13168, "french"),
     (13170, "german"),
     (13172, "greek"),
@@ -34,9 +33,9 @@ const BUILT: &[(u32, &str)] = &[
     (13204, "turkish"),
 ];
 
-/// PostgreSQL's other configurations.
+/// PostgreSQL's other configurations. Their stemmers are missing here, or give other stems.
 const NOT_BUILT: &str =
-    "armenian basque catalan hindi indonesian irish lithuanian nepali serbian yiddish";
+    "armenian basque catalan finnish hindi indonesian irish lithuanian nepali serbian yiddish";
 
 /// The oid of a configuration, which need not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -38,7 +38,7 @@ pub enum Query {
 }
 
 /// A borrowed [`Query::Lexeme`].
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy)]
 pub struct Operand<'a> {
     pub text: &'a str,
     pub is_prefix: bool,

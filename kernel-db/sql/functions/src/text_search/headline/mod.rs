@@ -92,12 +92,12 @@ impl Highlighter<'_> {
         &self,
         text: &'t str,
         budget: &mut Budget,
-    ) -> Result<(Vec<Item<'t>>, Occurrences<'_>)> {
+    ) -> Result<(Vec<Item<'t>>, Occurrences)> {
         // A token can be as short as one byte.
         reserve_large(text.len() * size_of::<Item<'_>>())?;
         let operands: Vec<_> = self.query.into_iter().flat_map(Query::operands).collect();
         charge_positions(operands.len(), budget)?;
-        let (mut items, mut occurrences) = (Vec::new(), Occurrences::new());
+        let (mut items, mut occurrences) = (Vec::new(), Occurrences::default());
         let (mut position, mut count) = (0, 0);
         for token in tokens(text) {
             let mut role = Role::Hit;
@@ -108,8 +108,7 @@ impl Highlighter<'_> {
                 charge_positions(operands.len(), budget)?;
                 for own in &operands {
                     if lexeme == own.text || own.is_prefix && lexeme.starts_with(own.text) {
-                        let found = (items.len(), Position::new(position, 0).at);
-                        occurrences.entry(*own).or_default().push(found);
+                        occurrences.add(*own, items.len(), Position::new(position, 0));
                         items.push(Item { token, role });
                         (role, count) = (Role::Copy, count + 1);
                     }
@@ -130,7 +129,7 @@ impl Highlighter<'_> {
     fn covers(
         &self,
         items: &[Item<'_>],
-        occurrences: &Occurrences<'_>,
+        occurrences: &Occurrences,
         budget: &mut Budget,
     ) -> Result<Vec<Span>> {
         let Some(query) = self.query else {

@@ -4,9 +4,6 @@ use kernel_sql_types::text_search::is_space;
 
 use super::{Found, Kind, Parser};
 
-/// In `a@b.org@c.org`, each `@` depends on what follows the next one. The parser looks so far ahead.
-const EMAIL_DEPTH_MAX: u8 = 8;
-
 fn starts_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
@@ -40,7 +37,7 @@ impl Parser<'_> {
         let port_end = self.after(name_end, b":").and_then(|at| self.digits(at));
         let host = (Kind::Host, port_end.unwrap_or(name_end));
         let is_allowed = |c: char| c.is_ascii_graphic() && !"\"<>\\^`{|}".contains(c);
-        let path = self.after(host.1, b"/").filter(|_| self.email_depth == 0);
+        let path = self.after(host.1, b"/").filter(|_| !self.wants_host);
         let Some(end) = path.and_then(|at| self.run(at, is_allowed)) else {
             return host;
         };
@@ -50,11 +47,11 @@ impl Parser<'_> {
 
     pub(super) fn email(&self, name_end: usize) -> Option<Found> {
         let at = self.after(name_end, b"@")?;
-        if self.email_depth == EMAIL_DEPTH_MAX || !self.byte(at).is_ascii_alphanumeric() {
+        if self.wants_host || !self.byte(at).is_ascii_alphanumeric() {
             return None;
         }
         let mut rest = Parser::new(&self.text[at..]);
-        rest.email_depth = self.email_depth + 1;
+        rest.wants_host = true;
         let host = rest.next().filter(|token| token.kind == Kind::Host)?;
         Some((Kind::Email, at + host.text.len()))
     }

@@ -46,8 +46,8 @@ pub(super) struct Parser<'a> {
     is_in_hyphenated: bool,
     /// The content of `script` and `style` elements is blank.
     is_in_script: bool,
-    /// The number of `@` before this text, if it may be the host of an e-mail address.
-    email_depth: u8,
+    /// The text follows the `@` of an e-mail address, so only a host is of interest.
+    wants_host: bool,
     no_host_before: usize,
     no_path_before: usize,
     has_no_comment_end: bool,

@@ -8,6 +8,7 @@ use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
 use super::information::name;
 use kernel_sql_engine::catalog::{Catalog, Object, Table, Trigger, TriggerEvent};
+use kernel_sql_engine::functions::text_search::UpdateTrigger;
 use kernel_sql_types::Value;
 use kernel_sql_types::quote::quoted_identifier;
 
@@ -41,7 +42,7 @@ pub(super) fn triggers(rows: &mut Rows<'_>, catalog: &Catalog) {
             oid = *own,
             tgrelid = oid::table(table),
             tgname = &trigger.name,
-            tgfoid = catalog.object(trigger.function).map_or(0, |f| oid::object(f.meta())),
+            tgfoid = function_oid(catalog, trigger.function),
             tgtype = i16::from(trigger.is_per_row) | timing | events.sum::<i16>(),
             tgenabled = trigger.state.code(),
             tgoldtable = trigger.old_table.clone(),
@@ -86,31 +87,36 @@ pub(super) fn information(rows: &mut Rows<'_>, catalog: &Catalog) {
     }
 }
 
-fn action(catalog: &Catalog, trigger: &Trigger) -> Option<String> {
-    let function = catalog
-        .object(trigger.function)
-        .and_then(Object::as_function)?;
-    let literal = |text: &String| format!("'{}'", text.replace('\'', "''"));
-    let schema = catalog.schema_name(&function.meta);
-    let is_visible = catalog
+fn function_oid(catalog: &Catalog, id: u32) -> u32 {
+    match UpdateTrigger::with_id(id) {
+        Some(built_in) => built_in.oid,
+        None => catalog.object(id).map_or(0, |f| oid::object(f.meta())),
+    }
+}
+
+/// With its schema, unless the search path finds it.
+fn function_name(catalog: &Catalog, id: u32) -> Option<String> {
+    if let Some(built_in) = UpdateTrigger::with_id(id) {
+        return Some(built_in.name.to_owned());
+    }
+    let function = catalog.object(id).and_then(Object::as_function)?;
+    let name = quoted_identifier(&function.name);
+    if catalog
         .functions_named(&function.name)
         .iter()
-        .any(|f| f.id == function.id);
-    Some(format!(
-        "EXECUTE FUNCTION {}{}({})",
-        if is_visible {
-            String::new()
-        } else {
-            quoted_identifier(schema) + "."
-        },
-        quoted_identifier(&function.name),
-        trigger
-            .arguments
-            .iter()
-            .map(literal)
-            .collect::<Vec<_>>()
-            .join(", "),
-    ))
+        .any(|f| f.id == id)
+    {
+        return Some(name);
+    }
+    let schema = quoted_identifier(catalog.schema_name(&function.meta));
+    Some(format!("{schema}.{name}"))
+}
+
+fn action(catalog: &Catalog, trigger: &Trigger) -> Option<String> {
+    let literal = |text: &String| format!("'{}'", text.replace('\'', "''"));
+    let arguments: Vec<_> = trigger.arguments.iter().map(literal).collect();
+    let name = function_name(catalog, trigger.function)?;
+    Some(format!("EXECUTE FUNCTION {name}({})", arguments.join(", ")))
 }
 
 /// The CREATE TRIGGER statement of the trigger with this oid.
