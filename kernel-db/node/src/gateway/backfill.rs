@@ -19,6 +19,7 @@ use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::transaction::TOO_LONG;
 use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::dropped_index;
 use kernel_sql::schema::end_backfill;
@@ -61,6 +62,7 @@ impl Gateway {
         mut deadline: Instant,
     ) -> Result<()> {
         let (mut after, mut rows) = (None, STEP_ROWS);
+        let mut needs_thread = false;
         loop {
             let catalog = self.schema.catalog();
             match state(&catalog, table, index) {
@@ -69,9 +71,10 @@ impl Gateway {
                 None => return Err(dropped_index()),
             }
             let step = Backfill::new(&catalog, table, index, after.clone(), rows);
-            let filled = match step.is_global() {
-                true => self.backfill_at_gateway(group, step).await,
-                false => self.fill_at(group, step, deadline).await,
+            let filled = if step.is_global() || std::mem::take(&mut needs_thread) {
+                self.backfill_at_gateway(group, step).await
+            } else {
+                self.fill_at(group, step, deadline).await
             };
             match filled {
                 Ok(Some(next)) => {
@@ -81,6 +84,10 @@ impl Gateway {
                     deadline = deadline.max(Instant::now() + MAINTENANCE_TIMEOUT);
                 }
                 Ok(None) => return Ok(()),
+                // One row may have more terms than an event loop may write.
+                Err(error) if error.is_retry(TOO_LONG) && Instant::now() < deadline => {
+                    needs_thread = true
+                }
                 Err(error) if error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {
                     rows = rows.div_ceil(8)
                 }

@@ -80,6 +80,15 @@ pub fn tables_of(
     };
     let gains = match (&steps[..], grouping) {
         ([], _) => false,
+        (
+            [
+                Step {
+                    source: Source::Table { access, .. },
+                    ..
+                },
+            ],
+            _,
+        ) if access.has_search() && !is_forced => false,
         (_, Some(grouping)) => !grouping.first_rows,
         ([step], None) if windows.is_empty() => match &step.source {
             // The row plan computes all columns of a view or a subquery before it checks a condition.

@@ -40,6 +40,7 @@ impl DdlStatement for Syntax {
             Ddl::DefaultPrivileges(statement) => statement.apply(change),
             Ddl::Owned(statement) => statement.apply(change),
             Ddl::Policy(statement) => statement.apply(change),
+            Ddl::Reindex(statement) => statement.apply(change),
             Ddl::LockTable(statement) => statement.apply(change),
             Ddl::EraseSubject(statement) => statement.apply(change),
             Ddl::Refused(error) => Err(error.clone()),

@@ -53,6 +53,6 @@ fn aggregates_a_range(statement: &Prepared) -> bool {
     let mut is_plain = statement.is_plain_read && !grouping.first_rows;
     query.expressions(&mut |e| is_plain &= !e.has_subquery() && !e.is_volatile());
     let is_range = matches!(&step.source, Source::Table { access: Access::Range(range), .. }
-        if range.index.is_none());
+        if range.index.is_none() && range.search.is_none());
     is_plain && is_range && step.each.is_none() && step.captured_table().is_none()
 }

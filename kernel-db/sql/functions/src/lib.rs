@@ -19,6 +19,7 @@ mod encoding;
 pub mod extension;
 mod format;
 mod hashes;
+pub mod inverted;
 pub mod json;
 mod math;
 mod misc;

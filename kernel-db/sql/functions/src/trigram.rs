@@ -51,11 +51,6 @@ pub fn trigrams(text: &str) -> Vec<[char; 3]> {
     all
 }
 
-/// The least similarity for which `%` is true in a session.
-pub fn similarity_threshold(context: Option<&Context>) -> f64 {
-    Whole.threshold(context)
-}
-
 fn in_order(text: &str) -> impl Iterator<Item = [char; 3]> {
     let words = text
         .split(|c| !is_alphanumeric(c))
@@ -78,8 +73,8 @@ fn argument<'a>(args: &'a [Value], at: usize, context: &mut FnCtx<'_>) -> Result
 }
 
 /// What a pattern is compared with.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Measure {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Measure {
     /// The whole text.
     Whole,
     /// The most similar run of the text's trigrams.
@@ -98,7 +93,7 @@ impl Measure {
     }
 
     /// The least similarity for which the measure's operator is true in a session.
-    fn threshold(self, context: Option<&Context>) -> f64 {
+    pub(crate) fn threshold(self, context: Option<&Context>) -> f64 {
         let read = |context| settings::shown(context, self.setting())?.parse().ok();
         // An older release has stored any text under these names.
         read(context).or_else(|| read(None)).unwrap_or(1.0)

@@ -327,6 +327,18 @@ impl SequenceStore for Remote<'_> {}
 
 impl JournalStore for Remote<'_> {}
 
+/// The round trips of a statement whose rows are all on other nodes.
+pub fn requests(db: &mut Database, sql: &str) -> usize {
+    let (prepared, mut env) = (db.prepare(sql).unwrap(), db.env());
+    let mut store = Remote {
+        rows: &mut db.rows,
+        announced: Vec::new(),
+        requests: 0,
+    };
+    prepared.execute(&mut store, &mut env, &[]).unwrap();
+    store.requests
+}
+
 #[test]
 fn lookups_in_other_partitions_are_batched() {
     let mut db = database();
@@ -346,14 +358,8 @@ fn lookups_in_other_partitions_are_batched() {
             400,
         ),
     ] {
-        let (prepared, mut env) = (db.prepare(sql).unwrap(), db.env());
-        let mut store = Remote {
-            rows: &mut db.rows,
-            announced: Vec::new(),
-            requests: 0,
-        };
-        prepared.execute(&mut store, &mut env, &[]).unwrap();
-        assert!(store.requests <= requests_max, "{sql}: {}", store.requests);
+        let requests = requests(&mut db, sql);
+        assert!(requests <= requests_max, "{sql}: {requests}");
     }
 }
 

@@ -8,6 +8,7 @@ mod encoded;
 mod executors;
 mod explain;
 mod functions;
+mod inverted;
 mod limits;
 mod literals;
 mod lookups;

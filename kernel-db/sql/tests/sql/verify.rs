@@ -38,7 +38,7 @@ fn check_in_steps(db: &mut Database, ends_early: bool) -> Vec<Found> {
 }
 
 #[track_caller]
-fn assert_finds(db: &mut Database, expected: &[(ProblemKind, &str, Option<&str>)]) {
+pub fn assert_finds(db: &mut Database, expected: &[(ProblemKind, &str, Option<&str>)]) {
     for ends_early in [false, true] {
         let found = check_in_steps(db, ends_early);
         let found: Vec<_> = (found.iter())

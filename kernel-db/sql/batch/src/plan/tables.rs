@@ -90,6 +90,7 @@ impl Planner<'_, '_> {
     ) -> Option<Ordered<'q>> {
         let base = scope.base + step.offset;
         if let Source::Table { table, access, .. } = &step.source
+            && !(access.has_search() && step.is_independent())
             && let Some(parts) = key_conditions(table, access)
         {
             if step.has_computed_keys() {

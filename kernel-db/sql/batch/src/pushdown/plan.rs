@@ -16,7 +16,9 @@ pub fn is_constant_access(access: &Access) -> bool {
 /// The range of a forward scan by primary key that is the same for the whole statement.
 pub fn range(access: &Access) -> Option<&RangeAccess> {
     match access {
-        Access::Range(range) if range.index.is_none() && !range.reverse => {
+        Access::Range(range)
+            if range.index.is_none() && !range.reverse && range.search.is_none() =>
+        {
             is_constant_access(access).then_some(range)
         }
         _ => None,

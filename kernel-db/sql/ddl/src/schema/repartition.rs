@@ -71,7 +71,17 @@ fn primary_key_offset(table: &Table, index: &Index, entry: &[u8]) -> Option<usiz
         Some(entry.len() - rest.len())
     };
     let mut columns = index.columns.iter();
-    let offset = columns.try_fold(PREFIX, |at, c| skip(at, c.position()?, c.desc))?;
+    let offset = if index.has_terms {
+        // The position of the key, then a term that ends with its only zero byte.
+        PREFIX
+            + 2
+            + entry
+                .get(PREFIX + 1..)?
+                .iter()
+                .position(|byte| *byte == 0)?
+    } else {
+        columns.try_fold(PREFIX, |at, c| skip(at, c.position()?, c.desc))?
+    };
     let mut columns = table.primary_key.iter();
     let end = columns.try_fold(offset, |at, column| skip(at, *column, false))?;
     (end == entry.len()).then_some(offset)

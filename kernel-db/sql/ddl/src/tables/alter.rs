@@ -20,7 +20,7 @@ use super::{
 use crate::Change;
 use crate::namespace::rename_view_column;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Relation, Sequence, Table};
+use kernel_sql_engine::catalog::{IndexMethod, Relation, Sequence, Table};
 use kernel_sql_syntax::ddl::tables::{
     Action, Alter, Alteration, ColumnAction, ConstraintKind, ConstraintSpec, RelationKind,
 };
@@ -104,10 +104,11 @@ pub(super) fn alter_relation(change: &mut Change<'_>, alter: &Alter) -> Result<(
         }
         (Alteration::Actions(actions), Subject::Index(table, Some(i))) => {
             change.revise(table.meta.oid, |table| {
+                let method = Some(table.indexes[i].method);
                 let options = &mut table.indexes[i].options;
                 actions
                     .iter()
-                    .try_for_each(|action| change_options(options, action, true))
+                    .try_for_each(|action| change_options(options, action, method))
             })?
         }
         (Alteration::RenameColumn(old, new), Subject::View(oid)) => {
@@ -227,7 +228,7 @@ fn run_action<'s>(
 fn change_table_options(change: &mut Change<'_>, target: Target, action: &Action) -> Result<()> {
     let old = change.definition(target.oid)?;
     let mut new = Table::clone(&old);
-    change_options(&mut new.options, action, false)?;
+    change_options(&mut new.options, action, None)?;
     match action {
         Action::SetOptions(added) => {
             set_capture(&mut new, added)?;
@@ -249,9 +250,13 @@ fn change_table_options(change: &mut Change<'_>, target: Target, action: &Action
     Ok(())
 }
 
-fn change_options(options: &mut Vec<String>, action: &Action, of_index: bool) -> Result<()> {
+fn change_options(
+    options: &mut Vec<String>,
+    action: &Action,
+    method: Option<IndexMethod>,
+) -> Result<()> {
     match action {
-        Action::SetOptions(added) => set_options(options, added, of_index)?,
+        Action::SetOptions(added) => set_options(options, added, method)?,
         Action::ResetOptions(removed) => reset_options(options, removed),
         Action::Nothing => {}
         _ => {

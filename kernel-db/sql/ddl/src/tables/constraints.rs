@@ -125,7 +125,7 @@ pub(super) fn add_key(
         nulls_not_distinct: key.nulls_not_distinct,
         ..Index::default()
     };
-    set_options(&mut index.options, &key.options, true)?;
+    set_options(&mut index.options, &key.options, Some(index.method))?;
     if key.primary {
         return add_primary_key(change, target, name, columns, index.include);
     }

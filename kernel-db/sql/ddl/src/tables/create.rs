@@ -44,7 +44,7 @@ pub(super) fn create_table(change: &mut Change<'_>, create: &CreateTable) -> Res
         since: Some(change.next_version()),
         ..Table::default()
     };
-    set_options(&mut table.options, &create.options, false)?;
+    set_options(&mut table.options, &create.options, None)?;
     set_duties(change, &mut table, &create.options)?;
     let count = match &create.query {
         Some(source) => create_from_query(change, table, source)?,

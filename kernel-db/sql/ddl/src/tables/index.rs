@@ -84,6 +84,7 @@ fn check_method(create: &CreateIndex) -> Result<()> {
 
 /// Checks the type and the operator class of a key. Returns true if the class is to be recorded.
 pub(super) fn check_key(
+    catalog: &Catalog,
     method: IndexMethod,
     class: Option<&str>,
     data_type: DataType,
@@ -92,29 +93,7 @@ pub(super) fn check_key(
         check_ordered(data_type)?;
         return class.map_or(Ok(false), |class| check_class(class, data_type));
     }
-    let (is_jsonb, is_array) = (data_type == DataType::Jsonb, data_type.element().is_some());
-    let (code, message) = match class {
-        None if is_jsonb || is_array => return Ok(false),
-        Some("array_ops") if is_array => return Ok(false),
-        Some(class @ ("jsonb_ops" | "jsonb_path_ops")) if is_jsonb => {
-            return Ok(class != "jsonb_ops");
-        }
-        Some(class @ ("array_ops" | "jsonb_ops" | "jsonb_path_ops")) => (
-            sqlstate::DATATYPE_MISMATCH,
-            format!("operator class \"{class}\" does not accept data type {data_type}"),
-        ),
-        Some(class) => (
-            sqlstate::UNDEFINED_OBJECT,
-            format!("operator class \"{class}\" does not exist for access method \"gin\""),
-        ),
-        None => (
-            sqlstate::UNDEFINED_OBJECT,
-            format!(
-                "data type {data_type} has no default operator class for access method \"gin\""
-            ),
-        ),
-    };
-    Err(Error::new(code, message))
+    super::gin::check_class(catalog, class, data_type)
 }
 
 fn indexed_column(table: &Table, name: &str) -> Result<usize> {
@@ -142,7 +121,7 @@ pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Res
         method: create.method,
         ..Index::default()
     };
-    set_options(&mut index.options, &create.options, true)?;
+    set_options(&mut index.options, &create.options, Some(create.method))?;
     if let Some(predicate) = &create.predicate {
         let text = stored_text(&change.catalog, predicate);
         require_boolean(
@@ -187,7 +166,12 @@ fn index_key(
             (made, bound.data_type)
         }
     };
-    if check_key(method, key.operator_class.as_deref(), data_type)? {
+    if check_key(
+        &change.catalog,
+        method,
+        key.operator_class.as_deref(),
+        data_type,
+    )? {
         made.operator_class.clone_from(&key.operator_class);
     }
     made.desc = key.desc == Some(true);
@@ -227,6 +211,7 @@ pub(super) fn add_index(
         return Err(full.over_storage_quota());
     }
     index.id = take_index_id(&mut table)?;
+    index.has_terms = index.method == IndexMethod::Gin && change.has_new_formats();
     index.since = Some(change.next_version());
     index.state = if online {
         IndexState::WriteOnly

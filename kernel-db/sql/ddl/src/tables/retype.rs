@@ -234,7 +234,12 @@ fn check_definitions(change: &Change<'_>, table: &Table) -> Result<()> {
                 Some(text) => immutable(change, table, text, None, "index expression")?.data_type,
                 None => table.columns[key.column].data_type,
             };
-            check_key(index.method, key.operator_class.as_deref(), data_type)?;
+            check_key(
+                &change.catalog,
+                index.method,
+                key.operator_class.as_deref(),
+                data_type,
+            )?;
         }
     }
     Ok(())

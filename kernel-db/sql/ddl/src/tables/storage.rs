@@ -9,7 +9,7 @@ use super::{Target, column_of};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
-use kernel_sql_engine::catalog::{Index, IndexState, Table};
+use kernel_sql_engine::catalog::{Index, IndexMethod, IndexState, Table};
 use kernel_sql_engine::exec::{ExecCtx, rebuild};
 use kernel_sql_engine::plan::{Expr, RowRules};
 use kernel_sql_types::quote::identifier_list;
@@ -147,7 +147,7 @@ pub(super) fn reset_options(options: &mut Vec<String>, removed: &[String]) {
 pub(super) fn set_options(
     options: &mut Vec<String>,
     added: &[String],
-    of_index: bool,
+    method: Option<IndexMethod>,
 ) -> Result<()> {
     const OF_TABLES: [&str; 7] = [
         "autovacuum_",
@@ -159,6 +159,7 @@ pub(super) fn set_options(
         "vacuum_",
     ];
     reset_options(options, added);
+    let of_index = method.is_some();
     let is_apart =
         |own: &str| is_capture_option(own) || is_personal_option(own) || is_duty_option(own);
     let is_stored = |own: &&String| *own != "oids=false" && (of_index || !is_apart(own));
@@ -167,6 +168,9 @@ pub(super) fn set_options(
         let message = match name {
             "fillfactor" if value.parse().is_ok_and(|n: u8| (10..=100).contains(&n)) => None,
             "fillfactor" => Some(format!("value {value} out of bounds for option \"{name}\"")),
+            "fastupdate" | "gin_pending_list_limit" if method == Some(IndexMethod::Gin) => {
+                super::gin::option_fault(name, value)
+            }
             "deduplicate_items" if of_index => None,
             _ if !of_index && OF_TABLES.iter().any(|known| name.starts_with(known)) => None,
             _ => Some(format!("unrecognized parameter \"{name}\"")),

@@ -8,7 +8,7 @@ use sqlparser::ast;
 
 use super::scope::Scope;
 use super::{Binder, Typed};
-use crate::catalog::{Catalog, ColumnDef, Index, IndexMethod, IndexState, Table, TriggerEvent};
+use crate::catalog::{Catalog, ColumnDef, Index, IndexState, Table, TriggerEvent};
 use crate::functions::Volatility;
 use crate::plan::{
     Assignment, BoundTrigger, ComputedIndex, Expr, Link, RowRules, Side, actions_stay_local,
@@ -109,7 +109,7 @@ impl Binder<'_> {
         let ready = table
             .indexes
             .iter()
-            .filter(|index| index.state == IndexState::Ready && index.method != IndexMethod::Gin);
+            .filter(|index| index.state == IndexState::Ready && index.has_entries());
         // A binder of its own keeps the indexes' functions out of what the statement uses.
         let bind = |index| alone(self.catalog, |binder| binder.computed_index(table, index)).ok();
         ready
@@ -134,8 +134,7 @@ impl Binder<'_> {
             });
         }
         let predicate = match &index.predicate {
-            // It has no entries.
-            _ if index.method == IndexMethod::Gin => Some(Expr::Const(Value::Bool(false))),
+            _ if !index.has_entries() => Some(Expr::Const(Value::Bool(false))),
             Some(text) => {
                 let bound = self.stored(table, text)?;
                 Some(self.condition(bound, "WHERE")?)

@@ -16,6 +16,8 @@ use kernel_base::transaction::{Scan, Store, TxnEnv};
 const STEP_BYTES: usize = 4 << 20;
 /// One read makes the step's rows so many times more at most: the next ones may be larger.
 const GROWTH: usize = 16;
+/// A row has many entries in an inverted index, so the budget that is used ends its step.
+const TERM_STEPS: u64 = 8192;
 
 /// Decodes the columns that an index's entries need. The others become NULL.
 pub(super) struct Rows<'r> {
@@ -60,9 +62,17 @@ pub fn run(job: &Backfill, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Op
         wanted.decode(stored, row)?;
     }
     let ctx = &mut ExecCtx::new(store, env, &catalog, None);
+    let steps_before = ctx.env.budget.used();
     entries::expect_rivals(&rules, std::iter::once(index), &rows, ctx)?;
-    for row in &rows {
+    for (row, (key, _)) in rows.iter().zip(&stored) {
         ctx.step()?;
+        if index.has_terms {
+            entries::exchange(&rules, index, (None, Some(row)), ctx)?;
+            if ctx.env.budget.used() - steps_before > TERM_STEPS {
+                return Ok(Some(key.clone()));
+            }
+            continue;
+        }
         let Some(entry) = Entry::of(&rules, index, row, ctx)? else {
             continue;
         };

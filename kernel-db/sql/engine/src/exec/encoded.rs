@@ -147,7 +147,11 @@ impl RowEncoder {
             row_keys.end();
             slots.push(keys::slot_of(table, &row));
             for index in table.all_indexes() {
-                entries.extend(Entry::compute(rules, index, &row, ctx)?);
+                if index.has_terms {
+                    entries.append(&mut Entry::all(rules, index, &row, ctx)?);
+                } else {
+                    entries.extend(Entry::compute(rules, index, &row, ctx)?);
+                }
             }
         }
         Ok(EncodedRows {

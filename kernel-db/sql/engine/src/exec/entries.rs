@@ -13,9 +13,13 @@ use super::{ExecCtx, Frame, keys};
 use crate::Value;
 use crate::catalog::Index;
 use crate::codec::{self, key};
+use crate::functions::inverted::Class;
 use crate::plan::RowRules;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store};
+
+/// The bytes of a value whose terms take one step.
+const TERM_BYTES_PER_STEP: usize = 8;
 
 /// A row's entry in one index.
 pub struct Entry {
@@ -29,7 +33,55 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// None if the index is partial and does not include the row.
+    /// The row's entries in an index of any kind, in the order of their keys.
+    pub fn all(
+        rules: &RowRules,
+        index: &Index,
+        row: &[Value],
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Vec<Self>> {
+        let Some(computed) = rules.computed(index).filter(|_| index.has_terms) else {
+            return Ok(Vec::from_iter(Self::of(rules, index, row, ctx)?));
+        };
+        let (table, frame, mut all) = (&rules.table, Frame::new(&[]).with_row(row), Vec::new());
+        if let Some(predicate) = &computed.predicate
+            && truth(predicate, &frame, ctx)? != Some(true)
+        {
+            return Ok(all);
+        }
+        let (row_key, slot) = (keys::pooled_row_key(table, row), keys::slot_of(table, row));
+        for ((position, column), (expr, data_type)) in (0..).zip(&index.columns).zip(&computed.keys)
+        {
+            let class = Class::of(column.operator_class.as_deref(), *data_type);
+            let class = class.ok_or_else(|| Error::internal("a key has no operator class"))?;
+            let value = eval(expr, &frame, ctx)?;
+            pay_for_terms(&value, ctx)?;
+            for term in class.terms(&value)? {
+                ctx.steps(1 + super::cost::of_row(row_key.len()))?;
+                let mut key = keys::pooled(table.id, index.id);
+                key.push(position);
+                key.extend_from_slice(&term);
+                let begins = key.len();
+                key.extend_from_slice(&row_key[keys::PREFIX..]);
+                all.push(Self {
+                    key,
+                    begins,
+                    slot,
+                    exclusive: false,
+                    is_stamped: false,
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    /// True if the result of [`Entry::all`] has this entry's key.
+    pub(super) fn is_among(&self, all: &[Self]) -> bool {
+        all.binary_search_by(|other| other.key[..].cmp(&self.key[..]))
+            .is_ok()
+    }
+
+    /// The only entry in an index without terms. None if its predicate excludes the row.
     #[inline]
     pub fn of(
         rules: &RowRules,
@@ -186,7 +238,10 @@ pub(super) fn check_rival_unread(
     let (key, slot) = (keys::row_key(table, &row), keys::slot_of(table, &row));
     let mut has_read = ctx.store.has_read(&key, slot);
     for index in table.all_indexes() {
-        if let Some(entry) = Entry::compute(rules, index, &row, ctx)? {
+        if index.has_terms {
+            let all = Entry::all(rules, index, &row, ctx)?;
+            has_read |= all.iter().any(|own| ctx.store.has_read(&own.key, own.slot));
+        } else if let Some(entry) = Entry::compute(rules, index, &row, ctx)? {
             has_read |= ctx.store.has_read(&entry.key, entry.slot);
         }
     }
@@ -257,6 +312,29 @@ pub(super) fn replace(
     (old, new): (&[Value], &[Value]),
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
+    if index.has_terms {
+        // Equal values of other types may differ in an expression, as 1.0 and 1.00 do.
+        let is_same = |at: &usize| {
+            old[*at] == new[*at]
+                && (matches!(
+                    old[*at],
+                    Value::Null
+                        | Value::Text(_)
+                        | Value::Jsonb(_)
+                        | Value::Packed(_)
+                        | Value::Uuid(_)
+                ) || old[*at].as_int().is_some())
+        };
+        if rules
+            .index_inputs(index)
+            .iter()
+            .chain(&rules.table.primary_key)
+            .all(is_same)
+        {
+            return Ok(());
+        }
+        return exchange(rules, index, (Some(old), Some(new)), ctx);
+    }
     let before = Entry::compute(rules, index, old, ctx)?;
     let after = Entry::compute(rules, index, new, ctx)?;
     if before.as_ref().map(|e| &e.key) == after.as_ref().map(|e| &e.key) {
@@ -283,4 +361,44 @@ pub(super) fn replace(
         ctx.delete(&before.key, before.slot)?;
     }
     after.map_or(Ok(()), |after| after.put(ctx))
+}
+
+/// Deletes the entries that only `old` has, and writes those that only `new` has. It does not check
+/// uniqueness.
+pub(super) fn exchange(
+    rules: &RowRules,
+    index: &Index,
+    (old, new): (Option<&[Value]>, Option<&[Value]>),
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    let mut all =
+        |row: Option<_>| row.map_or(Ok(Vec::new()), |row| Entry::all(rules, index, row, ctx));
+    let (before, after) = (all(old)?, all(new)?);
+    for gone in before.iter().filter(|entry| !entry.is_among(&after)) {
+        ctx.delete(&gone.key, gone.slot)?;
+    }
+    let mut added = after.into_iter().filter(|entry| !entry.is_among(&before));
+    added.try_for_each(|entry| entry.put(ctx))
+}
+
+/// Writes the entries of a new row, or those of any row in a new index.
+#[inline]
+pub(super) fn put_new(
+    rules: &RowRules,
+    index: &Index,
+    row: &[Value],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<()> {
+    if index.has_terms {
+        return Entry::all(rules, index, row, ctx)?
+            .iter()
+            .try_for_each(|entry| entry.put_new(ctx));
+    }
+    Entry::of(rules, index, row, ctx)?.map_or(Ok(()), |entry| entry.put_new(ctx))
+}
+
+/// Takes the steps for splitting a value into terms, so that a large one leaves the event loop.
+pub(super) fn pay_for_terms(value: &Value, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let steps = value.bytes() / TERM_BYTES_PER_STEP;
+    super::cost::pay(steps as u64, std::slice::from_ref(value), ctx)
 }

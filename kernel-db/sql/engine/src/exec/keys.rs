@@ -149,18 +149,21 @@ fn begins_at(begins: u32) -> Bytes {
     }
 }
 
-/// Key of the row that an index entry stands for.
-pub(super) fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Pooled<u8>> {
+/// Where the primary key begins in the key of an index entry.
+#[inline]
+pub(super) fn primary_offset(key: &[u8], value: &[u8]) -> Result<usize> {
     let begins = value
         .first_chunk()
-        .copied()
-        .map(u32::from_le_bytes)
-        .and_then(|b| usize::try_from(b).ok());
-    let primary = begins
-        .and_then(|b| key.get(b..))
-        .ok_or_else(|| Error::new(sqlstate::DATA_CORRUPTED, "an index entry is damaged"))?;
+        .map(|own| u32::from_le_bytes(*own) as usize);
+    begins
+        .filter(|begins| *begins <= key.len())
+        .ok_or_else(|| Error::new(sqlstate::DATA_CORRUPTED, "an index entry is damaged"))
+}
+
+/// Key of the row that an index entry stands for.
+pub(super) fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Pooled<u8>> {
     let mut out = pooled(table, 0);
-    out.extend_from_slice(primary);
+    out.extend_from_slice(&key[primary_offset(key, value)?..]);
     Ok(out)
 }
 

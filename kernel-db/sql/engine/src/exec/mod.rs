@@ -41,6 +41,7 @@ mod routine;
 mod row_locks;
 mod rows_call;
 pub mod scan;
+mod search;
 pub mod sequences;
 mod snapshot;
 mod sorted_index;

@@ -87,7 +87,7 @@ fn validate(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()
 /// Writes the entries of a new index.
 pub fn build_index(rules: &RowRules, index: &Index, ctx: &mut ExecCtx<'_>) -> Result<()> {
     each_row(&rules.table, ctx, &mut |ctx, row| {
-        Entry::of(rules, index, row, ctx)?.map_or(Ok(()), |entry| entry.put_new(ctx))
+        entries::put_new(rules, index, row, ctx)
     })?;
     check_unique(rules, index, ctx)
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::arena::Pooled;
 use super::eval::{eval, peek, value};
 use super::heads::{self, Fields};
+use super::search::Shortcut;
 use super::{ExecCtx, Frame, cost, keys};
 use crate::catalog::Table;
 use crate::codec::{self, key};
@@ -269,7 +270,13 @@ fn range_rows(
         fields: fields.filter(|_| range.index.is_none()),
     };
     let mut found = Pooled::new();
+    let mut shortcut = range.search.as_ref().map(|_| Box::<Shortcut>::default());
     while chunks.has_more {
+        if let Some(own) = &mut shortcut
+            && let Some(flow) = own.turn((table, fields, range), &chunks.keys, frame, ctx, f)?
+        {
+            return Ok(flow);
+        }
         chunks.read(&mut found, ctx)?;
         if range.by_stamp {
             chunks.order_by_stamp(&mut found, ctx)?;

@@ -43,11 +43,7 @@ pub fn run(
     let (rows, mut row) = (Rows::of(&rules, index), Vec::new());
     // All keys start alike, and the sorter is fastest if their first bytes differ.
     let (mut payload, shared) = (Vec::new(), keys::start(table.id, index.id));
-    each_row(table.id, groups, ctx, &mut |ctx, stored| {
-        rows.decode(stored, &mut row)?;
-        let Some(entry) = Entry::of(&rules, index, &row, ctx)? else {
-            return Ok(());
-        };
+    let mut add = |entry: Entry, ctx: &mut ExecCtx<'_>| {
         // The slot, the length of the key's part that must be unique, and the value.
         let unique = if entry.exclusive {
             entry.prefix().len() as u32
@@ -59,6 +55,15 @@ pub fn run(
         payload.extend_from_slice(&unique.to_le_bytes());
         payload.extend_from_slice(&entry.value(ctx)?);
         sorter.push(&entry.key[shared.len()..], &payload, ctx)
+    };
+    each_row(table.id, groups, ctx, &mut |ctx, stored| {
+        rows.decode(stored, &mut row)?;
+        if index.has_terms {
+            return Entry::all(&rules, index, &row, ctx)?
+                .into_iter()
+                .try_for_each(|entry| add(entry, ctx));
+        }
+        Entry::of(&rules, index, &row, ctx)?.map_or(Ok(()), |entry| add(entry, ctx))
     })?;
     send_entries(&shared, sorter.finish()?, ctx, send)
 }

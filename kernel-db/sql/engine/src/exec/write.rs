@@ -200,9 +200,7 @@ pub(super) fn insert_row(
 #[inline]
 fn put_entries(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
     for index in rules.table.all_indexes() {
-        if let Some(entry) = Entry::of(rules, index, row, ctx)? {
-            entry.put_new(ctx)?;
-        }
+        entries::put_new(rules, index, row, ctx)?;
     }
     Ok(())
 }
@@ -236,7 +234,9 @@ pub(super) fn remove_row(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>)
     sign(rules, Command::Delete, ctx);
     ctx.delete(&keys::pooled_row_key(table, row), slot)?;
     for index in table.all_indexes() {
-        if let Some(entry) = Entry::of(rules, index, row, ctx)? {
+        if index.has_terms {
+            entries::exchange(rules, index, (Some(row), None), ctx)?;
+        } else if let Some(entry) = Entry::of(rules, index, row, ctx)? {
             entry.hold(ctx.store)?;
             ctx.delete(&entry.key, entry.slot)?;
         }

@@ -15,6 +15,23 @@ pub(super) fn access_text(table: &Table, alias: &str, access: &Access) -> String
         Access::Range(range) => {
             let bounded = !range.equal.is_empty() || range.lower.is_some() || range.upper.is_some();
             let backward = if range.reverse { " Backward" } else { "" };
+            let tests = || range.search.iter().flat_map(|search| &search.tests);
+            let searched = table
+                .indexes
+                .iter()
+                .filter(|own| tests().any(|test| test.key.0 == own.id));
+            let mut names = Vec::from_iter(searched.map(|index| index.name.as_str()));
+            if !names.is_empty() {
+                let own = range.index.map(|i| &table.indexes[i].name);
+                names.extend(
+                    own.or(bounded.then_some(&table.primary_key_name))
+                        .map(String::as_str),
+                );
+                return format!(
+                    "Index Search{backward} on {shown} using {}",
+                    names.join(", ")
+                );
+            }
             match range.index {
                 Some(i) => format!(
                     "Index Scan{backward} on {shown} using {}",

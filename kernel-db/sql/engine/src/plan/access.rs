@@ -41,6 +41,8 @@ pub struct RangeAccess {
     pub stops_early: bool,
     /// The entries are read in the order of their stamps, which then breaks the ties of a sort.
     pub by_stamp: bool,
+    /// Inverted indexes know which rows of the range may pass the step's filter.
+    pub search: Option<Box<super::search::Search>>,
 }
 
 #[derive(Clone, Debug)]
@@ -60,6 +62,10 @@ impl Access {
         !matches!(self, Self::Range(range) if range.equal.is_empty())
     }
 
+    pub fn has_search(&self) -> bool {
+        matches!(self, Self::Range(range) if range.search.is_some())
+    }
+
     pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
         match self {
             Self::Point { key } => key.iter().for_each(|k| f(&k.expr)),
@@ -67,6 +73,8 @@ impl Access {
                 range.equal.iter().for_each(|k| f(&k.expr));
                 range.lower.iter().for_each(|b| f(&b.part.expr));
                 range.upper.iter().for_each(|b| f(&b.part.expr));
+                let tests = range.search.iter().flat_map(|search| &search.tests);
+                tests.for_each(|test| f(&test.operand));
             }
             Self::Nothing => {}
         }
@@ -79,6 +87,8 @@ impl Access {
                 range.equal.iter_mut().for_each(|k| f(&mut k.expr));
                 range.lower.iter_mut().for_each(|b| f(&mut b.part.expr));
                 range.upper.iter_mut().for_each(|b| f(&mut b.part.expr));
+                let tests = range.search.iter_mut().flat_map(|own| &mut own.tests);
+                tests.for_each(|test| f(&mut test.operand));
             }
             Self::Nothing => {}
         }
@@ -97,6 +107,7 @@ impl RangeAccess {
             slot_from: None,
             stops_early: false,
             by_stamp: false,
+            search: None,
         }
     }
 }

@@ -135,7 +135,8 @@ fn break_ties_by_stamp(step: &mut Step) {
     } = &mut step.source
         && let Some(index) = range.index.map(|i| &table.indexes[i])
     {
-        range.by_stamp = table.is_stamped(index) && !range.equal.is_empty();
+        range.by_stamp =
+            table.is_stamped(index) && !range.equal.is_empty() && range.search.is_none();
     }
 }
 
@@ -266,6 +267,8 @@ fn plan_step(step: &mut Step, mut joined: Vec<Candidate>, given: &Given<'_>) -> 
             if let Source::Table { access, .. } = &mut step.source {
                 *access = path.access;
             }
+            let has_prefix = given.prefix != Before::Waiting;
+            super::search::attach(step, hash.as_mut(), &conditions, has_prefix);
         }
     }
     step.on = Expr::all(conditions);

@@ -21,7 +21,7 @@ pub(super) struct Usable {
 }
 
 /// An expression over a table's columns, as one over a row in which they start at `offset`.
-fn shifted(expr: &Expr, offset: usize) -> Expr {
+pub(super) fn shifted(expr: &Expr, offset: usize) -> Expr {
     fn shift(expr: &mut Expr, offset: usize) {
         if let Expr::Column(column) = expr {
             *column += offset;
@@ -74,7 +74,10 @@ impl Usable {
         if index.is_plain() {
             return Some(index.columns.iter().map(|c| (c.column, c.desc)).collect());
         }
-        let (_, keys) = self.indexes.iter().find(|(id, _)| *id == index.id)?;
+        let (_, keys) = self
+            .indexes
+            .iter()
+            .find(|(id, _)| *id == index.id && !index.has_terms)?;
         let directions = index.columns.iter().map(|c| c.desc);
         Some(keys.iter().copied().zip(directions).collect())
     }

@@ -1,6 +1,7 @@
 //! The order of inner joins. Tables are joined as they are written, except that a table which no
 //! condition connects to the earlier ones waits for one that is connected. A view that expands
-//! waits for the table that can drive it (`expansion.rs`).
+//! waits for the table that can drive it (`expansion.rs`). A table waits for the function that
+//! computes what it is searched for (`search.rs`).
 
 use super::expansion;
 use super::expr::Expr;
@@ -80,7 +81,10 @@ fn connected_order(steps: &[Step], count: usize, conditions: &[Expr]) -> Vec<usi
     let sides = conditions.iter().flat_map(equality_sides);
     let equalities: Vec<(u128, u128)> = sides.map(|(a, b)| (read(a), read(b))).collect();
     let others: Vec<u128> = conditions.iter().map(read).collect();
-    let drives = |i: &usize| !expansion::links(&steps[*i], &steps[0], conditions).is_empty();
+    let drives = |i: &usize| {
+        !expansion::links(&steps[*i], &steps[0], conditions).is_empty()
+            || super::search::supplies(&steps[*i], &steps[0], conditions)
+    };
     let mut order = Vec::from_iter((1..count).find(drives).into_iter().chain([0]));
     let mut joined: u128 = order.iter().map(|i| 1 << i).sum();
     while order.len() < count {

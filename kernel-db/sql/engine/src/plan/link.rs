@@ -152,7 +152,10 @@ pub fn index_for(table: &Table, columns: &[usize]) -> Option<u16> {
     }
     let serves = |index: &&Index| {
         let keys: Vec<usize> = index.columns.iter().map(|key| key.column).collect();
-        index.state == IndexState::Ready && index.predicate.is_none() && begins(&keys)
+        index.state == IndexState::Ready
+            && !index.has_terms
+            && index.predicate.is_none()
+            && begins(&keys)
     };
     let serving = table.all_indexes().filter(serves);
     let best = serving.min_by_key(|index| table.is_global(index));

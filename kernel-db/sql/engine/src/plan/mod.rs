@@ -25,6 +25,7 @@ mod pushdown;
 mod query;
 mod route;
 mod rows_call;
+pub mod search;
 mod semi_join;
 pub mod sites;
 mod step;

@@ -10,6 +10,7 @@ pub mod lock_table;
 mod missing;
 pub mod namespace;
 pub mod options;
+pub mod reindex;
 pub mod tables;
 mod tokens;
 pub mod types;
@@ -37,6 +38,7 @@ pub enum Ddl {
     Owned(access::OwnedObjects),
     Policy(access::PolicyStatement),
     LockTable(lock_table::LockTable),
+    Reindex(reindex::Reindex),
     EraseSubject(EraseSubject),
     /// A statement that fails with this error when it runs.
     Refused(Error),
@@ -70,6 +72,7 @@ const PARSERS: &[fn(&mut Parser<'_>) -> Parse] = &[
     namespace::parse::try_parse,
     erase_subject,
     lock_table::try_parse,
+    reindex::try_parse,
     tables::try_parse,
     missing::try_parse,
 ];

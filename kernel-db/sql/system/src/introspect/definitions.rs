@@ -73,7 +73,9 @@ pub(super) fn index(
     let index = index_or_primary(table, index);
     let keys = list(index.columns.iter().map(|column| {
         let class = column.operator_class.as_ref();
-        let class = class.map_or_else(String::new, |class| format!(" {class}"));
+        let class = class.map_or_else(String::new, |class| {
+            format!(" {}", super::gin_classes::shown(catalog, class))
+        });
         let order = match (column.desc, column.nulls_reversed) {
             (false, false) => "",
             (false, true) => " NULLS FIRST",
@@ -95,7 +97,10 @@ pub(super) fn index(
         nulls(&index),
     );
     if !index.options.is_empty() {
-        let quote = |option: &String| format!("{}'", option.replacen('=', "='", 1));
+        let quote = |option: &String| match option.split_once('=') {
+            Some((name, value)) if quoted_identifier(value) != value => format!("{name}='{value}'"),
+            _ => option.clone(),
+        };
         text += &format!(" WITH ({})", list(index.options.iter().map(quote)));
     }
     if let Some(predicate) = &index.predicate {

@@ -10,6 +10,7 @@
 mod definitions;
 mod deparse;
 pub(crate) mod functions;
+mod gin_classes;
 mod io_functions;
 pub(crate) mod lookups;
 mod model;

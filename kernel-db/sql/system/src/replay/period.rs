@@ -370,7 +370,7 @@ fn replace(
     if let Some(stored) = ctx.store.get(&key, slot)? {
         let old = codec::row::decode(&*table.arranged(&stored)?, &table.types())?;
         for index in table.all_indexes() {
-            if let Some(entry) = Entry::of(rules, index, &old, ctx)? {
+            for entry in Entry::all(rules, index, &old, ctx)? {
                 ctx.store.delete(&entry.key)?;
             }
         }

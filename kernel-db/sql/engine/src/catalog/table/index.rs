@@ -69,6 +69,10 @@ pub struct Index {
     /// Positions of the INCLUDE columns. Entries do not store them.
     pub include: Vec<usize>,
     pub method: IndexMethod,
+    /// A GIN index with the entries `[table][id][position of the key][term][primary key]`. One that
+    /// was created before protocol 14 has no entries.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_terms: bool,
     /// Storage parameters as `name=value`. They have no effect.
     pub options: Vec<String>,
     pub comment: Option<String>,
@@ -76,6 +80,11 @@ pub struct Index {
 }
 
 impl Index {
+    /// False for a GIN index that waits for REINDEX.
+    pub fn has_entries(&self) -> bool {
+        self.method != IndexMethod::Gin || self.has_terms
+    }
+
     /// True if every row has an entry and every key is a column.
     pub fn is_plain(&self) -> bool {
         self.method != IndexMethod::Gin

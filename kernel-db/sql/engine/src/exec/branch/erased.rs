@@ -11,7 +11,7 @@ use super::{Base, handle_for};
 use crate::bind;
 use crate::catalog::{Catalog, Table};
 use crate::exec::ExecCtx;
-use crate::exec::entries::Entry;
+use crate::exec::entries;
 use kernel_base::branch::reads::TableReads;
 use kernel_base::branch::registry::HOME;
 use kernel_base::branch::{Branch, BranchStore, Changes, Lane, Pages, Space, row_of, trunk_key};
@@ -105,15 +105,10 @@ fn hide_base_entries(
         let ctx = &mut ExecCtx::new(&mut own, env, catalog, None);
         for change in page.iter().filter(|change| change.base.is_some()) {
             for index in table.all_indexes() {
-                let mut entry = |stored: &Option<_>| match stored {
-                    Some(stored) => Entry::of(&rules, index, &rules.decode(stored)?, ctx),
-                    None => Ok(None),
-                };
-                let (old, new) = (entry(&change.base)?, entry(&change.row)?);
-                if old.as_ref().map(|old| &old.key) != new.as_ref().map(|new| &new.key) {
-                    old.map_or(Ok(()), |old| ctx.delete(&old.key, old.slot))?;
-                    new.map_or(Ok(()), |new| new.put(ctx))?;
-                }
+                let decode =
+                    |stored: &Option<_>| stored.as_ref().map(|own| rules.decode(own)).transpose();
+                let (old, new) = (decode(&change.base)?, decode(&change.row)?);
+                entries::exchange(&rules, index, (old.as_deref(), new.as_deref()), ctx)?;
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Verifies index entries: each is the entry that its row has today.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 
 use super::super::entries::Entry;
@@ -11,6 +13,12 @@ use crate::catalog::Index;
 use kernel_base::error::Result;
 use kernel_base::transaction::Slot;
 use kernel_sql_types::admin::ProblemKind;
+
+/// The bound of [`Terms`].
+const TERMS_MAX: usize = 1 << 18;
+
+/// Later entries of the rows whose terms the step has computed, so that it need not do so again.
+pub(super) type Terms = HashSet<Vec<u8>>;
 
 /// What a stored entry leads to.
 pub(super) enum Target {
@@ -67,14 +75,23 @@ impl Check<'_, '_> {
         let Some((row_key, slot)) = self.row_key(key, value) else {
             return Ok(Target::Nothing);
         };
+        if self.terms.remove(key) {
+            return Ok(Target::Row(slot));
+        }
         let Some(stored) = self.ctx.store.get(&row_key, slot)? else {
             return Ok(Target::Nothing);
         };
         let Ok(row) = self.rules.decode(&stored) else {
             return Ok(Target::Undecodable);
         };
-        match Entry::of(self.rules, index, &row, self.ctx) {
-            Ok(Some(entry)) if entry.key[..] == *key => Ok(Target::Row(entry.slot)),
+        match Entry::all(self.rules, index, &row, self.ctx) {
+            Ok(all) if all.iter().any(|entry| entry.key[..] == *key) => {
+                let later = all.iter().filter(|entry| entry.key[..] > *key);
+                let room = TERMS_MAX - self.terms.len();
+                self.terms
+                    .extend(later.take(room).map(|entry| entry.key.to_vec()));
+                Ok(Target::Row(all[0].slot))
+            }
             Err(error) if !is_data_error(&error) => Err(error),
             _ => Ok(Target::OtherValues(row)),
         }

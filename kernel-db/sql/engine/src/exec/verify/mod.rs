@@ -19,7 +19,7 @@ use bytes::{Buf, Bytes};
 
 use super::{ExecCtx, keys, rows_within};
 use crate::bind;
-use crate::catalog::{Catalog, Index, IndexMethod, IndexState, NameScope, Table};
+use crate::catalog::{Catalog, Index, IndexState, NameScope, Table};
 use crate::plan::{Link, RowRules};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store, TxnEnv};
@@ -126,6 +126,7 @@ pub fn step(
         rules: &rules,
         links: &links,
         report: &mut report,
+        terms: entries::Terms::default(),
         ctx: &mut ExecCtx::new(store, env, &catalog, None),
     };
     let next = check.walk(resumed.unwrap_or_else(|| Cursor::start(table, 0)), is_due)?;
@@ -137,14 +138,14 @@ struct Check<'a, 'c> {
     rules: &'a RowRules,
     links: &'a [Arc<Link>],
     report: &'a mut Report,
+    terms: entries::Terms,
     ctx: &'a mut ExecCtx<'c>,
 }
 
 impl<'a> Check<'a, '_> {
     /// The indexes that must have an entry for each row that they include.
     fn indexes(&self) -> Vec<&'a Index> {
-        let is_complete =
-            |index: &&Index| index.state == IndexState::Ready && index.method != IndexMethod::Gin;
+        let is_complete = |index: &&Index| index.state == IndexState::Ready && index.has_entries();
         self.rules.table.all_indexes().filter(is_complete).collect()
     }
 

@@ -16,6 +16,8 @@ use kernel_sql_types::admin::{Problem, ProblemKind};
 
 /// Entries with equal values that are read for one row. Two suffice, unless some are stray.
 const RIVALS_MAX: usize = 4;
+/// The rows whose entries in an inverted index are verified together.
+const INVERTED_ROWS: usize = 16;
 
 fn detail(error: &Error) -> &str {
     error.get_detail().unwrap_or(error.message())
@@ -32,7 +34,13 @@ impl Check<'_, '_> {
         let decoded = (batch.iter()).filter_map(|(key, row)| self.decode(partition, key, row));
         let rows: Vec<Vec<Value>> = decoded.collect();
         for index in self.indexes() {
-            self.verify_indexed(index, &rows)?;
+            for some in rows.chunks(if index.has_terms {
+                INVERTED_ROWS
+            } else {
+                usize::MAX
+            }) {
+                self.verify_indexed(index, some)?;
+            }
         }
         for link in self.links {
             for (position, error) in orphans(link, &rows, self.ctx)? {
@@ -79,9 +87,11 @@ impl Check<'_, '_> {
     fn verify_indexed(&mut self, index: &Index, rows: &[Vec<Value>]) -> Result<()> {
         let mut expected = Vec::with_capacity(rows.len());
         for row in rows {
-            match Entry::of(self.rules, index, row, self.ctx) {
-                Ok(Some(entry)) => expected.push((row, keys::end_of(entry.prefix()), entry)),
-                Ok(None) => {}
+            match Entry::all(self.rules, index, row, self.ctx) {
+                Ok(all) => expected.extend(
+                    all.into_iter()
+                        .map(|own| (row, keys::end_of(own.prefix()), own)),
+                ),
                 Err(error) if is_data_error(&error) => {
                     let detail = format!("The index expression fails: {}.", error.message());
                     self.add(

@@ -11,9 +11,9 @@ const REFUSED: [&str; 9] = [
     "open", "fetch", "move", "close", "commit", "rollback", "call", "listen", "unlisten",
 ];
 /// Words that begin a statement about the schema.
-const SCHEMA: [&str; 11] = [
+const SCHEMA: [&str; 12] = [
     "create", "alter", "drop", "truncate", "comment", "lock", "do", "grant", "revoke", "reassign",
-    "refresh",
+    "refresh", "reindex",
 ];
 
 impl Parser<'_> {

@@ -8,7 +8,9 @@ use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row, set};
 use super::classes::index_columns;
 use super::types::{collation, operator_class};
-use kernel_sql_engine::catalog::{Catalog, Deferral, IndexColumn, IndexState, Relation};
+use kernel_sql_engine::catalog::{
+    Catalog, Deferral, IndexColumn, IndexMethod, IndexState, Relation,
+};
 
 pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
     for class in Class::all(catalog) {
@@ -21,7 +23,10 @@ pub(super) fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
         let positions = index.columns.iter().map(IndexColumn::position);
         let positions = positions.chain(index.include.iter().copied().map(Some));
         let numbers = positions.map(|position| position.map_or(0, |at| table.number_of(at)));
-        let classes = keys().map(|(key, column)| operator_class(key, column.data_type));
+        let classes = keys().map(|(key, column)| match index.method {
+            IndexMethod::Gin => super::super::gin_classes::oid_of_key(key, column.data_type),
+            _ => operator_class(key, column.data_type),
+        });
         let options =
             keys().map(|(key, _)| i16::from(key.desc) | i16::from(key.nulls_first()) << 1);
         let expressions = keys().filter_map(|(key, _)| key.expression.as_deref());

@@ -39,15 +39,16 @@ fn indexes(rows: &mut Rows<'_>, catalog: &Catalog) {
         for index in &table.indexes {
             let keys: Vec<String> = index.columns.iter().map(|k| key_text(table, k)).collect();
             row!(rows;
-                table_name = &table.name,
-                index_name = &index.name,
-                columns = keys.join(", "),
-                is_unique = index.unique,
-                state = match index.state {
-                    IndexState::WriteOnly => "being filled",
-                    IndexState::Ready => "ready",
-                },
-            );
+                            table_name = &table.name,
+                            index_name = &index.name,
+                            columns = keys.join(", "),
+                            is_unique = index.unique,
+                            state = match index.state {
+                                IndexState::WriteOnly => "being filled",
+                                IndexState::Ready if !index.has_entries() => "needs REINDEX",
+            IndexState::Ready => "ready",
+                            },
+                        );
         }
     }
 }

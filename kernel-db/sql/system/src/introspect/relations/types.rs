@@ -205,7 +205,8 @@ pub(in super::super) fn all_operator_classes() -> Vec<(u32, &'static str, u32, b
     defaults.chain(others).collect()
 }
 
-pub(super) fn operator_classes(rows: &mut Rows<'_>, _: &Catalog) {
+pub(super) fn operator_classes(rows: &mut Rows<'_>, catalog: &Catalog) {
+    super::super::gin_classes::add_rows(rows, catalog);
     for (oid, name, input, is_default) in all_operator_classes() {
         row!(rows;
             oid = oid,

@@ -105,11 +105,10 @@ fn own_entries<'r>(
 ) -> Result<Vec<(&'r Index, Entry)>> {
     let mut found = Vec::new();
     for index in rules.table.all_indexes() {
-        let same = other.map(|other| Entry::of(rules, index, other, ctx));
-        let same = same.transpose()?.flatten();
-        let is_own = |entry: &Entry| same.as_ref().is_none_or(|same| same.key != entry.key);
-        let entry = Entry::of(rules, index, row, ctx)?.filter(is_own);
-        found.extend(entry.map(|entry| (index, entry)));
+        let same = other.map_or(Ok(Vec::new()), |other| Entry::all(rules, index, other, ctx))?;
+        let mut own = Entry::all(rules, index, row, ctx)?;
+        own.retain(|entry| !entry.is_among(&same));
+        found.extend(own.into_iter().map(|entry| (index, entry)));
     }
     Ok(found)
 }
