@@ -49,6 +49,7 @@ pub const SERVICE: Service = Service {
         sql!("0007_quotas.sql"),
         sql!("0008_atomic.sql"),
         sql!("0009_controls.sql"),
+        sql!("0010_output_search.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -71,6 +72,7 @@ pub const SERVICE: Service = Service {
         sql!("jobs/dispatch.sql"),
         sql!("jobs/workers.sql"),
         sql!("jobs/output.sql"),
+        sql!("jobs/search.sql"),
         sql!("jobs/expiry.sql"),
         sql!("jobs/why.sql"),
         sql!("jobs/reports.sql"),

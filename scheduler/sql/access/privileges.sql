@@ -35,7 +35,7 @@ GRANT EXECUTE ON FUNCTION
     sched.remove_schedule, sched.cron_next, sched.policies, sched.tick, sched.service_versions,
     sched.service_replicas, sched.stale, sched.rerun, sched.commit_attempt, sched.record_inputs,
     sched.hold, sched.release, sched.modify, sched.cancel_tasks, sched.requeue, sched.signal,
-    sched.autoscale_service
+    sched.autoscale_service, sched.search_jobs, sched.search_output
 TO PUBLIC;
 
 -- What the procedures above, and the policies, call with the user's privileges.
@@ -47,7 +47,8 @@ GRANT EXECUTE ON FUNCTION
     sched.rollback_target, sched.role_id, sched.same_role, sched.owner_of, sched.quota_slots,
     sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
-    sched.file_inputs, sched.control, sched.allocation
+    sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
+    sched.fold_case, sched.output_terms
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

@@ -12,12 +12,19 @@ DECLARE
     freed  int8;
 BEGIN
     INSERT INTO sched.output_size (job_id, pool) VALUES (in_job_id, in_pool) ON CONFLICT DO NOTHING;
-    SELECT s.last_position, s.bytes, s.dropped_bytes INTO size FROM sched.output_size s
+    SELECT s.last_position, s.bytes, s.dropped_bytes,
+           coalesce(s.is_indexed, s.last_position = 0) AS is_indexed
+    INTO size FROM sched.output_size s
     WHERE s.job_id = in_job_id AND s.pool = in_pool FOR UPDATE;
     FOR i IN 1 .. cardinality(in_data) LOOP
-        INSERT INTO sched.output (job_id, pool, position, task_index, attempt, chunk, stream, data)
+        -- The bound keeps the index cheap for a job that writes much.
+        size.is_indexed := size.is_indexed
+            AND size.bytes + size.dropped_bytes + length(in_data[i]) <= 16384
+            AND substr(in_data[i], length(in_data[i])) = '\x0a'::bytea;
+        INSERT INTO sched.output (job_id, pool, position, task_index, attempt, chunk, stream, data,
+                                  is_indexed)
         VALUES (in_job_id, in_pool, size.last_position + 1, in_task_index, in_attempt,
-                in_first_chunk + i - 1, in_streams[i], in_data[i])
+                in_first_chunk + i - 1, in_streams[i], in_data[i], size.is_indexed)
         ON CONFLICT DO NOTHING;
         CONTINUE WHEN NOT FOUND;
         size.last_position := size.last_position + 1;
@@ -37,7 +44,7 @@ BEGIN
         size.dropped_bytes := size.dropped_bytes + freed;
     END LOOP;
     UPDATE sched.output_size s SET last_position = size.last_position, bytes = size.bytes,
-                                   dropped_bytes = size.dropped_bytes
+                                   dropped_bytes = size.dropped_bytes, is_indexed = size.is_indexed
     WHERE s.job_id = in_job_id AND s.pool = in_pool;
 END
 $$;

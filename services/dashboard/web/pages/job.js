@@ -5,6 +5,7 @@ import { NEWEST, changed, param, pool } from "../route.js";
 import { query } from "../store.js";
 import { actionButton } from "../ui/actions.js";
 import { graph } from "../ui/graph.js";
+import { matchingLinesPanel } from "../ui/log-search.js";
 import { logPanel } from "../ui/log.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, table, timeColumn } from "../ui/table.js";
@@ -149,6 +150,7 @@ export function jobPage() {
     body.push(
       tasks ? panel("Graph", tasks, graph) : nothing,
       waiting > 0 ? whyPanel(id) : nothing,
+      matchingLinesPanel(id, task),
       logPanel(id, task, job.tasks > 1 && task === null, tasks?.rows),
       attemptsPanel(id, task),
     );

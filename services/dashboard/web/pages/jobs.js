@@ -3,6 +3,7 @@
 import * as format from "../format.js";
 import { NEWEST, param, pool } from "../route.js";
 import { query } from "../store.js";
+import { matchingJobsPanel, searchField } from "../ui/log-search.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, textColumn, timeColumn } from "../ui/table.js";
 import {
@@ -131,7 +132,7 @@ export function jobsPage() {
   return {
     title: "Jobs",
     section: "jobs",
-    actions: poolMenu(),
-    body: [overview, jobList(), queue],
+    actions: [searchField(), poolMenu()],
+    body: [overview, matchingJobsPanel(), jobList(), queue],
   };
 }

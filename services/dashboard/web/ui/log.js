@@ -5,6 +5,7 @@ import { NEWEST, pool } from "../route.js";
 import { query, redraw } from "../store.js";
 import { Terminal } from "../terminal.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { searchField } from "./log-search.js";
 import { panel } from "./panel.js";
 import { pager, trailOf } from "./table.js";
 import { empty } from "./widgets.js";
@@ -88,6 +89,7 @@ export function logPanel(job, task, withLabels, tasks = []) {
       ${pager(trail.length > 0 ? "Earlier output" : "Latest output", hasEarlier ? earlier : null, trail.length > 0 ? later : null)}`;
   };
   return panel("Output", source, body, {
+    tools: searchField(),
     empty: trail.length > 0 ? undefined : empty("No output."),
   });
 }

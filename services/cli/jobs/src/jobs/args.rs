@@ -201,16 +201,20 @@ pub enum JobCommand {
     },
     /// Print a job's stored output; its stderr goes to standard error
     Logs {
-        /// The job's id
-        id: i64,
+        /// The job's id; without it, --grep searches all jobs, newest first
+        #[arg(required_unless_present = "grep")]
+        id: Option<i64>,
+        /// Only the lines that contain this text, in any case of ASCII letters
+        #[arg(long, value_name = "TEXT", value_parser = super::grep::parse_text)]
+        grep: Option<String>,
         /// Keep printing until the job has ended
-        #[arg(short = 'f', long)]
+        #[arg(short = 'f', long, requires = "id")]
         follow: bool,
         /// Only the task with this index, or in a graph with this name
-        #[arg(long, value_name = "INDEX|NAME")]
+        #[arg(long, value_name = "INDEX|NAME", requires = "id")]
         task: Option<String>,
         /// Only this attempt, counted from 1
-        #[arg(long, value_name = "N")]
+        #[arg(long, value_name = "N", requires = "id")]
         attempt: Option<i32>,
         #[command(flatten)]
         style: OutputArgs,

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::args::{JobCommand, PoolArgs};
 use super::logs::{Printer, Reader};
-use super::{access, connect, failure, show};
+use super::{access, connect, failure, grep, show};
 
 /// The longest wait of one call.
 pub const WAIT_STEP: Duration = Duration::from_secs(5);
@@ -42,19 +42,25 @@ pub async fn run(command: JobCommand, args: &PoolArgs) -> Result<()> {
         }
         JobCommand::Logs {
             id,
+            grep,
             follow,
             task,
             attempt,
             style,
         } => {
+            let Some(id) = id else {
+                return grep::all_jobs(jobs, &grep.unwrap_or_default(), style, json).await;
+            };
             let task = task_index(jobs, id, task).await?;
             describe(jobs, id, task, 1).await?;
             let (mut reader, mut printer) = (Reader::new(id), Printer::new(style, json));
             (reader.task, reader.attempt) = (task, attempt);
+            reader.grep = grep.as_deref().map(grep::Grep::new);
             match follow {
                 true => drop(reader.follow(jobs, &mut printer).await?),
                 false => reader.drain(jobs, &mut printer).await?,
             }
+            reader.finish(&mut printer)?;
             printer.finish()
         }
         JobCommand::Wait { ids, timeout } => wait(jobs, &ids, timeout, json).await,

@@ -12,11 +12,12 @@ use scheduler::jobs::{Chunk, Jobs};
 use serde_json::json;
 
 use super::args::OutputArgs;
+use super::grep::Grep;
 use super::integrity::Integrity;
 use super::job::{failure_text, patiently, task_names, wait_for_end};
 
 /// A labelled line that grows longer is printed without waiting for its end.
-const LINE_BYTES_MAX: usize = 64 << 10;
+pub const LINE_BYTES_MAX: usize = 64 << 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A position in the output of one job.
@@ -27,6 +28,9 @@ pub struct Reader {
     /// The label of its lines, in place of the task's index.
     pub name: Option<String>,
     pub integrity: Integrity,
+    pub grep: Option<Grep>,
+    /// Labels start with the job's id.
+    pub labels_job: bool,
     position: i64,
     /// The labels of a graph's tasks, once they have been needed.
     task_names: Option<HashMap<i64, String>>,
@@ -40,6 +44,8 @@ impl Reader {
             attempt: None,
             name: None,
             integrity: Integrity::default(),
+            grep: None,
+            labels_job: false,
             position: 0,
             task_names: None,
         }
@@ -102,7 +108,16 @@ impl Reader {
             self.report_ended(jobs, chunk).await?;
         }
         self.integrity.record(chunk);
-        printer.print(self, chunk)
+        match self.grep.as_mut().map(|grep| grep.lines(chunk)) {
+            Some(lines) => lines.iter().try_for_each(|line| printer.print(self, line)),
+            None => printer.print(self, chunk),
+        }
+    }
+
+    /// Prints the matching lines that still wait for their ends.
+    pub fn finish(mut self, printer: &mut Printer) -> Result<()> {
+        let lines = self.grep.take().map(Grep::finish).unwrap_or_default();
+        lines.iter().try_for_each(|line| printer.print(&self, line))
     }
 
     fn label(&self, task_index: i64) -> String {
@@ -111,7 +126,12 @@ impl Reader {
             .as_ref()
             .and_then(|all| all.get(&task_index));
         let name = self.name.as_ref().or(in_graph);
-        name.map_or_else(|| task_index.to_string(), |name| escape::line(name))
+        let task = name.map_or_else(|| task_index.to_string(), |name| escape::line(name));
+        if self.labels_job {
+            format!("{}/{task}", self.job_id)
+        } else {
+            task
+        }
     }
 
     /// Says why the attempt before that of `chunk` has ended.

@@ -4,6 +4,7 @@ mod access;
 pub mod args;
 mod controls;
 pub mod cron;
+mod grep;
 mod integrity;
 pub mod interactive;
 pub mod job;
