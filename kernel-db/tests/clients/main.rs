@@ -133,6 +133,9 @@ macro_rules! long {
     };
 }
 
+// It comes after the macro, which it uses with a `check` of its own.
+mod applications;
+
 long! {
     long_pg_dump_and_pg_restore: "pg_dump",
     long_pgbench: "pgbench",

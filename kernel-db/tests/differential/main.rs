@@ -21,6 +21,7 @@ mod refusals;
 mod script;
 mod server;
 mod session;
+mod transact;
 mod utility;
 mod writes;
 
