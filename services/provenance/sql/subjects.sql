@@ -19,7 +19,8 @@ $$;
 CREATE OR REPLACE FUNCTION provenance.columns(table_name text)
 RETURNS TABLE (name text, is_plain bool, key_position int8) LANGUAGE sql STABLE AS $$
     SELECT a.attname::text, format_type(a.atttypid, NULL) IN ('smallint', 'integer', 'bigint', 'numeric', 'real',
-                                                              'double precision', 'boolean'), k.n
+                                                              'double precision', 'boolean')
+           OR a.atttypid IN (SELECT t.oid FROM pg_type t WHERE t.typtype = 'd' AND t.typcategory IN ('N', 'B')), k.n
     FROM pg_attribute a LEFT JOIN (
         SELECT u.attnum, u.n FROM pg_constraint c, unnest(c.conkey) WITH ORDINALITY u (attnum, n)
         WHERE c.conrelid = to_regclass(table_name)::oid AND c.contype = 'p') k ON k.attnum = a.attnum

@@ -100,7 +100,12 @@ impl Reader {
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };
         for (&n, value) in computed.iter().zip(row) {
-            values[n] = cast::cast(value, types[n], CastContext::Assignment)?;
+            // The statement converts a record, because that needs the catalogue.
+            values[n] = if types[n].scalar().is_composite() {
+                value.clone()
+            } else {
+                cast::cast(value, types[n], CastContext::Assignment)?
+            };
         }
         Ok(values)
     }

@@ -42,7 +42,12 @@ impl SystemExtension for SystemCatalog {
     fn rows(&self, table: &Table, ctx: &mut ExecCtx<'_>) -> Result<Rows> {
         match provenance::rows(table, ctx)? {
             Some(rows) => Ok(rows),
-            None => Ok(Box::new(introspect::rows(ctx, table)?.into_iter().map(Ok))),
+            None => {
+                let rows = introspect::rows(ctx, table)?;
+                Ok(Box::new(
+                    (0..rows.len()).map(move |at| Ok(rows[at].clone())),
+                ))
+            }
         }
     }
 

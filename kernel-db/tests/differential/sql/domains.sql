@@ -36,6 +36,8 @@ UPDATE item SET s.low = 2, s.high = 3, list = '{4}' WHERE id = 2::positive RETUR
 CREATE VIEW shown AS SELECT id, 1::digit AS one FROM item;
 CREATE TABLE copied AS SELECT d, c FROM item;
 INSERT INTO copied VALUES (0);
+CREATE TABLE alike (LIKE copied);
+INSERT INTO alike VALUES (0);
 SELECT pg_typeof(id), pg_typeof(id + 0), pg_typeof(list), pg_typeof(one) FROM item, (SELECT one FROM shown) x;
 ALTER TABLE item ADD e digit;
 ALTER TABLE item ADD f digit DEFAULT NULL;

@@ -19,6 +19,7 @@ pub(super) fn copy_columns(model: &Table, including: Including, table: &mut Tabl
         let keeps_default = including.defaults && column.identity.is_none();
         let copy = ColumnDef {
             max_len: column.max_len,
+            domain: column.domain,
             not_null: column.not_null,
             default: column.default.clone().filter(|_| keeps_default),
             generated: column.generated.clone().filter(|_| including.generated),

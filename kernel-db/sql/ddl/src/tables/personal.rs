@@ -89,7 +89,7 @@ fn check(catalog: &Catalog, table: &Table) -> Result<()> {
     if table.schema.starts_with("pg_temp") {
         let what = "a temporary table cannot have personal columns";
         return refuse(what.into(), "use a permanent table");
-    } else if ![Int2, Int4, Int8, Text, Varchar, Uuid].contains(&subject.data_type) {
+    } else if ![Int2, Int4, Int8, Text, Varchar, Uuid].contains(&subject.declared_type()) {
         let what = "the subject column must be an integer, a text or a uuid";
         return refuse(what.into(), by_id);
     } else if omitted.any(|number| table.position_of(*number) == table.column(&subject.name)) {

@@ -13,6 +13,7 @@ use kernel_sql_engine::catalog::{
 };
 use kernel_sql_engine::functions::extension::TRIGRAM;
 use kernel_sql_engine::functions::text_search::UpdateTrigger;
+use kernel_sql_engine::{functions::STABLE_CAST, plan};
 use kernel_sql_syntax::{ident, parser, walk};
 use kernel_sql_types::DataType;
 use kernel_sql_types::quote::{plain_literal, qualified};
@@ -217,6 +218,13 @@ pub(super) fn immutable(
     place: &str,
 ) -> Result<Definition> {
     let bound = bind::bind_definition(&change.shared(), table, text, column, place)?;
+    let mut makes_composite = false;
+    bound.expr.walk(&mut |own| makes_composite |= matches!(own, plan::Expr::Function { function, .. } if function.name == STABLE_CAST && function.ret.scalar().is_composite()));
+    if makes_composite {
+        return Err(Error::unsupported(format!(
+            "a cast to a composite type in {place}"
+        )));
+    }
     match bound.is_immutable() {
         true => Ok(bound),
         false => Err(Error::new(

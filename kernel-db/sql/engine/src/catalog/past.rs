@@ -137,7 +137,12 @@ impl Catalog {
                 true => Some(Table::clone(table)),
                 false => old.under_the_rules_of(table),
             };
-            let Some(mut read) = read else {
+            let is_readable = |own: &Table| {
+                own.columns
+                    .iter()
+                    .all(|column| self.has_fields_of(then, column.data_type))
+            };
+            let Some(mut read) = read.filter(is_readable) else {
                 without.insert(table.id);
                 continue;
             };
@@ -157,6 +162,21 @@ impl Catalog {
             moved,
             until_us: i64::MAX,
         }
+    }
+
+    /// False if the type has a composite type whose fields differ in `then`.
+    fn has_fields_of(&self, then: &Self, data_type: crate::DataType) -> bool {
+        let (Ok(new), Ok(old)) = (self.fields(data_type), then.fields(data_type)) else {
+            return true;
+        };
+        new.len() == old.len()
+            && new
+                .iter()
+                .zip(old)
+                .all(|((number, new), (old_number, old))| {
+                    (*number, &new.name, new.data_type) == (old_number, &old.name, old.data_type)
+                        && self.has_fields_of(then, new.data_type)
+                })
     }
 
     /// The storage id of every table and sequence, alone and with the id of each index.
