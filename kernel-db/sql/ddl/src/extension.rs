@@ -111,12 +111,23 @@ fn set_schema(
         }
     }
     if extension.name == CITEXT && catalog.user_type(schema, CITEXT).is_some() {
-        return Err(Error::new(
-            sqlstate::DUPLICATE_OBJECT,
-            "type \"citext\" already exists",
-        ));
+        return Err(duplicate_type());
     }
     Ok(())
+}
+
+/// Fails if a changed object has taken the name of an extension's type.
+pub(crate) fn check_type(catalog: &Catalog, oid: u32) -> Result<()> {
+    let named = catalog
+        .object(oid)
+        .filter(|own| own.name() == CITEXT && own.data_type().is_some());
+    let taken =
+        named.and_then(|own| catalog.extension_in(Some(catalog.schema_name(own.meta())), CITEXT));
+    taken.map_or(Ok(()), |_| Err(duplicate_type()))
+}
+
+fn duplicate_type() -> Error {
+    Error::new(sqlstate::DUPLICATE_OBJECT, "type \"citext\" already exists")
 }
 
 fn duplicate_function(name: &str) -> Error {

@@ -272,19 +272,34 @@ fn is_one_of(token: &Token, words: &[Keyword]) -> bool {
     matches!(token, Token::Word(word) if words.contains(&word.keyword))
 }
 
-/// `OPERATOR(pg_catalog.=) ANY (...)`. The result has the plain operator, so that its text parses
-/// without this rule, and parentheses, because that operator binds less tightly.
+/// `OPERATOR(pg_catalog.=) ANY (...)`, and ANY or ALL after an operator such as `<<`. The result
+/// has the plain operator, and parentheses, because that operator may bind less tightly.
 fn quantified_operator(parser: &mut Parser, left: &Expr) -> Option<Result<Expr, ParserError>> {
     use Keyword::{ALL, ANY, OPERATOR, SELECT, SOME, VALUES, WITH};
     let token = |n| &parser.peek_nth_token_ref(n).token;
-    if !parser.peek_keyword(OPERATOR) || *token(1) != Token::LParen {
+    // The positions of the first token of the operator's name, and of its last token.
+    let (first, close) = match token(0) {
+        Token::ShiftLeft
+        | Token::ShiftRight
+        | Token::Overlap
+        | Token::AtArrow
+        | Token::ArrowAt
+        | Token::AtAt
+        | Token::Mod
+        | Token::CustomBinaryOperator(_)
+            if *token(2) == Token::LParen =>
+        {
+            (0, 0)
+        }
+        _ if !parser.peek_keyword(OPERATOR) || *token(1) != Token::LParen => return None,
+        _ => (2, if *token(3) == Token::Period { 5 } else { 3 }),
+    };
+    if close > 0 && *token(close) != Token::RParen
+        || !is_one_of(token(close + 1), &[ANY, SOME, ALL])
+    {
         return None;
     }
-    let close = if *token(3) == Token::Period { 5 } else { 3 };
-    if *token(close) != Token::RParen || !is_one_of(token(close + 1), &[ANY, SOME, ALL]) {
-        return None;
-    }
-    let path: Vec<String> = (2..close)
+    let path: Vec<String> = (first..=close)
         .step_by(2)
         .map(|n| token(n).to_string())
         .collect();

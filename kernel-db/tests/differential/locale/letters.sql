@@ -20,5 +20,6 @@ CREATE EXTENSION pg_trgm;
 CREATE INDEX ON words USING gin (w gin_trgm_ops);
 SELECT k FROM words WHERE w ILIKE '%ривет%';
 SELECT k FROM words WHERE w ~* 'ривет';
+SELECT k FROM words WHERE w ~ '(?x) p l a i n' AND w ~ '^pla' AND w ~ '***=lain';
 SELECT k FROM words WHERE w ILIKE '%LAIN' AND w ~ 'lain';
 DROP EXTENSION pg_trgm;

@@ -2,10 +2,11 @@
 CREATE TABLE blobs (k int PRIMARY KEY, b bytea);
 CREATE UNIQUE INDEX ON blobs (md5(b::text));
 INSERT INTO blobs VALUES (1, '\x001f20275c7e7fff'), (2, ''), (3, NULL);
-PREPARE blob AS SELECT '\x41'::bytea::text, b, b::text, ARRAY[b], ROW(b), to_json(b) FROM blobs ORDER BY k;
+PREPARE blob AS SELECT b, b::text, ARRAY[b], ROW(b), to_json(b) FROM blobs ORDER BY k;
 EXECUTE blob;
 SET bytea_output TO 'ESCAPE';
 SHOW bytea_output;
+SELECT '\x41'::bytea::text;
 EXECUTE blob;
 SELECT b FROM blobs WHERE k = 1;
 SELECT k FROM blobs WHERE b::text = '';

@@ -24,13 +24,14 @@ SELECT lower(name), length(name), name || '!', to_json(name), to_jsonb(u), name:
 SELECT strpos(mail, 'X'), position('X' IN mail), replace(mail, 'X', '-'), replace(mail, '', '-'), split_part(mail, 'X', 2), split_part(mail, '', 1), translate(mail, 'xa', '1'), strpos(mail, 'X'::text) FROM u;
 SELECT regexp_match(mail, 'o.G'), regexp_match(mail, 'o.G', 'c'), regexp_replace(mail, 'X', '-'), regexp_split_to_array(mail, 'X'), regexp_count(mail, 'X'), substring(mail FROM 'X'), regexp_match(mail, 'X'::text) FROM u;
 SELECT regexp_matches(name, 'N', 'g'), regexp_split_to_table(mail, 'X') FROM u;
-SELECT min(name), max(name), pg_typeof(max(name)), string_agg(name, ',' ORDER BY name), jsonb_object_agg(name, mail) FROM u;
+SELECT min(name), max(name), pg_typeof(max(name)), string_agg(name, ',' ORDER BY lower(name)), jsonb_object_agg(name, mail) FROM u;
 SELECT count(DISTINCT name) FROM post;
 SELECT lower(name), count(*) FROM post GROUP BY name;
 SELECT k, u.name, post.name FROM u JOIN post USING (name);
 SELECT '12'::citext::int, 12::citext, true::citext, citext 'A', citext('A'::text), '2020-01-02'::citext::date, '{A}'::text[]::citext[] = '{a}', 'a '::char(3)::citext, '::1'::inet::citext;
 SELECT 'a'::citext = 1;
 SELECT 'a'::citext(3);
+CREATE TYPE citext AS ENUM ();
 UPDATE u SET name = 'AnN' WHERE name = 'ann' RETURNING name;
 DELETE FROM u WHERE name = 'Bob';
 SELECT * FROM u LEFT JOIN post ON post.name = u.name;

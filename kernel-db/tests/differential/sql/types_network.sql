@@ -21,6 +21,8 @@ SELECT c FROM net WHERE c = '10.0.0.1/8';
 SELECT c FROM net WHERE c = '10.0.0.1/8'::inet;
 SELECT c FROM net WHERE c >> '10.0.0.1' AND '10.0.0.1' = ANY (servers);
 SELECT i FROM host WHERE i <<= ANY ('{10/9,::/64}'::cidr[]);
+CREATE VIEW inside AS SELECT i << ALL (SELECT c FROM net) AS a, c && ANY ('{10.0.0.1,NULL}') AS b, c >> ALL ('{}') AS c FROM host;
+SELECT * FROM inside;
 SELECT i, n.c FROM host JOIN net n ON i = n.c;
 SELECT i, n.c, i << n.c, i <<= n.c, i >> n.c, i >>= n.c, i && n.c, i < n.c, inet_same_family(i, n.c) FROM host, net n;
 SELECT i::text, text(i), i::cidr, i || '', abbrev(i), host(i), family(i), masklen(i), network(i), netmask(i), hostmask(i), broadcast(i), set_masklen(i, 4), set_masklen(c, 4), set_masklen(i, -1) FROM host;

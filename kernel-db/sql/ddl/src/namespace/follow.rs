@@ -23,6 +23,7 @@ pub(crate) fn follow_changes(change: &mut Change<'_>, before: &Catalog) -> Resul
     let mut stale = BTreeSet::new();
     for oid in change.catalog.changed().collect::<Vec<_>>() {
         check_new_types(&change.catalog, &before, oid)?;
+        crate::extension::check_type(&change.catalog, oid)?;
         let Some(old) = before.object(oid) else {
             continue;
         };

@@ -364,6 +364,34 @@ impl Binder<'_> {
                 .find(|t| **t != types[0] && **t != DataType::Unknown);
             return Err(other.map_or(e, |t| no_operator("=", types[0], *t)));
         }
+        // A text column in the list must not make the other comparisons heed case.
+        if types[0] == DataType::Citext
+            && is_plain(&all[0].expr)
+            && all
+                .iter()
+                .any(|own| own.data_type.is_string() && !own.expr.is_pure())
+        {
+            let (x, op) = (
+                all.remove(0),
+                if negated {
+                    CompareOp::Ne
+                } else {
+                    CompareOp::Eq
+                },
+            );
+            let each = all
+                .into_iter()
+                .map(|item| self.compare(op, x.clone(), item))
+                .collect::<Result<_>>()?;
+            return Ok(Typed::new(
+                if negated {
+                    Expr::And(each)
+                } else {
+                    Expr::Or(each)
+                },
+                DataType::Bool,
+            ));
+        }
         let (mut exprs, _) = self.unify(all, "IN")?;
         let expr = exprs.remove(0);
         let list = InList {

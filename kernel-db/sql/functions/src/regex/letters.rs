@@ -3,15 +3,14 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::LazyLock;
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Citext, Int4, Text};
 use kernel_sql_types::letters::{lower, lower_text, upper};
 use kernel_sql_types::{Value, size::check_size};
-use regex::Regex;
 
 use crate::overload::{Overload, f};
+use crate::text_search::letters::is_alphanumeric;
 use crate::{Args, FnCtx, Function, mismatch, resolve_function};
 
 #[rustfmt::skip]
@@ -44,13 +43,10 @@ pub fn folds_citext(name: &str, has_text_pattern: bool) -> bool {
 }
 
 fn initcap(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
-    static DIGIT: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\d").expect("a valid pattern"));
     let mut is_in_word = false;
     let shown = args.text(0)?.chars().map(|c| {
         let shown = if is_in_word { lower(c) } else { upper(c) };
-        // Fractions and superscripts are numeric, but no digits.
-        is_in_word =
-            c.is_alphabetic() || c.is_numeric() && DIGIT.is_match(c.encode_utf8(&mut [0; 4]));
+        is_in_word = is_alphanumeric(c);
         shown
     });
     Ok(String::from_iter(shown).into())

@@ -2,7 +2,7 @@
 
 use sqlparser::parser::Parser;
 
-use super::tokens::{Parsed, eat, expect, is_at_end, name, string, value};
+use super::tokens::{Parsed, eat, expect, is_at_end, name, sees, string, value};
 use super::{Ddl, Parse, refused};
 use kernel_base::error::Error;
 
@@ -35,7 +35,14 @@ pub enum Action {
 
 pub(super) fn try_parse(p: &mut Parser<'_>) -> Parse {
     let statement = if eat(p, "create extension") {
-        Statement::Create(create(p)?)
+        let create = create(p)?;
+        if !is_at_end(p) {
+            return Ok(Some(refused(
+                p,
+                Error::syntax("conflicting or redundant options"),
+            )));
+        }
+        Statement::Create(create)
     } else if eat(p, "drop extension") {
         Statement::Drop {
             if_exists: eat(p, "if exists"),
@@ -83,6 +90,8 @@ fn create(p: &mut Parser<'_>) -> Parsed<Create> {
             create.schema = Some(name(p)?);
         } else if create.version.is_none() && eat(p, "version") {
             create.version = Some(value(p)?);
+        } else if sees(p, "schema") || sees(p, "version") {
+            break;
         } else {
             // No built-in extension requires another.
             expect(p, "cascade")?;

@@ -40,6 +40,10 @@ impl DataType {
             Sql::Char(length) | Sql::Character(length) => {
                 (DataType::Bpchar, vec![characters(length).unwrap_or(1)])
             }
+            Sql::Bit(length) => (DataType::Bit, vec![length.map_or(1, signed)]),
+            Sql::BitVarying(length) | Sql::VarBit(length) => {
+                (DataType::Varbit, length.map(signed).into_iter().collect())
+            }
             Sql::Numeric(info) | Sql::Decimal(info) | Sql::Dec(info) => {
                 let arguments = match *info {
                     ExactNumberInfo::None => Vec::new(),
