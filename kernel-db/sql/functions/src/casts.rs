@@ -1,8 +1,9 @@
 //! Casts that the binder plans as function calls.
 
 use super::{Args, Function, Volatility};
+use kernel_base::error::Error;
 use kernel_sql_types::cast::{CastContext, Session, cast_in};
-use kernel_sql_types::{DataType, Value};
+use kernel_sql_types::{DataType, Value, array};
 
 /// The name of [`stable_cast`], which no call can mean.
 pub const STABLE_CAST: &str = "cast";
@@ -49,6 +50,30 @@ pub fn char_code() -> Function {
             let byte = kernel_sql_types::text::parse_escaped(args.text(0)?)
                 .map_or(b'\\', |bytes| bytes.first().copied().unwrap_or(0));
             Ok(Value::Int4(byte.cast_signed().into()))
+        },
+    }
+}
+
+/// Makes an `oidvector` or an `int2vector` from an array of its elements.
+pub fn to_vector(to: DataType) -> Function {
+    Function {
+        name: to.internal_name(),
+        args: vec![DataType::Unknown],
+        ret: to,
+        strict: true,
+        volatility: Volatility::Stable,
+        eval: |args, context| {
+            let (to, items) = (
+                context.ret,
+                array::items(&args[0]).map_or_else(Vec::new, |own| own.to_vec()),
+            );
+            if items.iter().any(Value::is_null) {
+                return Err(Error::new(
+                    sqlstate::DATATYPE_MISMATCH,
+                    format!("array is not a valid {to}"),
+                ));
+            }
+            array::vector(to.element().unwrap_or(to), items)
         },
     }
 }

@@ -133,6 +133,15 @@ fn resolve(symbol: &str, args: &[DataType], shown: impl Fn() -> String) -> Resul
         Choice::None if registry::named(symbol).is_empty() => {
             Err(Error::unsupported(format!("operator {symbol}")))
         }
+        Choice::None if symbol == "@@" && args == [DataType::Jsonb, Unknown] => {
+            Err(Error::unsupported("type jsonpath"))
+        }
+        Choice::None
+            if matches!(symbol, "~<~" | "~<=~" | "~>=~" | "~>~")
+                && args == [DataType::Record; 2] =>
+        {
+            Err(Error::unsupported(format!("operator {symbol} for rows")))
+        }
         Choice::None => Err(Error::new(
             sqlstate::UNDEFINED_FUNCTION,
             format!("operator does not exist: {}", shown()),

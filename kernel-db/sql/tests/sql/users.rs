@@ -82,6 +82,7 @@ fn a_function_stored_without_options_still_runs() {
         "body":"SELECT 1AS one","strict":false}]}}"#;
     let mut db = Database::new();
     db.catalog = Arc::new(Catalog::from_bytes(stored.as_bytes()).unwrap());
-    let shown = db.show("SELECT old(), provolatile, prosecdef, procost FROM pg_proc");
+    let shown =
+        db.show("SELECT old(), provolatile, prosecdef, procost FROM pg_proc WHERE proname = 'old'");
     assert_eq!(shown, ["1|v|f|100"]);
 }

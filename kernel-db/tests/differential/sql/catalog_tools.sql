@@ -48,3 +48,16 @@ INSERT INTO shelf (id) VALUES (N'7');
 CREATE TABLE notes (a text DEFAULT N'x''y' CHECK (a <> N'z'));
 INSERT INTO notes DEFAULT VALUES RETURNING a;
 DO $$ BEGIN INSERT INTO notes VALUES (N'z'); END $$;
+
+-- Rails compares without case only if lower() takes the column's type, directly or after a cast.
+SELECT t::text, EXISTS (SELECT * FROM pg_proc WHERE proname = 'lower' AND proargtypes = ARRAY[t]::oidvector),
+  EXISTS (SELECT * FROM pg_proc JOIN pg_cast ON ARRAY[casttarget]::oidvector = proargtypes WHERE proname = 'lower' AND castsource = t)
+FROM unnest('{text,varchar,bpchar,integer,uuid,boolean}'::regtype[]) t;
+SELECT ARRAY[1, 2]::int2vector::text, ARRAY['text'::regtype, 'int'::regtype]::oidvector::text;
+SELECT 'lower(text)'::regprocedure::oid, 'now'::regproc::text, 'abs(int)'::regprocedure::oid::regproc::text;
+SELECT 'abs'::regproc;
+SELECT 'abs(text)'::regprocedure;
+SELECT pg_get_function_arguments(p.oid), pg_get_function_result(p.oid), pg_function_is_visible(p.oid), lanname
+FROM pg_proc p JOIN pg_language l ON l.oid = prolang WHERE proname IN ('concat_ws', 'generate_subscripts');
+SELECT typname, proname FROM pg_type JOIN pg_proc p ON p.oid = typreceive WHERE typname IN ('_text', 'int4');
+SELECT * FROM pg_get_keywords();

@@ -117,7 +117,26 @@ pub(super) fn alter_relation(change: &mut Change<'_>, alter: &Alter) -> Result<(
         (_, Subject::Index(_, None)) => {
             Err(Error::unsupported("altering the index of a primary key"))
         }
+        (Alteration::Actions(actions), Subject::View(_)) if actions.iter().all(suits_view) => Err(
+            Error::unsupported("changing the defaults or options of a view"),
+        ),
+        (Alteration::Actions(actions), Subject::Sequence(_))
+            if matches!(actions[..], [Action::SetUnlogged(_)]) =>
+        {
+            Err(Error::unsupported("SET LOGGED or UNLOGGED of a sequence"))
+        }
         _ => Err(wrong_kind(&alter.name, alter.kind)),
+    }
+}
+
+/// True if PostgreSQL allows the action on a view.
+fn suits_view(action: &Action) -> bool {
+    match action {
+        Action::AlterColumn(_, action) => matches!(
+            **action,
+            ColumnAction::SetDefault(_) | ColumnAction::DropDefault
+        ),
+        other => matches!(other, Action::SetOptions(_) | Action::ResetOptions(_)),
     }
 }
 

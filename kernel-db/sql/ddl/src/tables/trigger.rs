@@ -16,9 +16,9 @@ use kernel_sql_engine::catalog::{
     Catalog, Object, PG_CATALOG, Privileges, Relation, Table, Trigger, TriggerEvent,
 };
 use kernel_sql_engine::functions::text_search::UpdateTrigger;
+use kernel_sql_engine::functions::unknown_function;
 use kernel_sql_syntax::ddl::tables::{CreateTrigger, DropTrigger, Name};
 use kernel_sql_syntax::{ident, parser, walk};
-use kernel_sql_types::errors::no_function;
 
 pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) -> Result<()> {
     let table = match find_relation(&change.catalog, &create.table) {
@@ -156,7 +156,7 @@ fn trigger_function(change: &Change<'_>, name: &Name) -> Result<u32> {
         None => {
             let is_system = name.schema.as_deref().is_none_or(|own| own == PG_CATALOG);
             let built_in = UpdateTrigger::named(&name.name).filter(|_| is_system);
-            let built_in = built_in.ok_or_else(|| no_function(&format!("{name}()")))?;
+            let built_in = built_in.ok_or_else(|| unknown_function(&name.to_string(), &[]))?;
             change.require_new_formats(built_in.name)?;
             Ok(built_in.id)
         }

@@ -55,6 +55,15 @@ impl Binder<'_> {
         Ok(Typed::new(Expr::Array { element, items }, to))
     }
 
+    /// `ARRAY[a, b]::oidvector`.
+    pub(super) fn vector(&mut self, list: &[ast::Expr], to: DataType) -> Result<Typed> {
+        let array = self.array_as(list, to.element().unwrap_or(to).array_of())?;
+        Ok(Typed::new(
+            Expr::call(functions::to_vector(to), vec![array.expr]),
+            to,
+        ))
+    }
+
     /// `ARRAY(SELECT ...)`.
     pub(super) fn array_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
         let query = self.query(query)?;

@@ -250,6 +250,7 @@ impl Binder<'_> {
         }
         check_has_over(&call.name)?;
         if !is_function(&call.name) {
+            self.refuse_other_as_call(&call.name, &args)?;
             // A type's name, called with one argument, is a cast.
             if let (Some(to), Ok([arg])) = (
                 DataType::from_internal_name(&call.name).filter(|to| {

@@ -121,6 +121,9 @@ impl Binder<'_> {
     fn cast_to(&mut self, inner: &ast::Expr, to: DataType, max_len: Option<u32>) -> Result<Typed> {
         let bound = match (inner, to) {
             (ast::Expr::Array(list), DataType::Array(_)) => self.array_as(&list.elem, to)?,
+            (ast::Expr::Array(list), DataType::OidVector | DataType::Int2Vector) => {
+                self.vector(&list.elem, to)?
+            }
             _ => self.expr_for(inner, to)?,
         };
         if let (

@@ -325,6 +325,9 @@ impl Binder<'_> {
             );
             return self.at(error, name_span(name));
         }
+        if kernel_sql_syntax::is_value_keyword(name) {
+            return Error::unsupported(format!("{plain} in FROM"));
+        }
         let shown = schema.map_or_else(|| plain.to_string(), |s| format!("{s}.{plain}"));
         self.at(no_relation(&shown), name_span(name))
     }
@@ -455,6 +458,9 @@ impl Binder<'_> {
             }
             return Err(self.no_table(name, schema.as_deref(), &plain));
         };
+        if table.is_system && table.hidden_row_id {
+            return Err(Error::unsupported("writing to a table of pg_catalog"));
+        }
         if table.is_system {
             let message = format!(
                 "cannot write to {}.{}: it shows the system's state",

@@ -32,6 +32,7 @@ mod merge;
 mod named_windows;
 mod names;
 mod nested_join;
+mod notation;
 mod policies;
 mod position;
 mod purpose;

@@ -232,6 +232,7 @@ impl Binder<'_> {
     pub(super) fn select_field(&mut self, bound: Typed, field: &ast::Ident) -> Result<Typed> {
         let name = ident(field);
         if !bound.data_type.is_row() {
+            self.refuse_call_as_field(&name, bound.data_type)?;
             let message = format!(
                 "column notation .{name} applied to type {}, which is not a composite type",
                 bound.data_type

@@ -413,10 +413,11 @@ impl Binder<'_> {
                     Error::new(sqlstate::UNDEFINED_COLUMN, message)
                 }
             },
-            (Some(None), ..) => Error::new(
-                sqlstate::UNDEFINED_COLUMN,
-                format!("column {table}.{column} does not exist"),
-            ),
+            (Some(None), ..) => {
+                self.refuse_call_as_field(column, DataType::Record)?;
+                let message = format!("column {table}.{column} does not exist");
+                Error::new(sqlstate::UNDEFINED_COLUMN, message)
+            }
             (None, ..) => {
                 let message = format!("missing FROM-clause entry for table \"{table}\"");
                 Error::new(sqlstate::UNDEFINED_TABLE, message)

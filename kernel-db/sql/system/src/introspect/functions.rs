@@ -2,6 +2,7 @@
 //!
 //! As in PostgreSQL, a function returns NULL for an oid that no object has.
 
+use super::built_in;
 use super::model::{
     Class, Constraint, function_by_oid, object_by_oid, schema_by_oid, schema_comment,
 };
@@ -49,13 +50,9 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
     stable("pg_get_ruledef", &[Oid], Text, rule),
     stable("pg_get_ruledef", &[Oid, Bool], Text, rule),
     stable("pg_get_functiondef", &[Oid], Text, |a, c| function(a, c, definitions::function)),
-    stable("pg_get_function_result", &[Oid], Text, |a, c| function(a, c, definitions::result)),
-    stable("pg_get_function_arguments", &[Oid], Text, |args, ctx| {
-        function(args, ctx, |catalog, def| definitions::arguments(catalog, def, true))
-    }),
-    stable("pg_get_function_identity_arguments", &[Oid], Text, |args, ctx| {
-        function(args, ctx, |catalog, def| definitions::arguments(catalog, def, false))
-    }),
+    stable("pg_get_function_result", &[Oid], Text, result),
+    stable("pg_get_function_arguments", &[Oid], Text, arguments::<true>),
+    stable("pg_get_function_identity_arguments", &[Oid], Text, arguments::<false>),
     stable("pg_get_function_sqlbody", &[Oid], Text, no_such_object),
     stable("pg_get_triggerdef", &[Oid], Text, trigger),
     stable("pg_get_triggerdef", &[Oid, Bool], Text, trigger),
@@ -205,6 +202,22 @@ fn function(
     Ok(found.map(|def| describe(catalog_of(ctx), def)).value())
 }
 
+fn result(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    match built_in::Function::by_oid(oid_of(&args[0])) {
+        Some(found) => Ok(found.result(catalog_of(ctx)).value()),
+        None => function(args, ctx, definitions::result),
+    }
+}
+
+fn arguments<const DEFAULTS: bool>(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
+    match built_in::Function::by_oid(oid_of(&args[0])) {
+        Some(found) => Ok(found.arguments(catalog_of(ctx)).value()),
+        None => function(args, ctx, |catalog, def| {
+            definitions::arguments(catalog, def, DEFAULTS)
+        }),
+    }
+}
+
 /// The number of a relation's column.
 pub(super) fn column_number(class: Class<'_>, name: &str) -> Result<u16> {
     let found = class.columns().into_iter().find(|(_, c)| c.name == name);
@@ -304,7 +317,8 @@ fn is_type_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
 fn is_function_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let found = function_by_oid(catalog_of(ctx), oid_of(&args[0]));
     let is_visible = found.map(|def| reg::is_function_visible(catalog_of(ctx), def));
-    Ok(is_visible.value())
+    let built_in = built_in::Function::by_oid(oid_of(&args[0])).map(|_| true);
+    Ok(is_visible.or(built_in).value())
 }
 
 fn is_collation_visible(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
@@ -365,8 +379,12 @@ fn find(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     match reg::find(catalog_of(ctx), ctx.ret, text(&args[0])) {
         Ok(oid) => Ok(reg::value(catalog_of(ctx), ctx.ret, oid)),
         Err(error) if NOT_FOUND.contains(&error.sqlstate()) => Ok(Value::Null),
-        // Drivers probe for types that this database lacks, such as hstore.
-        Err(error) if ctx.ret == Regtype && error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED => {
+        // Drivers probe for types and functions that this database lacks, such as hstore.
+        Err(error)
+            if error.sqlstate() == sqlstate::FEATURE_NOT_SUPPORTED
+                && (ctx.ret == Regtype
+                    || kernel_sql_engine::functions::is_missing_built_in(&error)) =>
+        {
             Ok(Value::Null)
         }
         Err(error) => Err(error),

@@ -4,14 +4,14 @@
 //! Nothing here is stored. A statement computes a relation's rows from its transaction's catalogue,
 //! so it sees that transaction's own DDL. What only the nodes know comes through `SystemTables`.
 //!
-//! Left out on purpose: built-in functions, operators and casts are not listed, and tables have no
+//! Left out on purpose: built-in operators are not listed, and tables have no
 //! row types.
 
+mod built_in;
 mod definitions;
 mod deparse;
 pub(crate) mod functions;
 mod gin_classes;
-mod io_functions;
 pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;

@@ -16,7 +16,7 @@ pub(super) struct PseudoType {
     alignment: &'static str,
     storage: &'static str,
     /// The oids and names of the input, output, receive and send functions.
-    pub functions: [(u32, &'static str); 4],
+    functions: [(u32, &'static str); 4],
 }
 
 pub(super) static ALL: LazyLock<Vec<PseudoType>> = LazyLock::new(|| {
@@ -33,7 +33,7 @@ fn read(line: &'static str) -> Option<PseudoType> {
         length: length.parse().ok()?,
         alignment,
         storage,
-        functions: functions.map(super::io_functions::named),
+        functions: functions.map(super::relations::types::named),
     })
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
-use super::io_functions::{self, IoFunction};
+use super::built_in::Function;
 use super::model::{
     Class, function_by_oid, is_listed, object_by_oid, schema_by_oid, sequence_owner,
 };
@@ -208,19 +208,17 @@ pub(super) fn is_function_visible(catalog: &Catalog, def: &FunctionDef) -> bool 
 
 fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<String> {
     let Some(def) = function_by_oid(catalog, oid) else {
-        let found = io_functions::ALL.iter().find(|own| own.oid == oid)?;
-        if !with_arguments {
-            return Some(found.name.to_string());
-        }
-        let types = found
-            .args
-            .iter()
-            .filter_map(|arg| name_of_type(catalog, *arg));
-        return Some(format!(
-            "{}({})",
-            found.name,
-            Vec::from_iter(types).join(",")
-        ));
+        let Some(found) = Function::by_oid(oid) else {
+            return super::relations::types::io_function(oid).map(str::to_owned);
+        };
+        let name = quoted_identifier(found.name);
+        return Some(if with_arguments {
+            format!("{name}({})", found.argument_types(catalog).join(","))
+        } else if found.is_overloaded {
+            format!("{PG_CATALOG}.{name}")
+        } else {
+            name
+        });
     };
     let is_unique = with_arguments || catalog.functions_named(&def.name).len() == 1;
     let name = match is_unique && is_function_visible(catalog, def) {
@@ -236,29 +234,37 @@ fn function_name(catalog: &Catalog, oid: u32, with_arguments: bool) -> Option<St
     Some(format!("{name}({})", types.collect::<Vec<_>>().join(",")))
 }
 
-/// A built-in function has no oid, so the error for it is 0A000.
-fn no_function(name: &str, text: &str) -> Error {
-    match kernel_sql_engine::functions::is_function(name) {
-        true => Error::unsupported(format!("the oid of the built-in function {name}")),
-        false => missing(sqlstate::UNDEFINED_FUNCTION, "function", text),
+/// 0A000 for a built-in function that `pg_proc` does not list.
+fn no_function(schema: Option<&str>, name: &str, text: &str) -> Error {
+    use kernel_sql_engine::functions::{is_function, is_missing_built_in, unknown_function};
+    let refusal = unknown_function(name, &[]);
+    if schema.is_none_or(|schema| schema == PG_CATALOG) && Function::named(name).next().is_none() {
+        if is_function(name) {
+            return Error::unsupported(format!("the oid of the built-in function {name}"));
+        }
+        if is_missing_built_in(&refusal) {
+            return refusal;
+        }
     }
+    missing(sqlstate::UNDEFINED_FUNCTION, "function", text)
 }
 
-fn io_function(schema: Option<&str>, name: &str) -> Option<&'static IoFunction> {
-    let found = io_functions::ALL.iter().find(|own| own.name == name);
-    found.filter(|_| schema.is_none_or(|schema| schema == PG_CATALOG))
+fn built_in(schema: Option<&str>, name: &str) -> Vec<&'static Function> {
+    let is_searched = schema.is_none_or(|schema| schema == PG_CATALOG);
+    Function::named(name).filter(|_| is_searched).collect()
 }
 
 fn function(catalog: &Catalog, text: &str) -> Result<u32> {
     let (schema, name) = split_name(catalog, text)?;
-    let built_in = io_function(schema.as_deref(), &name);
+    let schema = schema.as_deref();
+    // A user's function may be older than the built-in ones of its name.
     match (
-        built_in,
-        &catalog.functions_in(schema.as_deref(), &name)[..],
+        &catalog.functions_in(schema, &name)[..],
+        &built_in(schema, &name)[..],
     ) {
-        (Some(found), _) => Ok(found.oid),
-        (None, [only]) => Ok(oid::object(&only.meta)),
-        (None, []) => Err(no_function(&name, text)),
+        ([only], _) => Ok(oid::object(&only.meta)),
+        ([], [only]) => Ok(only.oid),
+        ([], []) => Err(no_function(schema, &name, text)),
         _ => {
             let message = format!("more than one function named \"{text}\"");
             Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message))
@@ -302,16 +308,16 @@ fn function_with_arguments(catalog: &Catalog, text: &str) -> Result<u32> {
         .into_iter()
         .map(|text| type_oid(catalog, text).map(base));
     let types = types.collect::<Result<Vec<_>>>()?;
-    if let Some(found) = io_function(schema.as_deref(), &name).filter(|own| own.args == types) {
-        return Ok(found.oid);
-    }
+
     let overloads = catalog.functions_in(schema.as_deref(), &name);
     let found = overloads
         .iter()
         .find(|def| Vec::from_iter(def.arg_types().iter().map(|own| own.oid())) == types);
-    Ok(oid::object(
-        &found.ok_or_else(|| no_function(&name, text))?.meta,
-    ))
+    let mut built_in = built_in(schema.as_deref(), &name).into_iter();
+    let found = found
+        .map(|def| oid::object(&def.meta))
+        .or_else(|| Some(built_in.find(|own| own.args == types)?.oid));
+    found.ok_or_else(|| no_function(schema.as_deref(), &name, text))
 }
 
 /// The name of the role that `pg_roles` shows with this oid.

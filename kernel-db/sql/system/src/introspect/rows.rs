@@ -100,6 +100,20 @@ impl<'a> Rows<'a> {
         })
     }
 
+    /// Adds rows that are the same in every catalogue. `fill` runs only once.
+    pub fn constant(
+        &mut self,
+        cache: &std::sync::OnceLock<Vec<Vec<Value>>>,
+        fill: impl FnOnce(&mut Self),
+    ) {
+        let rows = cache.get_or_init(|| {
+            let before = self.rows.len();
+            fill(self);
+            self.rows.split_off(before)
+        });
+        self.rows.extend_from_slice(rows);
+    }
+
     pub fn start(&mut self) {
         self.rows.push(self.blank.clone());
     }

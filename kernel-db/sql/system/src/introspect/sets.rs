@@ -2,10 +2,11 @@
 
 use super::rows::Cell;
 use kernel_sql_engine::functions::set::{Resolver, Rows, SetFunction};
-use kernel_sql_types::DataType::{self, Regclass, Text};
+use kernel_sql_types::DataType::{self, Bool, Char, Regclass, Text};
 use kernel_sql_types::{Value, array};
 
 pub(crate) const SETS: &[(&str, Resolver)] = &[
+    ("pg_get_keywords", keywords),
     ("pg_options_to_table", options_to_table),
     ("pg_partition_ancestors", partition_ancestors),
 ];
@@ -40,4 +41,55 @@ fn partition_ancestors(args: &[DataType]) -> Option<SetFunction> {
         strict: true,
         rows: |_, _, _| Ok(Box::new(std::iter::empty())),
     })
+}
+
+fn keywords(args: &[DataType]) -> Option<SetFunction> {
+    let columns = [
+        ("word", Text),
+        ("catcode", Char),
+        ("barelabel", Bool),
+        ("catdesc", Text),
+        ("baredesc", Text),
+    ];
+    args.is_empty().then(|| SetFunction {
+        name: "pg_get_keywords",
+        args: Vec::new(),
+        columns: columns
+            .into_iter()
+            .map(|(name, of)| (name.into(), of))
+            .collect(),
+        strict: true,
+        rows: |_, _, _| {
+            let lines = include_str!("built_in/keywords.txt").lines().skip(1);
+            Ok(Box::new(
+                lines
+                    .flat_map(str::split_whitespace)
+                    .filter_map(keyword)
+                    .map(Ok),
+            ) as Rows)
+        },
+    })
+}
+
+fn keyword(entry: &str) -> Option<Vec<Value>> {
+    let (word, rest) = entry.split_once(':')?;
+    let (code, is_bare) = (rest.get(..1)?, rest.ends_with('t'));
+    let category = match code {
+        "U" => "unreserved",
+        "C" => "unreserved (cannot be function or type name)",
+        "T" => "reserved (can be function or type name)",
+        _ => "reserved",
+    };
+    let label = if is_bare {
+        "can be bare label"
+    } else {
+        "requires AS"
+    };
+    Some(vec![
+        word.value(),
+        code.value(),
+        is_bare.value(),
+        category.value(),
+        label.value(),
+    ])
 }

@@ -78,6 +78,7 @@ fn catalog_source(name: &str) -> Option<Source> {
         "pg_auth_members" => roles::members,
         "pg_available_extension_versions" => extensions::versions,
         "pg_available_extensions" => extensions::available,
+        "pg_cast" => super::built_in::casts,
         "pg_class" => classes::classes,
         "pg_collation" => types::collations,
         "pg_constraint" => constraints::constraints,

@@ -1,5 +1,6 @@
 //! Functions: `pg_proc` and `pg_language`.
 
+use super::super::built_in;
 use super::super::definitions::{is_variadic, variadic};
 use super::super::model::namespace;
 use super::super::oid;
@@ -7,6 +8,7 @@ use super::super::rows::{Rows, row, set};
 use kernel_sql_engine::catalog::{ArgMode, Catalog, FunctionArg, FunctionDef, Language};
 
 pub(super) fn functions(rows: &mut Rows<'_>, catalog: &Catalog) {
+    built_in::functions(rows);
     for def in catalog.functions() {
         let options = &def.options;
         let settings: Vec<String> = options.settings.iter().map(|s| setting(s)).collect();
@@ -80,13 +82,17 @@ fn arguments(rows: &mut Rows<'_>, def: &FunctionDef) {
 }
 
 pub(super) fn languages(rows: &mut Rows<'_>, _: &Catalog) {
-    for (oid, name) in [(oid::SQL, "sql"), (oid::PLPGSQL, "plpgsql")] {
+    for (oid, name) in [
+        (built_in::LANGUAGE, "internal"),
+        (oid::SQL, "sql"),
+        (oid::PLPGSQL, "plpgsql"),
+    ] {
         row!(rows;
             oid = oid,
             lanname = name,
             lanowner = oid::OWNER,
             lanispl = oid == oid::PLPGSQL,
-            lanpltrusted = true,
+            lanpltrusted = oid != built_in::LANGUAGE,
         );
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use super::super::io_functions::named;
 use super::super::model::{labels, namespace};
 use super::super::oid::{self, Part};
 use super::super::rows::{Rows, row};
@@ -67,11 +66,18 @@ impl Properties {
     }
 }
 
-/// The name and the functions of each line of `types.txt`.
-pub(in super::super) fn functions_by_type() -> impl Iterator<Item = (&'static str, [Named; 4])> {
-    PROPERTIES
-        .iter()
-        .map(|(name, found)| (*name, found.functions))
+/// The name of a function that `types.txt` refers to.
+pub(in super::super) fn io_function(oid: u32) -> Option<&'static str> {
+    let mut all = PROPERTIES.values().flat_map(|found| found.functions);
+    all.find(|own| own.0 == oid).map(|own| own.1)
+}
+
+/// Reads `name=oid`. A word without an oid gets 0.
+pub(in super::super) fn named(word: &'static str) -> Named {
+    match word.split_once('=') {
+        Some((name, oid)) => (oid.parse().unwrap_or(0), name),
+        None => (0, word),
+    }
 }
 
 pub(super) fn is_by_value(data_type: DataType) -> bool {

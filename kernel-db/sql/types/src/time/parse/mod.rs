@@ -22,7 +22,15 @@ type Parsed<T> = Result<T, Invalid>;
 
 impl Invalid {
     fn error(self, text: &str, type_name: &str) -> Error {
+        let time_only = matches!(type_name, "time" | "time with time zone");
         let (sqlstate, problem) = match self {
+            // The text lacks only the transaction's time.
+            Self::Syntax if decode(text, Some(0), time_only).is_ok() => {
+                return Error::unsupported(format!(
+                    "the relative time \"{text}\" in this position"
+                ))
+                .hint("write now()");
+            }
             Self::Syntax => (
                 sqlstate::INVALID_DATETIME_FORMAT,
                 format!("invalid input syntax for type {type_name}"),
