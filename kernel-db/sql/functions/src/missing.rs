@@ -18,6 +18,7 @@ const SUPPORT_NAMES: &str = include_str!("missing_support.txt");
 /// The missing overloads of functions that exist.
 const OVERLOADS: &[(&str, &[DataType])] = &[
     ("age", &[DataType::Xid]),
+    ("bit", &[DataType::Bit, DataType::Int4, DataType::Bool]),
     ("length", &[DataType::Bytea, DataType::Name]),
     ("pg_get_viewdef", &[DataType::Oid, DataType::Int4]),
     ("position", &[DataType::Bytea, DataType::Bytea]),

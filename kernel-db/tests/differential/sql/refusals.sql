@@ -10,7 +10,7 @@ CREATE FUNCTION parsed(t text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN 
 SELECT parsed('x');
 -- differs: WHEN others does not catch 0A000
 SELECT parsed('NaN');
-CREATE FUNCTION formatted() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN ts_headline('a', 'a'); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
+CREATE FUNCTION formatted() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN xmlcomment('a'); EXCEPTION WHEN others THEN RETURN 'hidden'; END $$;
 -- differs: not built: this function
 SELECT formatted();
 CREATE FUNCTION misspelt() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN no_such(); EXCEPTION WHEN undefined_function THEN RETURN 'caught'; END $$;
