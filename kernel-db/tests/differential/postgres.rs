@@ -9,7 +9,7 @@ use crate::outcome::Outcome;
 pub struct Postgres {
     runtime: Runtime,
     client: Client,
-    _server: LocalPostgres,
+    server: LocalPostgres,
 }
 
 impl Postgres {
@@ -24,8 +24,18 @@ impl Postgres {
         Self {
             runtime,
             client,
-            _server: server,
+            server,
         }
+    }
+
+    /// Continues in a new database whose locale knows the letters of Unicode.
+    pub fn use_unicode_database(&mut self) {
+        let sql = "CREATE DATABASE postgres_unicode TEMPLATE template0 LC_CTYPE 'C.UTF-8'";
+        self.runtime
+            .block_on(self.client.batch_execute(sql))
+            .expect("the locale C.UTF-8");
+        let url = format!("{}_unicode", self.server.url());
+        self.client = self.runtime.block_on(testkit::sql::connect(&url));
     }
 
     /// Drops everything that statements created.

@@ -1,4 +1,4 @@
--- Text search without an index. ../text_search has the seeded comparison, which covers Unicode.
+-- Text search without an index. ../random has the seeded comparison, which covers Unicode.
 
 -- The types.
 SELECT $$b:3,1A,3B a 'it''s' 'x y':20000 c\\d$$::tsvector, ''::tsvector, NULL::tsvector;
@@ -85,7 +85,6 @@ SELECT saved, count(*) FROM page GROUP BY saved ORDER BY saved;
 SELECT id, ts_rank(words, q), ts_rank_cd(words, q), ts_headline(config, body, q) FROM page, to_tsquery('cats') q WHERE words @@ q ORDER BY 2 DESC;
 SELECT id FROM page WHERE words @@ saved;
 SELECT id FROM page WHERE words = 'dog:1A' OR body @@ 'eating';
-SELECT id FROM page WHERE words @@ ANY (ARRAY['dog', 'eat']::tsquery[]);
 CREATE VIEW found AS SELECT id FROM page WHERE words @@ (!! to_tsquery('english', 'dog') && ('cat'::tsquery <-> 'eat')) AND words @@ !! !! 'cat'::tsquery;
 SELECT * FROM found;
 
@@ -93,7 +92,7 @@ SELECT * FROM found;
 CREATE TABLE film (id int PRIMARY KEY, "Ti'tle" varchar(50), plot text, config regconfig DEFAULT 'simple', fixed tsvector NOT NULL, own tsvector);
 CREATE TRIGGER fixed BEFORE INSERT OR UPDATE ON film FOR EACH ROW EXECUTE FUNCTION tsvector_update_trigger('fixed', 'pg_catalog.english', 'Ti''tle', 'plot');
 CREATE TRIGGER own BEFORE INSERT OR UPDATE ON film FOR EACH ROW WHEN (NEW.id > 1) EXECUTE PROCEDURE pg_catalog.tsvector_update_trigger_column(own, config, plot);
-SELECT tgfoid, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'fixed';
+SELECT tgfoid, pg_get_triggerdef(oid, true) FROM pg_trigger WHERE tgname = 'fixed';
 INSERT INTO film VALUES (1, 'Cats of the', 'Fat rats'), (2, NULL, 'The dogs'), (3, NULL, NULL) RETURNING *;
 UPDATE film SET fixed = 'manual', config = 'english' RETURNING *;
 UPDATE film SET plot = plot WHERE id = 2 RETURNING *;

@@ -10,7 +10,7 @@
 //! | `SEED` | runs this seed alone, or the seeds `FIRST..END` |
 //! | `NODE_PROGRAM` | runs the nodes with this `dbos` binary, such as that of an earlier release |
 
-mod grammar;
+pub mod grammar;
 mod session;
 
 use std::collections::BTreeMap;

@@ -6,8 +6,8 @@ use super::Call;
 use crate::DataType;
 use crate::bind::coerce::no_operator;
 use crate::bind::{Binder, Typed};
-use crate::catalog::{FunctionDef, Privileges};
-use crate::functions::{Function, extension, resolve_operator};
+use crate::catalog::{Flag, FunctionDef, Privileges};
+use crate::functions::{Function, extension, resolve_operator, uses_session};
 use kernel_base::error::Result;
 
 impl Binder<'_> {
@@ -43,6 +43,9 @@ impl Binder<'_> {
             return Ok(None);
         }
         self.require_use(found.secured(), Privileges::EXECUTE)?;
+        if uses_session(function.name, None) {
+            Flag::SESSION.note();
+        }
         self.uses.push(found.meta.oid);
         Ok(Some(function))
     }
@@ -65,6 +68,11 @@ impl Binder<'_> {
         left: DataType,
         right: DataType,
     ) -> Result<Function> {
+        // Two literals are texts for pg_trgm's `<->`, and not queries for the built-in one.
+        let are_texts = [left, right] == [DataType::Unknown; 2]
+            && op.to_string() == "<->"
+            && self.catalog.extension(extension::TRIGRAM).is_some();
+        let left = if are_texts { DataType::Text } else { left };
         resolve_operator(op, left, right).or_else(|error| {
             let symbol = op.to_string();
             let function = extension::resolve(&symbol, &[left, right]);

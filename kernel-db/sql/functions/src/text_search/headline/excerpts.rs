@@ -170,17 +170,18 @@ impl<'a> Excerpts<'a> {
 
     /// Adds at most `spare` words that are not shown yet, and at most half of them in front.
     fn with_context(&self, (first, last): Span, spare: i64) -> Span {
+        let is_free = |at: usize| !self.shown[at] || self.items[at].role == Role::Copy;
         let added_before = |at| self.words(at, last) - self.words(first, last);
         let before = (0..first)
             .rev()
-            .take_while(|at| !self.shown[*at] && added_before(at + 1) < spare / 2);
+            .take_while(|at| is_free(*at) && added_before(at + 1) < spare / 2);
         let start = before
             .filter(|at| self.is_good_end(*at))
             .last()
             .unwrap_or(first);
         let spare = spare - added_before(start);
         let after = (last + 1..self.items.len())
-            .take_while(|at| !self.shown[*at] && self.words(last + 1, at - 1) < spare);
+            .take_while(|at| is_free(*at) && self.words(last + 1, at - 1) < spare);
         (
             start,
             after

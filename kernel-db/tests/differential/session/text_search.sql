@@ -1,0 +1,20 @@
+-- The settings of text search and pg_trgm reach every partition, and follow transactions.
+CREATE EXTENSION pg_trgm;
+CREATE TABLE searched (id int PRIMARY KEY, body text);
+INSERT INTO searched SELECT g, 'the cats ' || g FROM generate_series(1, 200) g;
+SET default_text_search_config = simple;
+SHOW default_text_search_config;
+SELECT count(*) FROM searched WHERE body @@ 'the';
+RESET default_text_search_config;
+SELECT count(*) FROM searched WHERE body @@ 'the'::tsquery;
+SELECT set_limit(0.25);
+SELECT show_limit(), count(*) FROM searched WHERE body % 'cat 12';
+BEGIN;
+SET pg_trgm.similarity_threshold = 0.2;
+SELECT show_limit(), count(*) FROM searched WHERE body % 'cat 12';
+ROLLBACK;
+SHOW pg_trgm.similarity_threshold;
+RESET ALL;
+SHOW pg_trgm.similarity_threshold;
+DROP TABLE searched;
+DROP EXTENSION pg_trgm;
