@@ -261,3 +261,17 @@ fn the_check_finds_a_missing_and_a_stray_term() {
     db.rows.rows.insert(key, value);
     assert_finds(&mut db, &[(StrayEntry, "i", Some("1"))]);
 }
+
+#[test]
+fn a_foreign_key_does_not_trust_an_index_without_entries() {
+    let mut db = Database::with("CREATE TABLE p (a jsonb PRIMARY KEY)");
+    db.protocol = 13;
+    db.run("CREATE TABLE c (k int PRIMARY KEY, a jsonb REFERENCES p)")
+        .unwrap();
+    db.run("CREATE INDEX ON c USING gin (a)").unwrap();
+    db.run("INSERT INTO p VALUES ('1'); INSERT INTO c VALUES (1, '1')")
+        .unwrap();
+    assert!(db.fails("DELETE FROM p").starts_with("55000"));
+    db.run("CREATE INDEX ON c (a)").unwrap();
+    assert!(db.fails("DELETE FROM p").starts_with("23503"));
+}

@@ -25,6 +25,7 @@ CREATE INDEX ON d (kind) WITH (fastupdate = on);
 SELECT indexdef FROM pg_indexes WHERE tablename = 'd' AND indexname <> 'd_in' ORDER BY indexname;
 ALTER INDEX d_words SET (fastupdate = on);
 SELECT indexrelid::regclass::text, opcname, opcdefault, opcintype, amname, opcnamespace::regnamespace::text FROM pg_index JOIN pg_opclass c ON c.oid = indclass[0] JOIN pg_am a ON a.oid = opcmethod WHERE indrelid = 'd'::regclass ORDER BY 1;
+SELECT opcname FROM pg_opclass c JOIN pg_depend ON objid = c.oid AND classid = 'pg_opclass'::regclass WHERE deptype = 'e' AND opcname LIKE 'gin%';
 SET search_path = '';
 SELECT pg_get_indexdef('public.d_title'::regclass);
 RESET search_path;

@@ -7,6 +7,7 @@ mod machines;
 mod policies;
 mod quotas;
 mod scale;
+mod search;
 mod services;
 mod spec;
 mod transactions;

@@ -74,7 +74,20 @@ impl Link {
             let child = table_of(catalog, *child)?;
             let keys = child.foreign_keys.iter();
             for key in keys.filter(|key| key.parent == table.object_id()) {
-                links.push(Arc::new(Self::new(&child, key, table)?));
+                let link = Self::new(&child, key, table)?;
+                if child
+                    .indexes
+                    .iter()
+                    .any(|own| own.id == link.child.index && !own.has_entries())
+                {
+                    let message =
+                        format!("foreign key \"{}\" has only an empty GIN index", key.name);
+                    return Err(
+                        Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                            .hint("create a btree index on its columns"),
+                    );
+                }
+                links.push(Arc::new(link));
             }
         }
         Ok(links)
@@ -158,7 +171,7 @@ pub fn index_for(table: &Table, columns: &[usize]) -> Option<u16> {
             && begins(&keys)
     };
     let serving = table.all_indexes().filter(serves);
-    let best = serving.min_by_key(|index| table.is_global(index));
+    let best = serving.min_by_key(|index| (!index.has_entries(), table.is_global(index)));
     best.map(|index| index.id)
 }
 

@@ -29,6 +29,12 @@ fn schema(catalog: &Catalog, class: Class) -> Option<&str> {
     }
 }
 
+/// The oids of `gin_trgm_ops` and of its extension. pg_dump leaves out the members of an extension.
+pub(super) fn extension_member(catalog: &Catalog) -> Option<(u32, u32)> {
+    let extension = catalog.extension(EXTENSION)?;
+    Some((oids(Class::Trigram).0, oid::object(&extension.meta)))
+}
+
 pub(super) fn oid_of_key(key: &IndexColumn, data_type: DataType) -> u32 {
     Class::of(key.operator_class.as_deref(), data_type).map_or(0, |class| oids(class).0)
 }

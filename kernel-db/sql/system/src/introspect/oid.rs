@@ -53,6 +53,7 @@ pub(super) const PG_DATABASE: u32 = 1262;
 pub(super) const PG_ATTRDEF: u32 = 2604;
 pub(super) const PG_CONSTRAINT: u32 = 2606;
 pub(super) const PG_NAMESPACE: u32 = 2615;
+pub(super) const PG_OPCLASS: u32 = 2616;
 pub(super) const PG_REWRITE: u32 = 2618;
 pub(super) const PG_TRIGGER: u32 = 2620;
 pub(super) const PG_EXTENSION: u32 = 3079;

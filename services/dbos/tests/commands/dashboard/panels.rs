@@ -67,6 +67,8 @@ fn cases_with_history(home: &str) -> Vec<Case> {
         ("jobs/graph", json!(["0", "2"]), json!({"name": "fetch", "next": "[1, 2]"})),
         ("jobs/attempts", json!(["0", "2", "0", NEWEST, "0"]), json!({"task_name": "check", "exit_code": 3})),
         ("jobs/log", json!(["0", "1", NEWEST]), json!({"stream": "stderr", "data": HOSTILE_LINE})),
+        ("jobs/log_search", json!(["0", NEWEST, HOSTILE]), json!({"job_id": 2})),
+        ("jobs/log_matches", json!(["0", "1", "ONERROR", null]), json!({"stream": "stderr"})),
         ("jobs/task_log", json!(["0", "2", NEWEST, "1"]), json!({"data": HOSTILE_LINE, "is_first": true})),
         ("workers/list", json!(["0", "1", "0"]), json!({"name": "node-1", "state": "ready"})),
         ("workers/timeline", json!(["0", "3600"]), json!({"job_id": 2, "exit_code": 3})),

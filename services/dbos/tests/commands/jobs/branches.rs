@@ -33,6 +33,11 @@ fn a_mount_of_the_trunk_sees_a_merge_and_keeps_its_open_files() {
 }
 
 #[test]
+fn an_inverted_index_follows_branches_erasures_and_restores() {
+    Site::up(SMALL).play("inverted_index");
+}
+
+#[test]
 fn undo_restores_files_together_with_rows() {
     Site::up(SMALL).play("undo_files");
 }

@@ -70,3 +70,23 @@ fn graph_tasks_go_by_their_names(site: &Site) {
     site.write("graph.toml", "tasks.a.command = 'echo \"$HOME\"'");
     site.assert_fails("job submit --file graph.toml", 2, "no shell reads");
 }
+
+#[test]
+fn grep_prints_whole_lines_of_one_job_or_of_all() {
+    let site = Site::new(1);
+    let _worker = site.worker("--cpus 2");
+    site.ok("run -- sh -c 'echo fine; echo Timeout 1'");
+    site.ok("run -- echo fine");
+    site.ok("job submit -- sh -c 'printf time; sleep 1; echo out 2; seq 9999; printf timeout'");
+    assert_eq!(
+        site.ok("job logs 3 -f --grep TIMEOUT"),
+        "timeout 2\ntimeout\n"
+    );
+    assert_eq!(
+        site.ok("job logs --grep timeout"),
+        "3/0: timeout 2\n3/0: timeout\n1/0: Timeout 1\n"
+    );
+    assert_eq!(site.ok("job logs --grep absent"), "");
+    site.assert_fails("job logs --grep ''", 2, "1 to 500 bytes");
+    site.assert_fails("job logs --grep a --follow", 2, "<ID>");
+}

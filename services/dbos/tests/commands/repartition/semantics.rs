@@ -10,6 +10,7 @@ const BEFORE: &str = "
     CREATE UNIQUE INDEX ON t (name DESC);
     CREATE UNIQUE INDEX ON t (lower(name));
     CREATE INDEX dropped ON t (n);
+    CREATE INDEX ON t USING gin ((ARRAY[name, n::text]));
     CREATE TABLE child (id serial PRIMARY KEY, k int REFERENCES t ON DELETE CASCADE);
     CREATE TABLE keyless (v int);
     CREATE TABLE emptied (k int PRIMARY KEY);

@@ -99,6 +99,10 @@ pub(super) fn dependencies(rows: &mut Rows<'_>, catalog: &Catalog) {
             EXTENSION,
         );
     }
+    if let Some((class, extension)) = super::super::gin_classes::extension_member(catalog) {
+        let extension = (oid::PG_EXTENSION, extension, 0);
+        graph.add((oid::PG_OPCLASS, class, 0), extension, EXTENSION);
+    }
     if lists_kernel_schema(catalog) {
         graph.kernel_extension();
     }

@@ -78,6 +78,8 @@ impl Data {
             "jobs/graph" | "jobs/show" | "jobs/why" => json!(["0", job]),
             "jobs/list" => json!(["0", NEWEST]),
             "jobs/log" => json!(["0", job, NEWEST]),
+            "jobs/log_matches" => json!(["0", job, name, null]),
+            "jobs/log_search" => json!(["0", NEWEST, name]),
             "jobs/queue" => json!(["0", "0"]),
             "jobs/task_log" => json!(["0", job, NEWEST, "0"]),
             "provenance/upstream" | "provenance/downstream" => {
@@ -117,6 +119,7 @@ impl<'a> Reader<'a> {
             format!("fs cat --user {name} /note"),
             format!("queue peek {name}"),
             format!("job logs {job}"),
+            format!("job logs --grep {name}"),
             format!("job show {job}"),
         ] {
             let output = self.user.command(&line).output().unwrap();
@@ -142,8 +145,8 @@ impl<'a> Reader<'a> {
             }
         }
         showing.sort_unstable();
-        let all = "files/preview jobs/graph jobs/log jobs/show jobs/task_log queues/messages \
-            queues/publications";
+        let all = "files/preview jobs/graph jobs/log jobs/log_matches jobs/log_search jobs/show \
+            jobs/task_log queues/messages queues/publications";
         assert_eq!(showing.join(" "), if is_allowed { all } else { "" });
     }
 
