@@ -73,8 +73,12 @@ async fn check(script: &str) {
 }
 
 async fn start_node() -> NodeThread {
+    start_node_with("").await
+}
+
+async fn start_node_with(settings: &str) -> NodeThread {
     let configs = Configs::new(1, PARTITIONS, 1).with("durability = 'memory'");
-    let node = NodeThread::start(configs, |path, stop| {
+    let node = NodeThread::start(configs.with(settings), |path, stop| {
         kernel_db::node::run(NodeConfig::load(path)?, stop)
     });
     node.ready().await;

@@ -30,6 +30,7 @@ mod loads;
 mod memory;
 mod messages;
 mod metadata;
+mod migrations;
 mod model;
 mod mount;
 mod mount_peers;
@@ -141,7 +142,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 63] = [
+pub const ALL: [&Figure; 65] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -177,6 +178,7 @@ pub const ALL: [&Figure; 63] = [
     &worker_loss::FIGURE,
     &loads::POINT_READS,
     &tpcb::FIGURE,
+    &migrations::FIGURE,
     &loads::MESSAGE_PATTERNS,
     &services::BACKLOG,
     &loads::BLOCK_SIZES,

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{start_node, url};
+use crate::{start_node_with, url};
 
 fn installed() -> PathBuf {
     crate::installed().with_file_name("applications")
@@ -27,7 +27,9 @@ fn run(application: &str, server: &str, url: &str) {
 async fn check(application: &str) {
     let postgres = testkit::postgres(&[("timezone", "UTC")]);
     run(application, "PostgreSQL", &postgres.url());
-    let node = start_node().await;
+    // Under root, Gitea runs as another Unix user.
+    let is_other_user = application == "gitea";
+    let node = start_node_with(&format!("allow_local_users = {is_other_user}")).await;
     run(application, "the node", &url(node.port()));
 }
 
