@@ -42,6 +42,7 @@ mod random_blocks;
 pub mod runs;
 mod scheduler;
 mod scheduling;
+mod search;
 mod services;
 mod snapshot_reads;
 mod tenants;
@@ -142,7 +143,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 65] = [
+pub const ALL: [&Figure; 66] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -178,6 +179,7 @@ pub const ALL: [&Figure; 65] = [
     &worker_loss::FIGURE,
     &loads::POINT_READS,
     &tpcb::FIGURE,
+    &search::FIGURE,
     &migrations::FIGURE,
     &loads::MESSAGE_PATTERNS,
     &services::BACKLOG,
