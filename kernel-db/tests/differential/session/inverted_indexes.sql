@@ -1,0 +1,23 @@
+-- GIN indexes in explicit transactions, and their definitions under another search path.
+CREATE TABLE d (id int PRIMARY KEY, kind int, title varchar(80), tags int[], doc jsonb, words tsvector GENERATED ALWAYS AS (to_tsvector('english', title)) STORED);
+CREATE EXTENSION pg_trgm;
+INSERT INTO d SELECT g, g % 3, 'Running job' || g || ' on node' || g % 7, ARRAY[g % 2, g % 50, g], jsonb_build_object('n', g % 40, 'in', jsonb_build_array(g % 9), 'k' || g, null) FROM generate_series(1, 600) g;
+CREATE INDEX d_title ON d USING gin (title public.gin_trgm_ops) WITH (fastupdate = off, gin_pending_list_limit = 128);
+BEGIN;
+CREATE INDEX d_both ON d USING gin (tags, doc);
+CREATE INDEX d_in ON d USING gin ((doc -> 'in') jsonb_path_ops) WHERE kind = 1;
+UPDATE d SET tags = tags || 7000 WHERE doc ? 'k9';
+SAVEPOINT s;
+DELETE FROM d WHERE tags @> '{7000}' RETURNING id;
+SELECT id FROM d WHERE tags @> '{7000}';
+ROLLBACK TO s;
+SELECT id FROM d WHERE tags @> '{7000}' FOR UPDATE;
+COMMIT;
+SET search_path = '';
+SELECT pg_get_indexdef('public.d_title'::regclass);
+RESET search_path;
+BEGIN;
+REINDEX INDEX d_both;
+REINDEX SCHEMA public;
+ROLLBACK;
+SELECT id FROM d WHERE tags @> '{7000}';
