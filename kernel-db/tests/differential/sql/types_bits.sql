@@ -36,6 +36,7 @@ SELECT overlay(B'1' PLACING B'1' FROM 0);
 CREATE FUNCTION flip(v bit) RETURNS bit LANGUAGE plpgsql AS $$ DECLARE w bit varying(4) := X'f'; BEGIN RETURN v # w # b'0001'; END $$;
 CREATE VIEW flipped AS SELECT flip(f || B'1') & X'7' AS v FROM b;
 SELECT * FROM flipped;
+DROP VIEW flipped;
 ALTER TABLE b ALTER f TYPE bit(4);
 SELECT column_name, data_type, character_maximum_length, column_default FROM information_schema.columns WHERE table_name = 'b';
 SELECT format_type(atttypid, atttypmod), atttypmod FROM pg_attribute WHERE attrelid = 'b'::regclass AND attnum > 0;

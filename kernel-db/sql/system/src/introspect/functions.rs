@@ -249,6 +249,11 @@ fn comment_in(catalog: &Catalog, class: u32, oid: u32) -> Option<&str> {
         oid::PG_CLASS => Class::by_oid(catalog, oid)?.comment(0),
         oid::PG_NAMESPACE => schema_comment(catalog, schema_by_oid(catalog, oid)?),
         oid::PG_PROC => function_by_oid(catalog, oid)?.meta.comment.as_deref(),
+        oid::PG_EXTENSION => {
+            super::relations::extensions::installed(catalog)
+                .find(|own| own.oid == oid)?
+                .comment
+        }
         oid::PG_CONSTRAINT => Constraint::by_oid(catalog, oid)?.comment(),
         oid::PG_TYPE => {
             let found = reg::type_by_oid(catalog, oid).filter(|t| t.element().is_none())?;
@@ -270,6 +275,7 @@ fn object_comment(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         args.get(1).is_none_or(|asked| asked.as_str() == name)
     };
     let classes = [
+        oid::PG_EXTENSION,
         PG_CLASS,
         PG_NAMESPACE,
         PG_PROC,
@@ -309,6 +315,7 @@ fn is_type_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         catalog
             .type_object(t)
             .is_none_or(|def| reg::is_type_visible(catalog, def))
+            && !reg::is_hidden_member(catalog, t)
     };
     let pseudo = super::pseudo_types::by_oid(oid_of(&args[0])).map(|_| true);
     Ok(found.map(is_visible).or(pseudo).value())

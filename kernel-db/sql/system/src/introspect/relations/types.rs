@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use super::super::model::{labels, namespace};
+use super::super::model::labels;
 use super::super::oid::{self, Part};
+use super::super::reg;
 use super::super::rows::{Rows, row};
 use kernel_sql_engine::catalog::Object;
 use kernel_sql_engine::catalog::{Catalog, IndexColumn};
@@ -87,7 +88,9 @@ pub(super) fn is_by_value(data_type: DataType) -> bool {
 pub(super) fn collation(data_type: DataType) -> u32 {
     match data_type.scalar() {
         DataType::Name => oid::C_COLLATION,
-        DataType::Text | DataType::Varchar | DataType::Bpchar => oid::DEFAULT_COLLATION,
+        DataType::Text | DataType::Varchar | DataType::Bpchar | DataType::Citext => {
+            oid::DEFAULT_COLLATION
+        }
         _ => 0,
     }
 }
@@ -113,7 +116,10 @@ pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
         .schemas()
         .flat_map(|schema| catalog.children(schema.meta.oid))
         .filter_map(Object::data_type);
-    for data_type in DataType::built_in().chain(stored.flat_map(|own| [own, own.array_of()])) {
+    for data_type in DataType::built_in()
+        .filter(|own| reg::type_by_oid(catalog, own.oid()).is_some())
+        .chain(stored.flat_map(|own| [own, own.array_of()]))
+    {
         let base = catalog.base_type(data_type);
         let properties = Properties::of(base);
         let [input, output, receive, send] = properties.functions.map(|(oid, _)| oid);
@@ -125,7 +131,7 @@ pub(super) fn types(rows: &mut Rows<'_>, catalog: &Catalog) {
         row!(rows;
             oid = data_type.oid(),
             typname = internal_name(catalog, data_type),
-            typnamespace = def.map_or(oid::CATALOG_SCHEMA, |def| namespace(catalog, def.meta())),
+            typnamespace = oid::schema(catalog, reg::type_schema(catalog, data_type)),
             typowner = def.map_or(oid::OWNER, |def| oid::role(def.meta().owner)),
             typacl = super::super::privileges::acl_of(catalog, own),
             typlen = base.typlen(),
