@@ -100,6 +100,8 @@ pub enum InjectedBug {
     RenewalForgotten,
     /// A branch reads the present rows of the trunk in place of its base.
     BaseFollowsTrunk,
+    /// A leader obeys a ROLLBACK TO that a later lock request has overtaken.
+    LateUnlockObeyed,
 }
 
 /// The bug injected in a replica, if any.
@@ -131,7 +133,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 46] = [
+    pub const ALL: [(&'static str, InjectedBug); 47] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -184,6 +186,7 @@ impl InjectedBug {
         ("segment-not-synced", Self::SegmentNotSynced),
         ("renewal-forgotten", Self::RenewalForgotten),
         ("base-follows-trunk", Self::BaseFollowsTrunk),
+        ("late-unlock-obeyed", Self::LateUnlockObeyed),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

@@ -125,6 +125,7 @@ fn of_groups() -> Vec<Kept> {
         kept("snapshot-before-last-holder", 0, true, true, 3000, &[]),
         kept("resolved-writes-not-copied", 0, true, true, 6000, &[]),
         kept("base-follows-trunk", 2, true, true, 12000, FIRST),
+        kept("late-unlock-obeyed", 0, true, true, 3000, &[]),
         kept("busy-table-read", 0, true, true, 3000, &[]),
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),

@@ -203,7 +203,7 @@ impl Plan {
     /// COMMITTED.
     pub fn payment_permille(&self) -> u64 {
         match self.sought {
-            Some(InjectedBug::RelockedUnchecked) => 900,
+            Some(InjectedBug::RelockedUnchecked | InjectedBug::LateUnlockObeyed) => 900,
             _ => 0,
         }
     }
@@ -237,6 +237,13 @@ impl Plan {
     /// READ COMMITTED transactions take lost locks again. Those of other bugs' runs do not.
     pub fn relocks(&self) -> bool {
         matches!(self.sought, None | Some(InjectedBug::RelockedUnchecked))
+    }
+
+    /// Explicit transactions also run statements that they undo with ROLLBACK TO.
+    pub fn has_savepoints(&self) -> bool {
+        self.sought.map_or(self.fault_seed % 3 == 1, |bug| {
+            bug == InjectedBug::LateUnlockObeyed
+        })
     }
 
     /// A table's schema changes beside its writers.

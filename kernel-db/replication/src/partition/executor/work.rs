@@ -72,10 +72,7 @@ impl<S: StateStore> Executor<S> {
                 return self.tell(id, Answer::Done(Nothing {}), out);
             }
             Work::Withdraw(withdraw) => {
-                match withdraw.undone {
-                    Some(undone) => self.release_undone(withdraw.txn, undone, out),
-                    None => self.withdraw(withdraw, out),
-                }
+                self.withdraw(config, withdraw, out);
                 // A deposed leader must not confirm it: the request may wait at its successor.
                 Ok(Step::Leased(Answer::Done(Nothing {})))
             }
@@ -205,7 +202,10 @@ impl<S: StateStore> Executor<S> {
         self.refuse_all(left, cancelled, out);
     }
 
-    fn withdraw(&mut self, withdraw: &Withdraw, out: &mut Vec<Output>) {
+    fn withdraw(&mut self, config: &ReplicaConfig, withdraw: &Withdraw, out: &mut Vec<Output>) {
+        if let Some(undone) = withdraw.undone {
+            return self.release_undone(config, withdraw.txn, undone, out);
+        }
         let left = self.queues.remove(|Parked { wait, .. }| {
             wait.want.txn == Some(withdraw.txn) && wait.want.requester.request == withdraw.request
         });
@@ -213,13 +213,19 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// ROLLBACK TO: ends the waits and the locks of the undone subtransactions.
-    fn release_undone(&mut self, txn: TxnId, undone: Undone, out: &mut Vec<Output>) {
+    fn release_undone(
+        &mut self,
+        config: &ReplicaConfig,
+        txn: TxnId,
+        undone: Undone,
+        out: &mut Vec<Output>,
+    ) {
         let left = self.queues.remove(|Parked { wait, .. }| {
             wait.want.txn == Some(txn) && wait.want.requester.subtransaction < undone.next
         });
         // A later request that has overtaken this message may rely on one of the locks.
         let is_late = self.locks.newest_subtransaction(txn) >= undone.next;
-        if !is_late {
+        if !is_late || config.injected.is(InjectedBug::LateUnlockObeyed) {
             self.locks.release_since(txn, undone.first);
             self.queues.released(txn);
         }

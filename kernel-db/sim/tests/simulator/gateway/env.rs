@@ -62,6 +62,7 @@ pub struct State {
     forwards_statements: bool,
     config: Config,
     pub relocks: bool,
+    pub has_savepoints: bool,
     pub nodes: RefCell<Vec<u64>>,
     /// The groups whose only voter the topology names this node.
     pub only_voter: RefCell<Vec<u32>>,
@@ -93,6 +94,7 @@ impl SimEnv {
             forwards_statements: plan.forwards_statements(),
             config,
             relocks: plan.relocks(),
+            has_savepoints: plan.has_savepoints(),
             nodes: RefCell::default(),
             only_voter: RefCell::default(),
             effects: RefCell::default(),

@@ -14,7 +14,7 @@ use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{Budget, Store, Transaction, TxnEnv, decode_outcome};
 use kernel_replication::txn::messages::Span;
 use kernel_replication::txn_manager::{
-    self, Body, Bounds, Env, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
+    self, Body, Bounds, Env, Explicit, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
 };
 
 /// Longer than any run, so that a wait without end is noticed.
@@ -217,15 +217,50 @@ impl Operation {
             txn.allow_relocks();
         }
         for (index, job) in jobs.into_iter().enumerate() {
-            let mut statement = self.statement(env, job, counting == Some(index));
+            self.run_and_undo(env, &mut txn, &job, isolation).await?;
+            let mut statement = self.statement(env, job.clone(), counting == Some(index));
             statement.body.locks_first = env.relocks
                 && isolation == Isolation::ReadCommitted
                 && self.task.op.is_multiple_of(2);
             reply.extend(txn.run(statement, isolation).await?);
+            self.run_and_undo(env, &mut txn, &job, isolation).await?;
             env.think(THINK_US_MAX).await;
         }
         txn.commit(&[], &bounds(env, FOR_EVER)).await?;
         Ok(reply.into())
+    }
+
+    /// Sometimes runs `job` after a savepoint, and rolls back to that. Half of the releases are
+    /// delayed, so that later statements overtake them.
+    async fn run_and_undo(
+        &self,
+        env: &SimEnv,
+        txn: &mut Explicit,
+        job: &Job,
+        isolation: Isolation,
+    ) -> Result<()> {
+        if !env.has_savepoints || env.random().is_multiple_of(2) {
+            return Ok(());
+        }
+        let (mark, first) = (txn.savepoint(), txn.begin_subtransaction());
+        txn.run(self.statement(env, job.clone(), false), isolation)
+            .await?;
+        txn.rollback_to(mark);
+        txn.release(mark, 0);
+        let Some(release) = txn.release_locks(first) else {
+            return Ok(());
+        };
+        env.emit(Effect::Count("rollbacks to a savepoint"));
+        if env.random().is_multiple_of(2) {
+            release.await;
+        } else {
+            let delay = env.think(THINK_US_MAX);
+            env.spawn(Box::pin(async move {
+                delay.await;
+                release.await;
+            }));
+        }
+        Ok(())
     }
 
     /// The transaction goes on after a lock timeout.
