@@ -13,16 +13,16 @@
 //!
 //! Start at [`kernel_sql_engine`], which follows one statement through all of them.
 
+pub mod literals;
 pub mod testing;
 
 pub use kernel_sql_batch::pushdown;
 pub use kernel_sql_ddl::{backup, schema};
 pub use kernel_sql_engine::{
-    audit, catalog, cluster, exec, fingerprint, functions, literals, plan, prepare, subject,
-    transaction,
+    audit, catalog, cluster, exec, fingerprint, functions, plan, prepare, subject, transaction,
 };
 pub use kernel_sql_syntax as syntax;
-pub use kernel_sql_system::provenance;
+pub use kernel_sql_system::{provenance, verify};
 pub use kernel_sql_types::*;
 
 /// Gives the engine DDL, the system relations and batch plans. A process calls this before it

@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, Schema, Snapshots};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Budget;
 use kernel_sql::Value;
-use kernel_sql::exec::verify;
+use kernel_sql::verify;
 
 /// A read at a snapshot walks the changes since then, so a step is short.
 const STEP_TIME: Duration = Duration::from_millis(250);

@@ -53,7 +53,7 @@ pub mod explain;
 pub mod extensions;
 pub mod fingerprint;
 pub mod functions;
-pub mod literals;
+
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;

@@ -7,6 +7,7 @@ mod branches;
 mod introspect;
 pub mod provenance;
 mod replay;
+pub mod verify;
 
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, Table};

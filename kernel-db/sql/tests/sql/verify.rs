@@ -1,7 +1,7 @@
 //! The check of stored rows finds each kind of damage, whatever the size of its steps.
 
 use bytes::Bytes;
-use kernel_sql::exec::verify;
+use kernel_sql::verify;
 use kernel_sql_types::admin::ProblemKind;
 
 use crate::database::Database;

@@ -77,7 +77,7 @@ use super::variants::Variants;
 use super::{DataType, Value};
 pub use as_of::stamp;
 pub use branch::{merged_rules, select_guard};
-pub(crate) use coerce::cast_expr;
+pub use coerce::cast_expr;
 pub use domains::{domain_check, domain_rules};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
@@ -214,6 +214,16 @@ fn bind_text(
     types: &[Option<DataType>],
     configure: impl Fn(&mut Binder<'_>),
 ) -> Result<Prepared> {
+    for declared in types
+        .iter()
+        .flatten()
+        .filter(|own| matches!(own.scalar(), DataType::Domain(_)))
+    {
+        if !domain_check(catalog, *declared)?.is_empty() {
+            return Err(Error::unsupported("a parameter of a constrained domain")
+                .hint("declare the base type, and cast the parameter"));
+        }
+    }
     let whole = || bind_parsed(catalog, (text, None), types, &configure);
     let Some(condensed) = condense(text) else {
         return whole();

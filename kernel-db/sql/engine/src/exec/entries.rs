@@ -280,7 +280,7 @@ pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result
 }
 
 /// The values of `row` in an index, for an error message.
-pub(super) fn unique_key<'a>(
+pub fn unique_key<'a>(
     rules: &'a RowRules,
     index: &'a Index,
     row: &[Value],

@@ -161,7 +161,7 @@ pub(super) fn primary_offset(key: &[u8], value: &[u8]) -> Result<usize> {
 }
 
 /// Key of the row that an index entry stands for.
-pub(super) fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Pooled<u8>> {
+pub fn row_key_of_entry(table: u32, key: &[u8], value: &[u8]) -> Result<Pooled<u8>> {
     let mut out = pooled(table, 0);
     out.extend_from_slice(&key[primary_offset(key, value)?..]);
     Ok(out)

@@ -57,7 +57,7 @@ mod transition;
 mod triggers;
 pub mod truth;
 mod user_aggregate;
-pub mod verify;
+
 mod violations;
 pub mod window;
 mod window_frame;
@@ -77,7 +77,7 @@ pub use backfill::{dropped_index, run as backfill};
 pub(crate) use checked_call::compile_function;
 pub use counters::rollback_to;
 pub use foreign_keys::Deferred;
-pub use foreign_keys::{set_constraints, validate_foreign_key};
+pub use foreign_keys::{orphans, set_constraints, validate_foreign_key};
 pub use kernel_base::error::Notice;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Store, StoreKind, TxnEnv};

@@ -19,7 +19,7 @@ fn list(values: &[Value]) -> String {
 }
 
 /// A unique key and one row's values in it.
-pub(super) struct UniqueKey<'a> {
+pub struct UniqueKey<'a> {
     pub table: &'a Table,
     /// None for the primary key.
     pub index: Option<&'a Index>,

@@ -38,7 +38,7 @@ pub struct Found<'a> {
     pub working: Vec<usize>,
     pub decisive: Vec<Decisive>,
     /// Collected only if it is set before the walk.
-    pub(crate) params: Option<crate::literals::ParamUses>,
+    pub params: Option<super::ParamUses>,
     /// What is known of each query level's places, outermost first.
     levels: Vec<Vec<(usize, Expr)>>,
 }

@@ -30,7 +30,7 @@ use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec};
 pub use deferred::{Deferred, check_deferred, set_constraints};
 use kernel_base::error::{Error, Result};
-pub(super) use orphans::orphans;
+pub use orphans::orphans;
 use probe::Wanted;
 
 /// Keys that are looked up together.

@@ -9,7 +9,7 @@ use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
 
 /// The position of each of `rows` that has no parent, with the error that describes it.
-pub(in crate::exec) fn orphans(
+pub fn orphans(
     link: &Link,
     rows: &[Vec<Value>],
     ctx: &mut ExecCtx<'_>,

@@ -1,6 +1,7 @@
 //! The rows of the system relations, by subject.
 
 mod activity;
+mod cache;
 mod classes;
 mod constraints;
 mod databases;
@@ -20,7 +21,6 @@ use super::rows::Rows;
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, KERNEL_SCHEMA, PG_CATALOG, Table, denied};
 use kernel_sql_engine::exec::ExecCtx;
-use kernel_sql_types::Value;
 
 /// The steps that describing one object costs. A large catalogue exceeds the run limit, so the
 /// event loop does not describe it.
@@ -30,7 +30,7 @@ const STEPS_PER_OBJECT: u64 = 100;
 const MONITORED: [&str; 3] = ["hot_keys", "sessions", "statements"];
 
 /// The rows of a system relation.
-pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value>>> {
+pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::SharedRows> {
     let catalog = ctx.acting_catalog();
     let mut rows = Rows::new(&catalog, table)?;
     let from_catalog = match table.schema.as_str() {
@@ -39,7 +39,11 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value
             return Err(error.hint("members of the role pg_monitor can read it"));
         }
         KERNEL_SCHEMA => match kernel::source(&table.name) {
-            None => return kernel_sql_engine::cluster::cluster(ctx)?.rows(&table.name),
+            None => {
+                return kernel_sql_engine::cluster::cluster(ctx)?
+                    .rows(&table.name)
+                    .map(Into::into);
+            }
             source => source,
         },
         PG_CATALOG => catalog_source(&table.name),
@@ -49,7 +53,10 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value
         for _ in catalog.schemas().flat_map(|s| catalog.children(s.meta.oid)) {
             ctx.env.budget.step(STEPS_PER_OBJECT)?;
         }
-        fill(&mut rows, &catalog);
+        return cache::cached(&catalog, table.id, || {
+            fill(&mut rows, &catalog);
+            rows.finish()
+        });
     }
     match table.name.as_str() {
         "pg_locks" => activity::locks(&mut rows, ctx)?,
@@ -63,7 +70,7 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<Vec<Vec<Value
         // The others describe features that do not exist here, and have no rows.
         _ => {}
     }
-    rows.finish()
+    rows.finish().map(Into::into)
 }
 
 /// Fills a relation that depends on the catalogue alone.

@@ -1,8 +1,8 @@
 //! Describes the problems that a check finds.
 
-use crate::catalog::Table;
-use crate::{Value, text};
+use kernel_sql_engine::catalog::Table;
 use kernel_sql_types::admin::{Problem, ProblemKind};
+use kernel_sql_types::{Value, text};
 
 /// Of each value that a problem shows.
 const VALUE_CHARS_MAX: usize = 200;

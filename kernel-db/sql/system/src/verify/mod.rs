@@ -17,12 +17,12 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use super::{ExecCtx, keys, rows_within};
-use crate::bind;
-use crate::catalog::{Catalog, Index, IndexState, NameScope, Table};
-use crate::plan::{Link, RowRules};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store, TxnEnv};
+use kernel_sql_engine::bind;
+use kernel_sql_engine::catalog::{Catalog, Index, IndexState, NameScope, Table};
+use kernel_sql_engine::exec::{ExecCtx, keys, rows_within};
+use kernel_sql_engine::plan::{Link, RowRules};
 use kernel_sql_types::admin::{Report, TableName};
 
 /// A step ends after the batch that exceeds one of these.

@@ -4,14 +4,14 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
-use super::super::entries::Entry;
-use super::super::keys;
 use super::report::hex;
 use super::{Check, is_data_error, report};
-use crate::Value;
-use crate::catalog::Index;
 use kernel_base::error::Result;
 use kernel_base::transaction::Slot;
+use kernel_sql_engine::catalog::Index;
+use kernel_sql_engine::exec::entries::Entry;
+use kernel_sql_engine::exec::keys;
+use kernel_sql_types::Value;
 use kernel_sql_types::admin::ProblemKind;
 
 /// The bound of [`Terms`].

@@ -8,13 +8,13 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use super::places;
-use crate::bind::cast_expr;
-use crate::catalog::Catalog;
-use crate::plan::Expr;
-use crate::plan::sites::Found;
-use crate::prepare::{Kind, Prepared, prepare};
-use crate::{DataType, Value};
+use kernel_sql_engine::bind::cast_expr;
+use kernel_sql_engine::catalog::Catalog;
+use kernel_sql_engine::plan::sites::Found;
+use kernel_sql_engine::plan::{Expr, ParamUses};
+use kernel_sql_engine::prepare::{Kind, Prepared, prepare};
 use kernel_sql_syntax::literals::{self, Class, Literal};
+use kernel_sql_types::{DataType, Value};
 
 pub(super) struct Template<T> {
     plan: Arc<T>,
@@ -23,38 +23,6 @@ pub(super) struct Template<T> {
     casts: Vec<Expr>,
     /// The last catalogue in which the plan was found valid.
     catalog: Arc<Catalog>,
-}
-
-/// What a plan does with its parameters.
-#[derive(Default)]
-pub struct ParamUses {
-    casts: Vec<Expr>,
-    /// An operand is computed from parameters alone. As a constant, it might have been folded.
-    has_foldable: bool,
-}
-
-impl ParamUses {
-    /// Looks at one node of the plan.
-    pub fn note(&mut self, expr: &Expr) {
-        if matches!(expr, Expr::Cast { .. }) && is_parameter(expr) {
-            self.casts.push(expr.clone());
-        }
-        if !expr.is_pure() {
-            expr.children(&mut |operand| {
-                let mut has_parameter = false;
-                operand.walk(&mut |node| has_parameter |= matches!(node, Expr::Param(_)));
-                self.has_foldable |= has_parameter && operand.is_pure() && !is_parameter(operand);
-            });
-        }
-    }
-}
-
-/// True for a parameter, also under casts.
-fn is_parameter(expr: &Expr) -> bool {
-    match expr {
-        Expr::Cast { expr, .. } => is_parameter(expr),
-        other => matches!(other, Expr::Param(_)),
-    }
 }
 
 /// The constant that the binder makes of casts of a literal. None if a cast fails, or if it depends

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 
-use super::super::entries::{Entry, unique_key};
-use super::super::foreign_keys::orphans;
-use super::super::keys;
 use super::entries::Target;
 use super::report::hex;
 use super::{Check, is_data_error, report};
-use crate::Value;
-use crate::catalog::Index;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
+use kernel_sql_engine::catalog::Index;
+use kernel_sql_engine::exec::entries::{Entry, unique_key};
+use kernel_sql_engine::exec::keys;
+use kernel_sql_engine::exec::orphans;
+use kernel_sql_types::Value;
 use kernel_sql_types::admin::{Problem, ProblemKind};
 
 /// Entries with equal values that are read for one row. Two suffice, unless some are stray.

@@ -20,11 +20,10 @@ use std::sync::Arc;
 
 use lru::LruCache;
 
-use crate::Value;
-use crate::catalog::{Catalog, NameScope};
-use crate::prepare::Prepared;
+use kernel_sql_engine::catalog::{Catalog, NameScope};
+use kernel_sql_engine::prepare::Prepared;
 use kernel_sql_syntax::literals::{self, Class, Literal};
-pub(crate) use template::ParamUses;
+use kernel_sql_types::Value;
 use template::Template;
 
 /// The longest text of a template.
@@ -108,7 +107,7 @@ impl<T: AsRef<Prepared>> Templates<T> {
         wrap: impl FnOnce(&str, &[u32], Prepared) -> T,
     ) -> Option<(Arc<T>, Vec<Value>)> {
         // An error may come from these values alone, so it decides nothing about others.
-        let own = crate::prepare::prepare(catalog, text, &[]).ok()?;
+        let own = kernel_sql_engine::prepare::prepare(catalog, text, &[]).ok()?;
         let template = Template::of(&own, text, &self.literals, wrap);
         self.set_key(text, None)?;
         let Some(template) = template else {

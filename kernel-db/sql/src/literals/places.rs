@@ -16,8 +16,8 @@ use sqlparser::ast::{
     Statement, TableFactor,
 };
 
-use crate::catalog::{Catalog, Key, Object};
-use crate::prepare::Prepared;
+use kernel_sql_engine::catalog::{Catalog, Key, Object};
+use kernel_sql_engine::prepare::Prepared;
 use kernel_sql_syntax::literals::{self, Class, Literal};
 use kernel_sql_syntax::parser::{Syntax, parse_expression, parse_request};
 use kernel_sql_syntax::{ident, object_name, walk};

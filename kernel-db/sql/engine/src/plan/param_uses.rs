@@ -1,0 +1,35 @@
+//! The uses of parameters that decide whether a plan can serve as a template for literals.
+
+use super::Expr;
+
+/// What a plan does with its parameters.
+#[derive(Default)]
+pub struct ParamUses {
+    pub casts: Vec<Expr>,
+    /// An operand is computed from parameters alone. As a constant, it might have been folded.
+    pub has_foldable: bool,
+}
+
+impl ParamUses {
+    /// Looks at one node of the plan.
+    pub fn note(&mut self, expr: &Expr) {
+        if matches!(expr, Expr::Cast { .. }) && is_parameter(expr) {
+            self.casts.push(expr.clone());
+        }
+        if !expr.is_pure() {
+            expr.children(&mut |operand| {
+                let mut has_parameter = false;
+                operand.walk(&mut |node| has_parameter |= matches!(node, Expr::Param(_)));
+                self.has_foldable |= has_parameter && operand.is_pure() && !is_parameter(operand);
+            });
+        }
+    }
+}
+
+/// True for a parameter, also under casts.
+fn is_parameter(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { expr, .. } => is_parameter(expr),
+        other => matches!(other, Expr::Param(_)),
+    }
+}
