@@ -50,6 +50,7 @@ pub const INVALID_DATETIME_FORMAT: &str = "22007";
 pub const DATETIME_FIELD_OVERFLOW: &str = "22008";
 pub const INVALID_TIME_ZONE_DISPLACEMENT_VALUE: &str = "22009";
 pub const INVALID_USE_OF_ESCAPE_CHARACTER: &str = "2200C";
+pub const ZERO_LENGTH_CHARACTER_STRING: &str = "2200F";
 pub const SEQUENCE_GENERATOR_LIMIT_EXCEEDED: &str = "2200H";
 pub const SUBSTRING_ERROR: &str = "22011";
 pub const DIVISION_BY_ZERO: &str = "22012";
@@ -67,6 +68,7 @@ pub const INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE: &str = "2201X";
 pub const CHARACTER_NOT_IN_REPERTOIRE: &str = "22021";
 pub const INVALID_PARAMETER_VALUE: &str = "22023";
 pub const INVALID_ESCAPE_SEQUENCE: &str = "22025";
+pub const STRING_DATA_LENGTH_MISMATCH: &str = "22026";
 pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
 pub const INVALID_TEXT_REPRESENTATION: &str = "22P02";
 pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
@@ -107,6 +109,7 @@ pub const FUNCTION_EXECUTED_NO_RETURN_STATEMENT: &str = "2F005";
 pub const INVALID_CURSOR_NAME: &str = "34000";
 
 // Savepoint exception
+pub const EXTERNAL_ROUTINE_INVOCATION_EXCEPTION: &str = "39000";
 pub const INVALID_SAVEPOINT_SPECIFICATION: &str = "3B001";
 
 // Invalid catalog name

@@ -55,7 +55,7 @@ fn bitwise(args: &[Value], (verb, combine): Operation) -> Result<Value> {
     let (left, right) = (string(args, 0)?, string(args, 1)?);
     if left.len() != right.len() {
         let message = format!("cannot {verb} bit strings of different sizes");
-        return Err(Error::new(bits::STRING_DATA_LENGTH_MISMATCH, message));
+        return Err(Error::new(sqlstate::STRING_DATA_LENGTH_MISMATCH, message));
     }
     value(
         Bit,

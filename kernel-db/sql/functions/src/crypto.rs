@@ -24,7 +24,6 @@ pub(crate) static FUNCTIONS: &[Overload] = &[
 
 /// PostgreSQL's limit for one call.
 const RANDOM_BYTES_MAX: i64 = 1024;
-const EXTERNAL_ROUTINE_INVOCATION_EXCEPTION: &str = "39000";
 
 pub(crate) type Hash = fn(&[u8]) -> Vec<u8>;
 
@@ -102,7 +101,7 @@ fn random_bytes(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         LazyLock::new(|| hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok());
     let count @ 1..=RANDOM_BYTES_MAX = args.int(0)? else {
         return Err(Error::new(
-            EXTERNAL_ROUTINE_INVOCATION_EXCEPTION,
+            sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION,
             "Length not in range",
         ));
     };

@@ -31,12 +31,17 @@ class UserTypes(Case):
         self.assertEqual(schema(self.url), schema(self.oracle))
         copy = self.new_database()
         copy_plain(self.url, copy)
-        for sql in ["SELECT to_json(old) FROM archive", "SELECT all_of((main).title) FROM books(2000)"]:
+        for sql in [
+            "SELECT to_json(old) FROM archive",
+            "SELECT all_of((main).title) FROM books(2000)",
+        ]:
             self.assertEqual(query(copy, sql), query(self.oracle, sql))
 
     def test_psql_describes_them(self):
         for command in [r"\dD", r"\dT", r"\da", r"\d work", r"\d book", r"\df"]:
-            self.assertEqual(psql(self.url, "-c", command).stdout, psql(self.oracle, "-c", command).stdout)
+            self.assertEqual(
+                psql(self.url, "-c", command).stdout, psql(self.oracle, "-c", command).stdout
+            )
 
     def test_values_survive_in_text_and_binary(self):
         with psycopg.connect(self.url) as db:
@@ -51,7 +56,9 @@ class UserTypes(Case):
                 data = b"".join(out)
             with db.cursor().copy("COPY archive FROM STDIN (FORMAT binary)") as into:
                 into.write(data)
-            self.assertEqual(db.execute("SELECT count(*) FROM archive GROUP BY old").fetchall(), [(2,)])
+            self.assertEqual(
+                db.execute("SELECT count(*) FROM archive GROUP BY old").fetchall(), [(2,)]
+            )
             with self.assertRaises(psycopg.errors.CheckViolation) as caught:
                 db.execute("UPDATE book SET made = %s", [1])
             self.assertEqual(caught.exception.diag.constraint_name, "year_check")

@@ -11,8 +11,6 @@ use kernel_sql_types::{DataType, Value, array};
 use super::{items, stored};
 use crate::FnCtx;
 
-const ZERO_LENGTH_CHARACTER_STRING: &str = "2200F";
-
 /// The entries of an argument. Each costs a step.
 fn entries<'a>(
     args: &'a [Value],
@@ -140,7 +138,7 @@ pub(super) fn from_array(args: &[Value], context: &mut FnCtx<'_>) -> Result<Valu
         let lexeme = required(item, "lexeme")?;
         if lexeme.is_empty() {
             let message = "lexeme array may not contain empty strings";
-            return Err(Error::new(ZERO_LENGTH_CHARACTER_STRING, message));
+            return Err(Error::new(sqlstate::ZERO_LENGTH_CHARACTER_STRING, message));
         }
         builder.entry(lexeme)?;
     }

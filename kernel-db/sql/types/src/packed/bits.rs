@@ -14,7 +14,6 @@ use crate::{DataType, Value};
 /// Bounds the time that one operation takes.
 const BITS_MAX: usize = 1 << 20;
 const BITS_PER_BYTE: usize = 7;
-pub const STRING_DATA_LENGTH_MISMATCH: &str = "22026";
 
 pub(crate) struct Bits;
 
@@ -109,7 +108,7 @@ pub(crate) fn fit(packed: &Packed, wanted: usize, context: CastContext) -> Resul
         Err(Error::new(sqlstate::STRING_DATA_RIGHT_TRUNCATION, message))
     } else {
         let message = format!("bit string length {given} does not match type bit({wanted})");
-        Err(Error::new(STRING_DATA_LENGTH_MISMATCH, message))
+        Err(Error::new(sqlstate::STRING_DATA_LENGTH_MISMATCH, message))
     }
 }
 
