@@ -11,6 +11,7 @@ SELECT sample.id sort, start.top view FROM zones sample JOIN shown start USING (
 SELECT top FROM zones WHERE id BETWEEN ASYMMETRIC 11 AND 12 AND top ILIKE SOME (ARRAY['b', NULL]) GROUP BY ALL top;
 MERGE INTO ONLY zones USING (SELECT 14 AS n) output ON id = n WHEN MATCHED THEN DELETE;
 SELECT pg_catalog.int4 '1', bpchar(2) 'abc', name E'a\tb', oid $x$7$x$;
+SELECT ROW(x.*, z.*)::text FROM generate_series(10, 11) x LEFT JOIN zones z ON id = x;
 SELECT parse_ident('a.b[]', strict => false);
 DROP FUNCTION IF EXISTS absent(no_such_type);
 

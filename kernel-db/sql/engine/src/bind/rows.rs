@@ -50,6 +50,14 @@ impl Binder<'_> {
     pub(super) fn row<'e>(&mut self, list: impl Iterator<Item = &'e ast::Expr>) -> Result<Typed> {
         let mut fields = Vec::new();
         for item in list {
+            // The alias of a function may stand for one column, and not for a row.
+            if let ast::Expr::QualifiedWildcard(name, _) = item
+                && let Some(columns) =
+                    self.columns_of_alias(&kernel_sql_syntax::object_name(name)?.1)?
+            {
+                fields.extend(columns.into_iter().map(|(_, own)| own.expr));
+                continue;
+            }
             let whole = match item {
                 ast::Expr::QualifiedWildcard(..) => Some(item),
                 _ => super::record_fields::expanded_record(item),
