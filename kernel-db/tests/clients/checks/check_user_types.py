@@ -10,7 +10,8 @@ CREATE DOMAIN year AS int DEFAULT 2000 NOT NULL CHECK (VALUE > 1900);
 CREATE TYPE work AS (title text, pages int);
 CREATE TABLE book (id int PRIMARY KEY, made year, main work, others work[]);
 CREATE TABLE archive (old book);
-CREATE FUNCTION books(y year) RETURNS SETOF book LANGUAGE sql AS 'SELECT * FROM public.book WHERE made = y';
+CREATE FUNCTION books(y year) RETURNS SETOF book LANGUAGE sql
+    AS 'SELECT * FROM public.book WHERE made = y';
 CREATE FUNCTION glue(text, text) RETURNS text LANGUAGE sql AS 'SELECT concat($1, $2)';
 CREATE AGGREGATE all_of(text) (SFUNC = glue, STYPE = text, INITCOND = '>');
 COMMENT ON DOMAIN year IS 'a year';
