@@ -99,3 +99,9 @@ fn of_call(expr: &Expr) -> Option<Subject> {
         _ => None,
     }
 }
+
+impl AsRef<Self> for Prepared {
+    fn as_ref(&self) -> &Self {
+        self
+    }
+}

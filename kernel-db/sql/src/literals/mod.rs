@@ -145,9 +145,3 @@ impl<T: AsRef<Prepared>> Templates<T> {
         Some(())
     }
 }
-
-impl AsRef<Self> for Prepared {
-    fn as_ref(&self) -> &Self {
-        self
-    }
-}
