@@ -65,3 +65,9 @@ pub(super) fn add_rows(rows: &mut Rows<'_>, catalog: &Catalog) {
         );
     }
 }
+
+pub(super) fn is_visible(catalog: &Catalog, oid: u32) -> Option<bool> {
+    let class = Class::ALL.into_iter().find(|class| oids(*class).0 == oid)?;
+    schema(catalog, class)
+        .map(|_| class != Class::Trigram || catalog.extension_in(None, EXTENSION).is_some())
+}
