@@ -63,6 +63,22 @@ impl Reader {
         }
     }
 
+    async fn rollback_to_savepoint(&mut self, name: &str) -> Result<()> {
+        let open = self.require_explicit("ROLLBACK TO SAVEPOINT")?;
+        let then = open.rollback_to(name)?;
+        let release = open.release_locks();
+        let left = open.savepoints();
+        // What is younger may show rows that are gone.
+        self.portals.retain(|portal| portal.savepoints < left);
+        self.cursors.rollback_to(left);
+        self.return_settings(then);
+        if let Some(release) = release {
+            // If it fails, the locks stay until the transaction ends.
+            let _ = release.await;
+        }
+        Ok(())
+    }
+
     pub(super) async fn transaction_command(
         &mut self,
         command: &TransactionCommand,
@@ -117,20 +133,7 @@ impl Reader {
                     portal.savepoints = portal.savepoints.min(left);
                 }
             }
-            TransactionCommand::RollbackTo(name) => {
-                let open = self.require_explicit("ROLLBACK TO SAVEPOINT")?;
-                let then = open.rollback_to(name)?;
-                let release = open.release_locks();
-                let left = open.savepoints();
-                // What is younger may show rows that are gone.
-                self.portals.retain(|portal| portal.savepoints < left);
-                self.cursors.rollback_to(left);
-                self.return_settings(then);
-                if let Some(release) = release {
-                    // If it fails, the locks stay until the transaction ends.
-                    let _ = release.await;
-                }
-            }
+            TransactionCommand::RollbackTo(name) => self.rollback_to_savepoint(name).await?,
         }
         Ok(done(tag, None))
     }

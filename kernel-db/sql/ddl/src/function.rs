@@ -141,6 +141,9 @@ fn function_def(
         args.push(argument(change, arg)?);
     }
     let mut returns = returns(&change.catalog, create.return_type.as_ref(), &mut args)?;
+    if let [only] = Vec::from_iter(args.iter().filter(|arg| arg.mode != ArgMode::In))[..] {
+        returns.declared = only.domain;
+    }
     returns.declared = returns.declared.filter(|_| change.has_new_formats());
     let language = language(create)?;
     let body = body(create.function_body.as_ref())?;

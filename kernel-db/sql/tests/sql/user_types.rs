@@ -120,3 +120,20 @@ fn a_change_that_would_break_a_view_or_an_erasure_is_refused() {
     assert_eq!(state(&mut db, "ALTER TYPE pair DROP ATTRIBUTE b"), "done");
     assert_eq!(state(&mut db, "ALTER DOMAIN mail SET NOT NULL"), "42P16");
 }
+
+#[test]
+fn a_change_that_would_break_a_default_a_policy_or_a_trigger_is_refused() {
+    for user in [
+        "ALTER TABLE t ALTER p SET DEFAULT '(1,2)'",
+        "CREATE POLICY own ON t USING ((p).a = 1)",
+        "CREATE TRIGGER own AFTER INSERT ON t FOR EACH ROW WHEN ((new.p).a = 1) EXECUTE FUNCTION f()",
+    ] {
+        let mut db = Database::with(
+            "CREATE TYPE pair AS (a int, b int); CREATE TABLE t (id int, p pair);
+             CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'",
+        );
+        assert_eq!(state(&mut db, user), "done");
+        let change = "ALTER TYPE pair DROP ATTRIBUTE a, ADD ATTRIBUTE c int";
+        assert_eq!(state(&mut db, change), "0A000", "{user}");
+    }
+}

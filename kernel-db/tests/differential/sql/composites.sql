@@ -163,3 +163,13 @@ SELECT q FROM shelf;
 DROP TYPE pair;
 DROP TYPE IF EXISTS other, pair CASCADE;
 SELECT * FROM shelf;
+
+-- A field keeps its name when a column of that name is renamed, and is assigned through a view.
+CREATE TYPE span AS (low int, high int);
+CREATE TABLE spans (low int, s span CHECK ((s).low > 0));
+ALTER TABLE spans RENAME low TO high;
+INSERT INTO spans VALUES (1, '(0,5)');
+INSERT INTO spans VALUES (1, '(5,0)');
+CREATE VIEW all_spans AS SELECT high, s AS own FROM spans;
+UPDATE all_spans SET own.high = 9;
+SELECT high, s::text FROM spans;

@@ -128,3 +128,14 @@ DROP FUNCTION listed;
 DROP AGGREGATE glue(text, text);
 DROP AGGREGATE multiplied(bigint);
 DROP AGGREGATE IF EXISTS ticks(*), other(int), multiplied(bigint) CASCADE;
+
+-- An outer join puts NULL into a NOT NULL domain, and the catalog keeps the domain's name.
+CREATE DOMAIN required_int AS int NOT NULL;
+CREATE TABLE required_ints (n required_int, m int CONSTRAINT m_is_required CHECK (m::required_int > 0));
+SELECT n::required_int IS NULL FROM (SELECT 1) one LEFT JOIN required_ints ON true;
+CREATE FUNCTION joined_ints() RETURNS TABLE (k int, n required_int) LANGUAGE sql AS 'SELECT 1, r.n FROM (SELECT 1) one LEFT JOIN required_ints r ON true';
+SELECT k, n IS NULL FROM joined_ints();
+CREATE FUNCTION one_required(OUT n required_int) LANGUAGE sql AS 'SELECT 1::required_int';
+SELECT pg_get_function_result(oid) FROM pg_proc WHERE proname = 'one_required';
+SELECT pg_get_constraintdef(oid) LIKE '%::required_int%' FROM pg_constraint WHERE conname = 'm_is_required';
+GRANT USAGE ON DOMAIN required_int TO PUBLIC;

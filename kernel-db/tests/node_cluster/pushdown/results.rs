@@ -14,10 +14,11 @@ async fn load(client: &Client) {
 
 /// A transaction reads all rows of the tables that it has written at the gateway.
 async fn unpushed(client: &Client, sql: &str) -> Result<Vec<String>, String> {
-    let write_all = "BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s;
+    let write_all = "BEGIN ISOLATION LEVEL REPEATABLE READ;
         INSERT INTO c (id) VALUES (-1); INSERT INTO o (id) VALUES (-1);
         INSERT INTO empty (id) VALUES (-1); INSERT INTO typed (p, id) VALUES (-1, -1);
-        ROLLBACK TO s";
+        DELETE FROM o WHERE id = -1; DELETE FROM c WHERE id = -1;
+        DELETE FROM empty WHERE id = -1; DELETE FROM typed WHERE p = -1 AND id = -1";
     client.batch_execute(write_all).await.unwrap();
     assert_eq!(pushed_down(client, sql).await, "", "{sql}");
     let result = rows(client, sql).await;

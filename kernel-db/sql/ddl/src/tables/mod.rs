@@ -40,6 +40,7 @@ pub(crate) use materialized::{check_no_personal_source, create_materialized, ref
 pub(crate) use personal::{check_personal_tables, note_former_columns};
 pub(crate) use sequence::owned_sequences;
 pub(crate) use storage::{rewrite, validate_rows};
+pub(crate) use trigger::check_conditions;
 pub(crate) use trigger::revise_triggers;
 
 use std::sync::Arc;

@@ -17,6 +17,8 @@ use kernel_sql_engine::{functions::STABLE_CAST, plan};
 use kernel_sql_syntax::{ident, parser, walk};
 use kernel_sql_types::DataType;
 use kernel_sql_types::quote::{plain_literal, qualified};
+use sqlparser::ast::AccessExpr;
+use std::collections::HashSet;
 
 /// The columns and the objects that some text refers to.
 #[derive(Default)]
@@ -167,10 +169,16 @@ pub(super) fn put_with_renamed_identifier(
     }
     // Policies follow when the statement ends, as views do.
     let row_security = std::mem::take(&mut table.row_security);
+    let mut columns = Vec::from_iter(table.columns.iter().map(|own| own.name.clone()));
+    columns.extend(column.map(|(old, _)| old.to_string()));
     let mut table = Object::from(table);
     for text in table.texts_mut() {
         let mut expr = parser::parse_expression(text)?;
+        let fields = field_names(&expr, &columns);
         let _ = walk::expressions_mut(&mut expr, |node| {
+            if fields.contains(&std::ptr::from_ref(node)) {
+                return ControlFlow::Continue(());
+            }
             if let Expr::CompoundIdentifier(parts) = node
                 && let Some(last) = parts.pop()
             {
@@ -191,6 +199,29 @@ pub(super) fn put_with_renamed_identifier(
     }
     catalog.put(table);
     Ok(())
+}
+
+/// The addresses of the identifiers that name a field of a composite value, and not a column.
+fn field_names(expr: &Expr, columns: &[String]) -> HashSet<*const Expr> {
+    let mut found = HashSet::new();
+    let _ = walk::expressions(expr, |node| {
+        if let Expr::CompoundFieldAccess { root, access_chain } = node {
+            let is_table = match &**root {
+                Expr::Identifier(_) => true,
+                Expr::Nested(inner) => {
+                    matches!(&**inner, Expr::Identifier(name) if !columns.contains(&ident(name)))
+                }
+                _ => false,
+            };
+            for access in access_chain.iter().skip(usize::from(is_table)) {
+                if let AccessExpr::Dot(field) = access {
+                    found.insert(std::ptr::from_ref(field));
+                }
+            }
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    found
 }
 
 /// The default of a column that takes its values from `sequence`.

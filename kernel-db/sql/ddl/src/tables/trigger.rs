@@ -248,6 +248,16 @@ fn without_stars(condition: &Expr) -> Expr {
     condition
 }
 
+/// Fails if the condition of one of the table's triggers is no longer valid.
+pub(crate) fn check_conditions(change: &Change<'_>, table: &Arc<Table>) -> Result<()> {
+    for trigger in &table.triggers {
+        if let Some(text) = &trigger.condition {
+            check_condition(change, table, trigger, &parser::parse_expression(text)?)?;
+        }
+    }
+    Ok(())
+}
+
 fn check_rows(trigger: &Trigger, rows: &[String]) -> Result<()> {
     let uses = |name: &str| rows.iter().any(|row| row == name);
     let problem = if !trigger.is_per_row && !rows.is_empty() {

@@ -18,7 +18,7 @@ fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
 }
 
-pub(super) fn create(change: &mut Change<'_>, create: &Aggregate) -> Result<()> {
+fn arguments(change: &Change<'_>, create: &Aggregate) -> Result<Vec<FunctionArg>> {
     let mut args = Vec::new();
     for sql in create.target.args.iter().flatten() {
         let own = change.catalog.column_of_type("", sql)?;
@@ -30,6 +30,11 @@ pub(super) fn create(change: &mut Change<'_>, create: &Aggregate) -> Result<()> 
             default: None,
         });
     }
+    Ok(args)
+}
+
+pub(super) fn create(change: &mut Change<'_>, create: &Aggregate) -> Result<()> {
+    let args = arguments(change, create)?;
     let (aggregate, data_type) = definition(change, create, &args)?;
     let schema = change
         .catalog

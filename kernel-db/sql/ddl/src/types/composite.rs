@@ -26,7 +26,7 @@ pub(super) fn create(
     }
     edit(
         change,
-        CompositeDef {
+        &mut CompositeDef {
             meta,
             name,
             fields: Vec::new(),
@@ -41,7 +41,17 @@ pub(super) fn alter(
     actions: &[FieldAction],
 ) -> Result<()> {
     match owned_target(change, target)?.as_composite() {
-        Some(def) => edit(change, CompositeDef::clone(def), actions),
+        Some(def) => {
+            let (before, mut def) = (change.shared(), CompositeDef::clone(def));
+            // A stored literal would fit again after a DROP and an ADD, but mean other fields.
+            for action in actions.chunks(1) {
+                edit(change, &mut def, action)?;
+                super::check_nesting(&change.catalog, &mut vec![def.meta.oid], &mut 0)?;
+                super::follow::follow_results(change, &def.clone().into());
+                super::follow::check_users(change, &before, &def.clone().into())?;
+            }
+            Ok(())
+        }
         None => Err(Error::new(
             sqlstate::WRONG_OBJECT_TYPE,
             format!("\"{}\" is not a composite type", target.name()),
@@ -49,10 +59,10 @@ pub(super) fn alter(
     }
 }
 
-fn edit(change: &mut Change<'_>, mut def: CompositeDef, actions: &[FieldAction]) -> Result<()> {
+fn edit(change: &mut Change<'_>, def: &mut CompositeDef, actions: &[FieldAction]) -> Result<()> {
     for action in actions {
         if let FieldAction::Add(new, _) | FieldAction::Rename(_, new) = action
-            && slot(&mut def, new).is_ok()
+            && slot(def, new).is_ok()
         {
             return Err(Error::new(
                 sqlstate::DUPLICATE_COLUMN,
@@ -70,19 +80,17 @@ fn edit(change: &mut Change<'_>, mut def: CompositeDef, actions: &[FieldAction])
                 ));
             }
             FieldAction::Add(name, sql) => def.fields.push(Some(field(change, name, sql)?)),
-            FieldAction::Retype(name, sql) => {
-                *slot(&mut def, name)? = Some(field(change, name, sql)?)
-            }
-            FieldAction::Rename(old, new) => slot(&mut def, old)?
+            FieldAction::Retype(name, sql) => *slot(def, name)? = Some(field(change, name, sql)?),
+            FieldAction::Rename(old, new) => slot(def, old)?
                 .iter_mut()
                 .for_each(|own| own.name.clone_from(new)),
-            FieldAction::Drop { name, if_exists } => match slot(&mut def, name) {
+            FieldAction::Drop { name, if_exists } => match slot(def, name) {
                 Err(error) if *if_exists => change.skip_missing(&error),
                 found => *found? = None,
             },
         }
     }
-    put_type(change, def.into());
+    put_type(change, def.clone().into());
     Ok(())
 }
 

@@ -133,7 +133,7 @@ pub(crate) fn result_columns(fields: Vec<(u16, &ColumnDef)>) -> Vec<(String, Col
 }
 
 /// Gives the functions that return the type its new columns. False if there are none.
-fn follow_results(change: &mut Change<'_>, new: &Object) -> bool {
+pub(super) fn follow_results(change: &mut Change<'_>, new: &Object) -> bool {
     let functions = change
         .catalog
         .dependents(new.oid())
@@ -152,22 +152,22 @@ fn follow_results(change: &mut Change<'_>, new: &Object) -> bool {
 }
 
 /// Stored text names fields, and does not follow them. 0A000 if such a text has become invalid.
-fn check_users(change: &Change<'_>, before: &Catalog, changed: &Object) -> Result<()> {
+pub(super) fn check_users(change: &Change<'_>, before: &Catalog, changed: &Object) -> Result<()> {
     let (now, before) = (
         change.shared().unrestricted(),
         Arc::new(before.clone()).unrestricted(),
     );
-    let bind = |catalog: &Arc<Catalog>, oid| match catalog.object(oid) {
-        Some(Object::View(view)) => bind::view::check(catalog, view),
-        Some(Object::Table(table)) => bind::table_rules(catalog, table).map(drop),
-        Some(Object::Domain(_)) => bind::domain_check(catalog, DataType::Domain(oid)).map(drop),
-        _ => Ok(()),
-    };
+
     let (mut seen, mut queue) = (std::collections::BTreeSet::new(), vec![changed.oid()]);
     while let Some(used) = queue.pop() {
         for user in now.dependents(used).filter(|own| seen.insert(own.oid())) {
-            if let Err(error) = bind(&now, user.oid())
-                && bind(&before, user.oid()).is_ok()
+            let triggers = || {
+                user.as_table().map_or(Ok(()), |table| {
+                    crate::tables::check_conditions(change, table)
+                })
+            };
+            if let Err(error) = bind_texts(&now, user.oid()).and_then(|()| triggers())
+                && bind_texts(&before, user.oid()).is_ok()
             {
                 let what = format!(
                     "changing a field of {} that {} uses",
@@ -180,4 +180,41 @@ fn check_users(change: &Change<'_>, before: &Catalog, changed: &Object) -> Resul
         }
     }
     Ok(())
+}
+
+fn bind_texts(catalog: &Arc<Catalog>, oid: u32) -> Result<()> {
+    let Some(object) = catalog.object(oid) else {
+        return Ok(());
+    };
+    let bind_default = |column: &ColumnDef| bind::bind_default(catalog, column).map(drop);
+    object
+        .fields()
+        .iter()
+        .filter(|(_, own)| own.default.is_some())
+        .try_for_each(|(_, own)| bind_default(own))?;
+    match object {
+        Object::View(view) => bind::view::check(catalog, view),
+        Object::Table(table) => {
+            for text in table
+                .row_security
+                .policies
+                .iter()
+                .flat_map(|own| own.texts())
+            {
+                bind::view::objects_used(catalog, text)?;
+            }
+            table
+                .defining_view()
+                .map_or(Ok(()), |view| bind::view::check(catalog, &view))?;
+            bind::table_rules(catalog, table).map(drop)
+        }
+        Object::Function(def) => def.args.iter().try_for_each(|arg| {
+            bind_default(&ColumnDef {
+                default: arg.default.clone(),
+                ..ColumnDef::new("", arg.data_type)
+            })
+        }),
+        Object::Domain(_) => bind::domain_check(catalog, DataType::Domain(oid)).map(drop),
+        _ => Ok(()),
+    }
 }

@@ -109,7 +109,10 @@ impl Binder<'_> {
     pub(super) fn cast(&mut self, inner: &ast::Expr, to: &ast::DataType) -> Result<Typed> {
         let declared = self.catalog.column_of_type("", to)?;
         let cast = self.cast_to(inner, declared.data_type, declared.max_len)?;
-        match declared.domain {
+        match declared
+            .domain
+            .filter(|own| *own != self.declared_type(&cast))
+        {
             Some(domain) => Ok(Typed::new(
                 self.in_domain(cast.expr, domain)?,
                 cast.data_type,

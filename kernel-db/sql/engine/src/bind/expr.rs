@@ -22,6 +22,17 @@ impl Binder<'_> {
         bound.map_err(|error| self.at_expression(error, e))
     }
 
+    fn collate(&mut self, expr: &ast::Expr, collation: &ast::ObjectName) -> Result<Typed> {
+        let name = collation.to_string().to_lowercase();
+        match name.trim_start_matches("pg_catalog.").trim_matches('"') {
+            known @ ("c" | "posix" | "default") => self
+                .expr(expr)
+                .inspect(|_| self.has_c_collation = known != "default"),
+            _ => Err(Error::unsupported(format!("collation {collation}"))
+                .hint("text sorts as COLLATE \"C\"")),
+        }
+    }
+
     fn expr_inner(&mut self, e: &ast::Expr) -> Result<Typed> {
         use ast::Expr as E;
         match e {
@@ -81,16 +92,7 @@ impl Binder<'_> {
                 compare_op,
                 right,
             } => self.quantified(left, compare_op, right, true),
-            E::Collate { expr, collation } => {
-                let name = collation.to_string().to_lowercase();
-                match name.trim_start_matches("pg_catalog.").trim_matches('"') {
-                    known @ ("c" | "posix" | "default") => self
-                        .expr(expr)
-                        .inspect(|_| self.has_c_collation = known != "default"),
-                    _ => Err(Error::unsupported(format!("collation {collation}"))
-                        .hint("text sorts as COLLATE \"C\"")),
-                }
-            }
+            E::Collate { expr, collation } => self.collate(expr, collation),
             other => self.predicate(other),
         }
     }

@@ -3,11 +3,9 @@
 //! A value carries its label and its rank. Values compare by rank, and keys hold only the rank. A
 //! rank never changes, so a new label rewrites no row and no index.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Meta, Object};
+use super::Meta;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 
@@ -105,22 +103,5 @@ impl EnumDef {
             },
         );
         Ok(())
-    }
-}
-
-impl Catalog {
-    /// The enum that a type is, or is an array of.
-    pub fn enum_of(&self, data_type: DataType) -> Result<&Arc<EnumDef>> {
-        let found = match data_type.scalar() {
-            DataType::Enum(oid) => self.object(oid).and_then(Object::as_enum),
-            _ => None,
-        };
-        let oid = data_type.oid();
-        found.ok_or_else(|| {
-            Error::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("type with OID {oid} does not exist"),
-            )
-        })
     }
 }

@@ -1,6 +1,6 @@
 //! The columns that a function returns, and the table whose rows they are.
 
-use super::{ArgMode, Catalog, FunctionDef, Table};
+use super::{ArgMode, FunctionDef, Table};
 use crate::DataType;
 
 impl FunctionDef {
@@ -29,23 +29,5 @@ impl FunctionDef {
         let own = table.visible_columns().iter();
         let returned = self.returns.columns.iter().map(|(name, of)| (name, of.0));
         self.has_row_type() && own.map(|c| (&c.name, c.data_type)).eq(returned)
-    }
-}
-
-impl Catalog {
-    /// The oids of the functions that return rows of `table`. An older one stores only the columns.
-    /// If several tables have these, it belongs to those that its body names.
-    pub fn functions_returning(&self, table: &Table) -> Vec<u32> {
-        let is_meant = |def: &FunctionDef| {
-            if let Some(declared) = def.returns.declared {
-                return declared.user_id() == Some(table.meta.oid);
-            }
-            let mut words = def.body.split(|c: char| !c.is_alphanumeric() && c != '_');
-            words.any(|word| word.eq_ignore_ascii_case(&table.name))
-                || self.tables().filter(|t| def.returns_columns_of(t)).count() == 1
-        };
-        let functions = self.functions();
-        let found = functions.filter(|def| def.returns_columns_of(table) && is_meant(def));
-        found.map(|def| def.id).collect()
     }
 }

@@ -11,7 +11,7 @@ use kernel_sql_syntax::object_name;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast;
 
-use super::{Catalog, CheckDef, ColumnDef, Meta, Object, Table};
+use super::{Catalog, CheckDef, ColumnDef, EnumDef, FunctionDef, Meta, Object, Table};
 use crate::DataType;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +85,37 @@ impl Object {
 }
 
 impl Catalog {
+    /// The oids of the functions that return rows of `table`. An older one stores only the columns.
+    /// If several tables have these, it belongs to those that its body names.
+    pub fn functions_returning(&self, table: &Table) -> Vec<u32> {
+        let is_meant = |def: &FunctionDef| {
+            if let Some(declared) = def.returns.declared {
+                return declared.user_id() == Some(table.meta.oid);
+            }
+            let mut words = def.body.split(|c: char| !c.is_alphanumeric() && c != '_');
+            words.any(|word| word.eq_ignore_ascii_case(&table.name))
+                || self.tables().filter(|t| def.returns_columns_of(t)).count() == 1
+        };
+        let functions = self.functions();
+        let found = functions.filter(|def| def.returns_columns_of(table) && is_meant(def));
+        found.map(|def| def.id).collect()
+    }
+
+    /// The enum that a type is, or is an array of.
+    pub fn enum_of(&self, data_type: DataType) -> Result<&Arc<EnumDef>> {
+        let found = match data_type.scalar() {
+            DataType::Enum(oid) => self.object(oid).and_then(Object::as_enum),
+            _ => None,
+        };
+        let oid = data_type.oid();
+        found.ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type with OID {oid} does not exist"),
+            )
+        })
+    }
+
     /// A type as SQL writes it, and its modifier. A domain gives those of its base type.
     pub fn data_type(&self, sql: &ast::DataType) -> Result<(DataType, Option<u32>)> {
         self.column_of_type("", sql)

@@ -18,6 +18,8 @@ struct Declared {
     base: DataType,
     modifier: Option<u32>,
     check: DomainCheck,
+    /// An outer join may have put NULL into this column of a result.
+    allows_null: bool,
 }
 
 #[derive(Debug)]
@@ -49,12 +51,17 @@ pub(crate) fn compile_function(
         only if def.returns.columns.is_empty() => vec![only],
         _ => outs.map(|arg| arg.declared_type()).collect(),
     };
-    let outputs = Declared::all(catalog, outputs)?;
+    let outputs = Declared::all(
+        catalog,
+        outputs,
+        def.returns.set || !def.returns.columns.is_empty(),
+    )?;
     let inputs = Declared::all(
         catalog,
         def.inputs()
             .map(|arg| arg.domain.unwrap_or(DataType::Unknown))
             .collect(),
+        false,
     )?;
     let all = || inputs.iter().chain(&outputs).flatten();
     if all().next().is_none() {
@@ -71,7 +78,11 @@ pub(crate) fn compile_function(
 }
 
 impl Declared {
-    fn all(catalog: &Arc<Catalog>, types: Vec<DataType>) -> Result<Vec<Option<Self>>> {
+    fn all(
+        catalog: &Arc<Catalog>,
+        types: Vec<DataType>,
+        allows_null: bool,
+    ) -> Result<Vec<Option<Self>>> {
         let one = |declared: DataType| {
             if !matches!(
                 declared.scalar(),
@@ -86,6 +97,7 @@ impl Declared {
                 base: catalog.base_type(declared),
                 modifier,
                 check: domain_check(catalog, declared)?,
+                allows_null,
             }))
         };
         types.into_iter().map(one).collect()
@@ -94,7 +106,12 @@ impl Declared {
 
 fn conform(values: &mut [Value], types: &[Option<Declared>], ctx: &mut ExecCtx<'_>) -> Result<()> {
     for (value, to) in values.iter_mut().zip(types) {
-        let Some(to) = to else { continue };
+        let Some(to) = to
+            .as_ref()
+            .filter(|own| !own.allows_null || !value.is_null())
+        else {
+            continue;
+        };
         *value = cast_in(
             value,
             to.base,

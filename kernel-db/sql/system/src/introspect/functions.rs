@@ -336,7 +336,12 @@ fn is_collation_visible(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
 fn is_operator_class_visible(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
     let exists = all_operator_classes()
         .iter()
-        .any(|c| c.0 == oid_of(&args[0])); Ok(super::gin_classes::is_visible(catalog_of(ctx), oid_of(&args[0])).or(exists.then_some(true)).value())
+        .any(|c| c.0 == oid_of(&args[0]));
+    Ok(
+        super::gin_classes::is_visible(catalog_of(ctx), oid_of(&args[0]))
+            .or(exists.then_some(true))
+            .value(),
+    )
 }
 
 fn is_other_temp_schema(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {

@@ -21,6 +21,8 @@ use kernel_sql_types::errors::no_column_in;
 
 /// A view that selects from one relation. Its expressions call that relation `alias`.
 struct Simple {
+    /// The names of the columns that have fields.
+    composites: Vec<String>,
     name: String,
     relation: ObjectName,
     alias: String,
@@ -193,6 +195,7 @@ impl Binder<'_> {
         });
         let names = view.columns.iter().map(|c| c.name.clone());
         Ok(Simple {
+            composites: composite_columns(view),
             name: view.name.clone(),
             relation: name,
             alias: own,
@@ -326,13 +329,25 @@ fn retarget(factor: &mut TableFactor, relation: ObjectName, new_alias: &str) {
     }
 }
 
+fn composite_columns(view: &View) -> Vec<String> {
+    let found = view.columns.iter().filter(|c| c.data_type.is_composite());
+    found.map(|c| c.name.clone()).collect()
+}
+
 impl Simple {
     /// Replaces the name of a column that is written by the name that it has in the relation.
     fn rename_to_base(&self, column: &mut ObjectName) -> Result<()> {
+        let first = column.0.first().and_then(|part| part.as_ident()).map(ident);
+        let fields = if first.is_some_and(|own| self.composites.contains(&own)) {
+            column.0.split_off(1)
+        } else {
+            Vec::new()
+        };
         let ((_, name), view) = (object_name(column)?, &self.name);
         match self.columns.iter().find(|(own, _)| *own == name) {
             Some((_, ast::Expr::CompoundIdentifier(parts))) => {
                 *column = parts[parts.len() - 1..].to_vec().into();
+                column.0.extend(fields);
                 Ok(())
             }
             Some(_) => {

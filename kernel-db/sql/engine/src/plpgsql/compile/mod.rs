@@ -9,7 +9,6 @@ mod late;
 mod record;
 mod results;
 mod trigger;
-mod typing;
 
 use std::sync::Arc;
 

@@ -17,15 +17,14 @@ const KINDS: [(&str, Kind); 8] = [
     ("function", Kind::Function),
     ("routine", Kind::Function),
     ("type", Kind::Type),
-    ("domain", Kind::Type),
     ("schema", Kind::Schema),
     ("database", Kind::Database),
+    ("domain", Kind::Type),
 ];
 
 /// Kinds of objects that have privileges in PostgreSQL, and do not exist here or have none.
-const MISSING: [&str; 8] = [
+const MISSING: [&str; 7] = [
     "all procedures",
-    "domain",
     "foreign",
     "language",
     "large object",

@@ -149,11 +149,11 @@ impl Printer<'_> {
             Expr::Cast {
                 expr, data_type, ..
             } => {
-                let (to, modifier) = self.catalog.data_type(data_type).ok()?;
+                let (to, modifier) = self.plain_type(data_type)?;
                 self.cast(expr, self.type_of(expr)?, to, modifier)
             }
             Expr::TypedString(typed) => {
-                let (to, modifier) = self.catalog.data_type(&typed.data_type).ok()?;
+                let (to, modifier) = self.plain_type(&typed.data_type)?;
                 let text = typed.value.value.clone().into_string()?;
                 atom(self.constant(Some(&text), to, modifier))
             }
@@ -167,6 +167,12 @@ impl Printer<'_> {
             Expr::Function(call) => self.call(e, call)?,
             _ => self.predicate(e)?,
         })
+    }
+
+    /// None for a domain, whose cast is printed as it was written.
+    fn plain_type(&self, sql: &sqlparser::ast::DataType) -> Option<(DataType, Option<u32>)> {
+        let own = self.catalog.column_of_type("", sql).ok()?;
+        own.domain.is_none().then_some((own.data_type, own.max_len))
     }
 
     /// The predicates that PostgreSQL's parser turns into operators.
