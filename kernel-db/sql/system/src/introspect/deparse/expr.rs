@@ -148,10 +148,7 @@ impl Printer<'_> {
             Expr::IsNotFalse(e) => test(e, "IS NOT FALSE"),
             Expr::Cast {
                 expr, data_type, ..
-            } => {
-                let (to, modifier) = self.plain_type(data_type)?;
-                self.cast(expr, self.type_of(expr)?, to, modifier)
-            }
+            } => self.written_cast(expr, data_type)?,
             Expr::TypedString(typed) => {
                 let (to, modifier) = self.plain_type(&typed.data_type)?;
                 let text = typed.value.value.clone().into_string()?;
@@ -169,7 +166,15 @@ impl Printer<'_> {
         })
     }
 
-    /// None for a domain, whose cast is printed as it was written.
+    fn written_cast(&self, e: &Expr, sql: &ast::DataType) -> Option<Printed> {
+        let (from, to) = (self.type_of(e)?, self.catalog.column_of_type("", sql).ok()?);
+        Some(match to.domain {
+            Some(domain) => self.cast_of(self.cast(e, from, to.data_type, None), domain, None),
+            None => self.cast(e, from, to.data_type, to.max_len),
+        })
+    }
+
+    /// None for a domain, whose literal is printed as it was written.
     fn plain_type(&self, sql: &sqlparser::ast::DataType) -> Option<(DataType, Option<u32>)> {
         let own = self.catalog.column_of_type("", sql).ok()?;
         own.domain.is_none().then_some((own.data_type, own.max_len))
