@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use crate::settings::{PURPOSE, ROLE, SESSION_AUTHORIZATION, parse_clause, purpose, schema_path};
+use crate::time::style::OUTPUT;
 use kernel_base::context::Context;
 use kernel_base::transaction::DEFAULT_USER;
 
@@ -31,6 +32,8 @@ pub struct NameScope {
     pub refuses_policies: bool,
     /// From `dbos.purpose`: the values of people who opted out of it are withheld.
     pub purpose: Option<String>,
+    /// `IntervalStyle` and `bytea_output` have their defaults, which index keys use too.
+    pub has_default_output: bool,
 }
 
 impl NameScope {
@@ -42,6 +45,11 @@ impl NameScope {
                 Arc::make_mut(&mut scope).path = schema_path(&value, &self.user);
             } else if name == PURPOSE {
                 Arc::make_mut(&mut scope).purpose = purpose(&value);
+            } else if OUTPUT
+                .iter()
+                .any(|(own, default)| name.eq_ignore_ascii_case(own) && value != *default)
+            {
+                Arc::make_mut(&mut scope).has_default_output = false;
             }
         }
         scope
@@ -58,6 +66,7 @@ impl Default for NameScope {
             actor: Actor::default(),
             refuses_policies: false,
             purpose: None,
+            has_default_output: true,
         }
     }
 }

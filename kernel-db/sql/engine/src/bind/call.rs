@@ -237,6 +237,9 @@ impl Binder<'_> {
                 name.eq_ignore_ascii_case("search_path")
                     || name.eq_ignore_ascii_case(crate::settings::PURPOSE)
                     || crate::settings::is_identity(name)
+                    || crate::time::style::OUTPUT
+                        .iter()
+                        .any(|own| name.eq_ignore_ascii_case(own.0))
             });
             if call.name == "set_config" && may_change_scope && !self.growable {
                 Flag::DYNAMIC.note();

@@ -38,6 +38,11 @@ impl Binder<'_> {
         if !can_cast(data_type, to, context) {
             return Ok(None);
         }
+        if to.scalar().category() == Category::String {
+            let from = data_type.scalar();
+            self.prints_bytes |= from == DataType::Bytea;
+            self.prints_intervals |= from == DataType::Interval || from.is_row();
+        }
         let is_literal = matches!(expr, Expr::Const(Value::Text(_)));
         // Plans and routes must not depend on `bytea_output`.
         let prints_bytes =

@@ -167,6 +167,9 @@ pub(super) struct Binder<'a> {
     writes: bool,
     /// Ids of the functions and sequences that were named.
     uses: Vec<u32>,
+    /// A cast depends on `bytea_output`, or on `IntervalStyle`.
+    prints_bytes: bool,
+    prints_intervals: bool,
     /// The function of the last call that was bound, if its body has replaced the call.
     inlined_call: Option<u32>,
     /// An operand of the node being bound has the collation `C`.
@@ -360,6 +363,8 @@ impl<'a> Binder<'a> {
             nodes_left: NODES_MAX,
             writes: false,
             uses: Vec::new(),
+            prints_bytes: false,
+            prints_intervals: false,
             inlined_call: None,
             has_c_collation: false,
             target_types: Vec::new(),

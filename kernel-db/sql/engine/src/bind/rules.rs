@@ -111,11 +111,21 @@ impl Binder<'_> {
             .iter()
             .filter(|index| index.state == IndexState::Ready && index.has_entries());
         // A binder of its own keeps the indexes' functions out of what the statement uses.
-        let bind = |index| alone(self.catalog, |binder| binder.computed_index(table, index)).ok();
+        let bind =
+            |index| alone(self.catalog, |binder| binder.readable_index(table, index)).ok()?;
         ready
             .filter(|index| !index.is_plain())
             .filter_map(bind)
             .collect()
+    }
+
+    /// None if the statement would print a value otherwise than the index's writers did.
+    fn readable_index(&mut self, table: &Table, index: &Index) -> Result<Option<ComputedIndex>> {
+        let computed = self.computed_index(table, index)?;
+        let is_default = self.catalog.scope().has_default_output;
+        let differs = self.prints_bytes && !is_default
+            || self.prints_intervals && !(is_default && index.has_default_style);
+        Ok((!differs).then_some(computed))
     }
 
     pub(super) fn computed_index(&mut self, table: &Table, index: &Index) -> Result<ComputedIndex> {

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{self, Ident, ObjectName, SelectItem, TableFactor, VisitMut, VisitorMut};
 
 use super::names::column_name;
-use crate::catalog::{Catalog, PG_TEMP, Relation};
+use crate::catalog::{Catalog, PG_CATALOG, PG_TEMP, Relation};
 use crate::functions::is_function;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::{self, parse_query};
@@ -105,6 +105,8 @@ struct Renamer<'a> {
     new: &'a Catalog,
     called: Option<&'a [u32]>,
     named: Vec<u32>,
+    /// The name of a built-in type was qualified.
+    has_built_in: bool,
     /// The names of the WITH queries in scope, which hide relations.
     ctes: Vec<String>,
     /// For each enclosing query: its visited WITH clause, and the length of `ctes` outside of it.
@@ -119,21 +121,22 @@ impl<'a> Renamer<'a> {
             new,
             called: None,
             named: Vec::new(),
+            has_built_in: false,
             ctes: Vec::new(),
             withs: Vec::new(),
             outputs: OutputNames::default(),
         }
     }
 
-    fn run(mut self, node: &mut impl VisitMut) -> Vec<u32> {
-        let _ = walk::edit(node, &mut self);
+    fn run(&mut self, node: &mut impl VisitMut) -> Vec<u32> {
+        let _ = walk::edit(node, self);
         self.named.sort_unstable();
         self.named.dedup();
-        self.named
+        std::mem::take(&mut self.named)
     }
 
     /// Text that names nothing, or cannot be parsed, is returned as it is.
-    fn text(self, text: &str) -> (String, Vec<u32>) {
+    fn text(mut self, text: &str) -> (String, Vec<u32>) {
         let (named, written) = if let Ok(mut query) = parse_query(text) {
             (self.run(&mut query), query_text(query.to_string()))
         } else if let Ok(mut expr) = parser::parse_expression(text) {
@@ -141,10 +144,10 @@ impl<'a> Renamer<'a> {
         } else {
             (Vec::new(), String::new())
         };
-        match named.is_empty() {
-            true => (text.to_string(), named),
-            false => (written, named),
+        if named.is_empty() && !self.has_built_in {
+            return (text.to_string(), named);
         }
+        (written, named)
     }
 
     /// The name to write for an object.
@@ -217,6 +220,14 @@ impl<'a> Renamer<'a> {
                 };
                 let written = match self.old.type_extension(found) {
                     Some(own) => self.member_of(own.meta.oid, found.internal_name()),
+                    // An enum could hide the type later.
+                    None if found.scalar().is_packed() => {
+                        self.has_built_in = true;
+                        Some(ObjectName::from(vec![
+                            identifier(PG_CATALOG),
+                            identifier(found.internal_name()),
+                        ]))
+                    }
                     None => found.user_id().and_then(|oid| self.name_of(oid)),
                 };
                 if let Some(written) = written {
@@ -316,6 +327,10 @@ impl VisitorMut for Renamer<'_> {
             } => (name, alias, Some(args.len())),
             _ => return ControlFlow::Continue(()),
         };
+        let columns = alias.iter_mut().flat_map(|alias| &mut alias.columns);
+        columns
+            .filter_map(|column| column.data_type.as_mut())
+            .for_each(|own| self.data_type(own));
         let Ok((schema, plain)) = object_name(name) else {
             return ControlFlow::Continue(());
         };

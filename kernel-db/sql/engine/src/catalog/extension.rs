@@ -84,12 +84,12 @@ impl Catalog {
         {
             return Some(DataType::Citext);
         }
-        // An enum may be older than the built-in type of its name. As with functions, only a
-        // superuser's comes first, so that no search path changes the meaning of a policy.
+        // Releases without the built-in type allowed an enum of its name. Stored text qualifies
+        // either type, so no search path changes the meaning of a policy.
         let own = own?;
-        let may_hide = || own.as_enum().is_some() && self.is_superuser_role(own.meta().owner);
         let is_free =
             schema.is_some() || name == CITEXT || DataType::from_internal_name(name).is_none();
-        own.data_type().filter(|_| is_free || may_hide())
+        own.data_type()
+            .filter(|_| is_free || own.as_enum().is_some())
     }
 }

@@ -4,6 +4,7 @@ use super::TEMPORARY;
 use crate::quote::identifier_list;
 use crate::scope::{Actor, DEFAULT_DATABASE, KERNEL_SCHEMA, NameScope};
 use crate::settings::{PURPOSE, purpose};
+use crate::time::style::OUTPUT;
 use kernel_base::context::Context;
 
 pub const DEFAULT_PATH: &str = "\"$user\", public";
@@ -42,5 +43,8 @@ pub fn name_scope(context: &Context) -> NameScope {
         actor,
         refuses_policies: context.setting("row_security") == Some("off"),
         purpose: context.setting(PURPOSE).and_then(purpose),
+        has_default_output: OUTPUT
+            .iter()
+            .all(|(name, default)| context.setting(name).is_none_or(|own| own == *default)),
     }
 }

@@ -30,6 +30,9 @@ const SETTINGS: [(&str, &str); 4] = [
     ("bytea_output", "hex"),
 ];
 
+/// The settings that change a cast which an index may contain.
+pub const OUTPUT: [(&str, &str); 2] = [SETTINGS[2], SETTINGS[3]];
+
 struct Style {
     zone: Zone,
     order: DateOrder,
@@ -82,10 +85,17 @@ pub fn enter_shared(context: Option<&Arc<Context>>) -> Scope {
     }
 }
 
-/// Applies the default `bytea_output`, so that an index key is the same for all sessions.
-pub fn enter_hex() -> Option<Scope> {
-    let names = read(|style| style.escapes_bytes.then(|| style.names.clone()))??;
-    let style = build([&names[0], &names[1], &names[2], "hex"]);
+/// Applies the default `bytea_output`, and `with_intervals` the default `IntervalStyle`, so that an
+/// index key is the same for all sessions.
+pub fn enter_default_output(with_intervals: bool) -> Option<Scope> {
+    let differs = |style: &Style| style.escapes_bytes || with_intervals && style.iso_intervals;
+    let names = read(|style| differs(style).then(|| style.names.clone()))??;
+    let intervals = if with_intervals {
+        OUTPUT[0].1
+    } else {
+        &names[2]
+    };
+    let style = build([&names[0], &names[1], intervals, OUTPUT[1].1]);
     Some(Scope {
         outer: CURRENT.replace(Current::Read(Some(style))),
     })

@@ -73,6 +73,9 @@ pub struct Index {
     /// was created before protocol 14 has no entries.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_terms: bool,
+    /// Its expressions print intervals in the default style. Before protocol 14, they use the writer's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_style: bool,
     /// Storage parameters as `name=value`. They have no effect.
     pub options: Vec<String>,
     pub comment: Option<String>,
