@@ -20,6 +20,7 @@ use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::transaction::TOO_LONG;
+use kernel_replication::txn_manager::Claim;
 use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::dropped_index;
 use kernel_sql::schema::end_backfill;
@@ -34,6 +35,22 @@ impl Gateway {
     /// Fills an index and makes it readable. `table` is a storage id. After an error of class
     /// Request the index is gone; after any other the system group's leader continues later.
     pub async fn build_index(&self, table: u32, index: u16, deadline: Instant) -> Result<()> {
+        let _claim = claim(self, table, index).await;
+        self.fill_index(table, index, deadline).await
+    }
+
+    /// As [`Self::build_index`], unless a gateway is still building it.
+    pub async fn resume_index(&self, table: u32, index: u16, deadline: Instant) -> Result<()> {
+        match claim(self, table, index).await {
+            Err(error) if error.sqlstate() == sqlstate::LOCK_NOT_AVAILABLE => Ok(()),
+            _claim => {
+                tracing::info!(table, index, "resuming an abandoned index build");
+                self.fill_index(table, index, deadline).await
+            }
+        }
+    }
+
+    async fn fill_index(&self, table: u32, index: u16, deadline: Instant) -> Result<()> {
         let mut filled = Ok(());
         if let Err(error) = sorted_index::fill(self, table, index).await {
             tracing::debug!("index {index} of table {table} is filled in steps: {error}");
@@ -136,6 +153,12 @@ impl Gateway {
             rows,
         ))
     }
+}
+
+/// A second builder would end the sorted build of the first.
+async fn claim(gateway: &Gateway, table: u32, index: u16) -> Result<Claim> {
+    let bounds = sorted_index::bounds(Instant::now() + MAINTENANCE_TIMEOUT);
+    Claim::take(&gateway.txns, &format!("index {table} {index}"), &bounds).await
 }
 
 pub(super) fn state(catalog: &Catalog, table: u32, index: u16) -> Option<IndexState> {

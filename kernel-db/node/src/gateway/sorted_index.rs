@@ -63,6 +63,15 @@ pub(super) async fn fill(gateway: &Gateway, table: u32, index: u16) -> Result<()
     loaded.and(sorted)
 }
 
+pub(super) fn bounds(deadline: Instant) -> Bounds {
+    Bounds {
+        cancel: Arc::default(),
+        deadline: deadline.into_std(),
+        overtime: Overtime::default(),
+        lock_wait: None,
+    }
+}
+
 fn unsuited() -> Error {
     Error::unsupported("a sorted build of this index")
 }
@@ -124,12 +133,7 @@ impl Build<'_> {
     async fn commit(&self, chunks: &[EncodedChunk], since: u64) -> Result<u64> {
         let (schema, table) = (&self.gateway.schema, self.job.table);
         let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
-        let bounds = Bounds {
-            cancel: Arc::default(),
-            deadline: deadline.into_std(),
-            overtime: Overtime::default(),
-            lock_wait: None,
-        };
+        let bounds = bounds(deadline);
         loop {
             let catalog = schema.catalog();
             if state(&catalog, table, self.job.index) != Some(IndexState::WriteOnly)

@@ -70,7 +70,7 @@ impl Parts {
 
         let builder = Rc::clone(&gateway);
         let build_index =
-            async move |table, index, deadline| builder.build_index(table, index, deadline).await;
+            async move |table, index, deadline| builder.resume_index(table, index, deadline).await;
         spawn_local(Rc::clone(&schema).maintain(build_index));
         spawn_local(Rc::clone(&temp_schemas).run());
         spawn_local(Rc::clone(&audit).write(Rc::clone(&sql), cluster.config.audit_retention_days));

@@ -15,6 +15,7 @@
 //! threads and messages come from an [`Env`], so a node and the simulator run the same code.
 
 mod buffer;
+mod claim;
 mod commit;
 mod counters;
 mod deadlock;
@@ -45,6 +46,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Instant;
 
+pub use claim::Claim;
 pub use commit::Recorded;
 pub use deadlock::LockInfo;
 pub use drive::{Body, Bounds, Job};

@@ -16,7 +16,7 @@ use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
 
 /// Between two polls. A poll that finds no change reads one row.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// An index that is unfinished in this many polls counts as abandoned.
+/// An index that is unfinished in this many polls is resumed, unless its builder is alive.
 const ABANDONED_POLLS: u32 = 5;
 /// Garbage that a snapshot sees stays listed, with its counters, so that a rollback can take it back.
 /// It is examined again after this time.
