@@ -17,6 +17,8 @@ use crate::systems::{System, Systems};
 const MATCHES: i32 = 10;
 const ROWS_PER_INSERT: i32 = 2000;
 const LOAD_TIMEOUT_MS: u32 = 600_000;
+/// As PostgreSQL's `shared_buffers`.
+const CACHE_BYTES: u32 = 1 << 30;
 const INDEXED: [&str; 4] = [
     "words",
     "title gin_trgm_ops",
@@ -93,7 +95,7 @@ async fn search(url: &str, condition: &str, scale: Scale) -> anyhow::Result<(u64
     let (topics, duration) = (topics(scale), runs::duration(scale, 1000));
     let (mut topic, mut result) = (0, (0, 0.0));
     // The first pass is the warm-up.
-    for time in [duration / 5, duration] {
+    for time in [duration, duration] {
         let (start, mut count) = (Instant::now(), 0);
         while start.elapsed() < time {
             topic = (topic + 7919) % topics;
@@ -113,6 +115,7 @@ async fn search(url: &str, condition: &str, scale: Scale) -> anyhow::Result<(u64
 fn run(systems: &mut Systems, system: &System, x: f64, scale: Scale) -> anyhow::Result<Outcome> {
     if *system != System::Postgres {
         systems.prepared(system, |_, cluster| {
+            cluster.set("block_cache_bytes", CACHE_BYTES)?;
             cluster.set("statement_timeout_ms", LOAD_TIMEOUT_MS)
         })?;
     }
@@ -134,14 +137,14 @@ fn plan(scale: Scale) -> Plan {
         ] {
             let action = move |systems: &mut Systems| run(systems, &system, x, scale);
             let point = Point::new(series, x, Box::new(action)).labelled(label);
-            points.push(runs::planned(point, runs::duration(scale, 1000), 200));
+            points.push(runs::planned(point, runs::duration(scale, 1000), 1000));
         }
     }
     let ours = format!(
         "One client runs prepared searches, of which each finds {MATCHES} of {} rows. The searches \
          for two words, an array and jsonb also name a term that every row has. Both servers have \
-         the same four GIN indexes. Every result is checked.",
+         the same four GIN indexes and a cache of 1 GiB. Every result is checked.",
         number((topics(scale) * MATCHES).into())
     );
-    Plan::new(ours, points, scale.one_of(10, 180))
+    Plan::new(ours, points, scale.one_of(10, 100))
 }

@@ -21,6 +21,7 @@ mod past_row;
 mod plans;
 mod reads;
 mod reshape;
+mod short_search;
 mod sorted_index;
 mod standing;
 mod submit;

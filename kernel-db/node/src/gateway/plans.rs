@@ -4,11 +4,14 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::num::NonZeroUsize;
+
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use lru::LruCache;
 
 use super::long_plans::Charge;
+
 use super::submit::Txn;
 use crate::resources::statement::weighed;
 use crate::resources::{lock, memory};
@@ -48,6 +51,8 @@ pub struct CachedPlan {
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<CachedPlan>>>,
     pub(super) charge: Option<Arc<Charge>>,
+    /// See `short_search.rs`.
+    pub(super) is_short_search: AtomicBool,
 }
 
 impl CachedPlan {
@@ -63,6 +68,7 @@ impl CachedPlan {
             original: None,
             charge: None,
             next: Mutex::default(),
+            is_short_search: AtomicBool::new(false),
         }
     }
 
@@ -95,6 +101,7 @@ impl CachedPlan {
             original,
             charge: self.charge.clone(),
             next: Mutex::default(),
+            is_short_search: AtomicBool::new(false),
         })
     }
 

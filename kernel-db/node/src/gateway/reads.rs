@@ -3,7 +3,7 @@
 //! Each partition's leader is asked for its newest timestamp; the highest of them, T, is fresh in all. Then each leader
 //! promises that everything up to T is applied there and that later commits are above it (its ceiling is in the log, I13),
 //! and the row executor runs on a blocking thread over what was current at T.
-//! Nothing of it occupies an event loop but finding T, and the read of one row (`past_row.rs`).
+//! Nothing of it occupies an event loop but finding T, the read of one row (`past_row.rs`), and a short search (`short_search.rs`).
 //!
 //! AS OF SYSTEM TIME names T itself (`past.rs`). Stores refuse a T that they no longer retain at every read (72000), so a long
 //! read is never wrong.
@@ -25,6 +25,7 @@ use super::Gateway;
 use super::past::OpenMoment;
 use super::past_row::Ran;
 use super::plans::{CachedPlan, system_tables};
+use super::short_search::{note_run, only_search};
 use super::submit::{Txn, in_order};
 use super::target::partition_in;
 use crate::clock::wall_us;
@@ -106,33 +107,32 @@ impl Gateway {
         let system = self.status.view_with(&system_tables(&txn.plans)).await;
         let mut env = self.cluster.txn_env(Some(txn.context()));
         let past = self.past_of(&statements, env.wall_us)?;
-        let cancel = Arc::clone(&txn.cancel);
+        let bounds = (Arc::clone(&txn.cancel), deadline);
         let mut read = match &past {
-            Some(moment) => {
-                (self.open_earlier(moment, groups, &mut env, (cancel, deadline))).await?
-            }
-            None => self.open_present(groups, large, (cancel, deadline)).await?,
+            Some(moment) => self.open_earlier(moment, groups, &mut env, bounds).await?,
+            None => self.open_present(groups, large, bounds).await?,
         };
         self.check_before_stream(txn).await?;
         let (run_limit, stream) = (self.config.run_limit_steps, txn.stream.clone());
         let unsent = Arc::clone(&self.peers.unsent);
         let timed = past.as_ref().and(txn.plans.first().cloned());
-        let here = (timed.as_ref())
-            .and_then(|plan| read.read_row_here(plan, &statements, &env, (&unsent, &*system)));
+        let (search, bytes_max) = (only_search(txn), self.config.result_bytes_max);
+        let here = match (&timed, &search) {
+            (Some(plan), _) => read.read_row_here(plan, &statements, &env, (&unsent, &*system)),
+            (_, Some(plan)) => read.search_here(plan, txn, &env, (&unsent, bytes_max)),
+            _ => None,
+        };
         // Off the event loop the bound is the statement timeout, not the run limit.
-        env.budget =
-            Budget::until(Arc::clone(&txn.cancel)).with_results(self.config.result_bytes_max);
+        env.budget = Budget::until(Arc::clone(&txn.cancel)).with_results(bytes_max);
         let run = move || {
-            let mut until_us = i64::MAX;
+            let (mut until_us, began) = (i64::MAX, std::time::Instant::now());
             if let (Some(plan), Some((first, _))) = (timed, statements.first_mut())
                 && let Some((then, until)) = read.go_back(&plan)?
             {
                 (catalog, until_us) = (Arc::clone(then.catalog()), until);
                 *first = Arc::new(then);
             }
-            let OpenMoment {
-                mut store, groups, ..
-            } = read;
+            let (mut store, groups) = (read.store, read.groups);
             let outcomes = in_order(&statements, &unsent, |prepared, params| {
                 if let Some(stream) = &stream {
                     let ctx = ExecCtx::new(&mut store, &mut env, &catalog, Some(&*system));
@@ -147,6 +147,7 @@ impl Gateway {
                 prepared.is_long.store(is_long, Ordering::Relaxed);
                 outcome
             });
+            search.inspect(|plan| note_run(plan, &env, began));
             // Dropped rows have no history, so the newest version counts, after the last read.
             store.read_newest();
             let (_, version) = store.schemas(&groups)?;

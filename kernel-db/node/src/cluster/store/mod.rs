@@ -8,6 +8,7 @@
 
 mod branch;
 mod fetch;
+mod merge;
 mod partition;
 mod present;
 mod pushdown;
@@ -31,6 +32,7 @@ use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
+use kernel_base::transaction::TOO_LONG;
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
@@ -38,12 +40,11 @@ use kernel_replication::txn_manager::{Far, Fresh, Source, rest};
 use kernel_sql::exec::rows_within;
 use kernel_sql::schema::stored_version;
 use kernel_storage::Reading;
+use merge::Merge;
 use partition::OnePartition;
 pub(super) use pushdown::spawn_slice;
 
-/// Rows of one partition read at once for a merged range, once its beginning was not enough.
-const READ_AHEAD_ROWS: usize = 4096;
-/// Of large rows not more than this.
+/// The bytes that are read ahead, for one partition's range or of prefetched pages.
 const READ_AHEAD_BYTES: usize = 4 << 20;
 /// Prefetched pages that are requested at once.
 const FETCHES_AT_ONCE: usize = 64;
@@ -51,8 +52,6 @@ const FETCHES_AT_ONCE: usize = 64;
 const PREFETCHED_MAX: usize = 4096;
 /// After so many lookups at other nodes, a read turns to the followers on this one.
 const REMOTE_LOOKUPS_MAX: u64 = 10_000;
-/// Ranges whose read-ahead is kept: nested loops read one inside another.
-const RANGES_KEPT: usize = 8;
 /// How often the cancel flag is checked while another node runs a slice.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -109,26 +108,8 @@ pub struct ClusterStore {
     /// The sources and the read-ahead of the base that was read last.
     base: Option<(Branch, BTreeMap<u32, Source>, VecDeque<Merge>)>,
     accepts_heads: bool,
-}
-
-/// Read-ahead of one range over all partitions.
-struct Merge {
-    /// What is still to be read of the range, as the next piece will ask for it.
-    from: Bytes,
-    to: Bytes,
-    reverse: bool,
-    accepts_heads: bool,
-    parts: Vec<Part>,
-}
-
-struct Part {
-    group: u32,
-    rows: VecDeque<Row>,
-    /// Last key read from this partition.
-    edge: Option<Bytes>,
-    exhausted: bool,
-    /// Rows to read at once.
-    ahead: usize,
+    /// See [`Self::briefly`].
+    is_brief: bool,
 }
 
 impl ClusterStore {
@@ -158,6 +139,7 @@ impl ClusterStore {
             branch: None,
             base: None,
             accepts_heads: false,
+            is_brief: false,
         }
     }
 
@@ -175,6 +157,19 @@ impl ClusterStore {
     fn group_of(&self, slot: Slot) -> u32 {
         let earlier = self.partitions.map(|own| u32::from(slot) % own + 1);
         earlier.unwrap_or_else(|| self.placement.group_of(slot))
+    }
+
+    /// For an event loop: in `run`, a read fails with `TOO_LONG` if it needs much of the history or a
+    /// temporary file. None if a partition is on another node.
+    pub fn briefly<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        if self.prefetches() {
+            return None;
+        }
+        self.is_brief = true;
+        let result = run(self);
+        self.is_brief = false;
+        self.quota.return_to(0);
+        Some(result)
     }
 
     /// From now on reads what is newest, which is no snapshot.
@@ -202,12 +197,18 @@ impl ClusterStore {
     }
 
     fn reading(&self) -> Reading {
-        Reading::at(self.ts, self.accepts_heads)
+        Reading::at(self.ts, self.accepts_heads).brief(self.is_brief)
     }
 
     fn point(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>> {
         self.check_cancel()?;
         let found = match self.source(group)? {
+            Source::Here(state) if self.is_brief => Some(
+                state
+                    .get_near(key, self.ts)?
+                    .ok_or_else(needs_thread)?
+                    .value,
+            ),
             Source::Here(state) => state.get_as(key, self.reading())?.map(|v| v.value),
             Source::Node(far) => {
                 let scan = SnapshotScan {
@@ -277,97 +278,6 @@ impl ClusterStore {
                 return Ok(());
             };
             (from, to) = rest(&from, &to, &last, scan.reverse);
-        }
-        Ok(())
-    }
-
-    fn merged(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        let continues = |m: &Merge| {
-            (m.reverse, m.accepts_heads) == (scan.reverse, self.accepts_heads)
-                && m.from[..] == *scan.from
-                && m.to[..] == *scan.to
-        };
-        let mut merge = match self
-            .kept
-            .iter()
-            .position(continues)
-            .and_then(|i| self.kept.remove(i))
-        {
-            Some(merge) => merge,
-            None => Merge {
-                from: Bytes::copy_from_slice(scan.from),
-                to: Bytes::copy_from_slice(scan.to),
-                reverse: scan.reverse,
-                accepts_heads: self.accepts_heads,
-                parts: self
-                    .sources
-                    .keys()
-                    .map(|&group| Part {
-                        group,
-                        rows: VecDeque::new(),
-                        edge: None,
-                        exhausted: false,
-                        ahead: scan.limit.clamp(1, READ_AHEAD_ROWS),
-                    })
-                    .collect(),
-            },
-        };
-        let mut last = None;
-        for _ in 0..scan.limit {
-            self.fill(&mut merge)?;
-            let head = |p: &Part| p.rows.front().map(|(key, _)| key.clone());
-            let heads = merge
-                .parts
-                .iter()
-                .enumerate()
-                .filter_map(|(i, p)| Some((head(p)?, i)));
-            let next = if scan.reverse {
-                heads.max()
-            } else {
-                heads.min()
-            };
-            let Some((_, part)) = next else {
-                return Ok(());
-            };
-            if let Some(row) = merge.parts[part].rows.pop_front() {
-                last = Some(row.0.clone());
-                out.push(row);
-            }
-        }
-        if let Some(last) = last {
-            (merge.from, merge.to) = rest(&merge.from, &merge.to, &last, scan.reverse);
-            self.kept.push_back(merge);
-            if self.kept.len() > RANGES_KEPT {
-                self.kept.pop_front();
-            }
-        }
-        Ok(())
-    }
-
-    /// Reads on in every partition that has nothing waiting.
-    fn fill(&mut self, merge: &mut Merge) -> Result<()> {
-        for part in &mut merge.parts {
-            if part.exhausted || !part.rows.is_empty() {
-                continue;
-            }
-            let (from, to) = match &part.edge {
-                Some(edge) => rest(&merge.from, &merge.to, edge, merge.reverse),
-                None => (merge.from.clone(), merge.to.clone()),
-            };
-            let limit = part.ahead;
-            let mut rows = Vec::new();
-            let scan = Scan {
-                from: &from,
-                to: &to,
-                reverse: merge.reverse,
-                limit,
-                slot: None,
-            };
-            self.range(part.group, scan, &mut rows)?;
-            part.exhausted = rows.len() < limit;
-            part.edge = rows.last().map(|(key, _)| key.clone());
-            part.ahead = rows_within(READ_AHEAD_BYTES, &rows).min(READ_AHEAD_ROWS);
-            part.rows = rows.into();
         }
         Ok(())
     }
@@ -460,9 +370,13 @@ impl ClusterStore {
     }
 }
 
+fn needs_thread() -> Error {
+    Error::retry(TOO_LONG, "the read needs a thread")
+}
+
 impl RowStore for ClusterStore {
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
-        (self.ts != u64::MAX && !self.reads_moved_rows()).then_some(self)
+        (self.ts != u64::MAX && !self.is_brief && !self.reads_moved_rows()).then_some(self)
     }
 
     fn accept_heads(&mut self, accepts: bool) {
@@ -486,6 +400,9 @@ impl RowStore for ClusterStore {
     }
 
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
+        if self.is_brief {
+            return Err(needs_thread());
+        }
         self.scratch.as_ref().map(|create| create()).transpose()
     }
 
