@@ -107,7 +107,13 @@ impl Load {
     /// A run that takes longer has hung.
     fn hung_after(&self) -> Duration {
         let offered = self.rate.unwrap_or(0.0) * self.duration.as_secs_f64();
-        self.duration * 2 + PATIENCE + Duration::from_secs_f64(offered / SLOWEST_PER_S)
+        let stored = match self.kind {
+            Kind::Workflow(spec) => spec.stored,
+            _ => 0,
+        };
+        self.duration * 2
+            + PATIENCE
+            + Duration::from_secs_f64((offered + f64::from(stored)) / SLOWEST_PER_S)
     }
 
     /// The run, and its first errors. `began` is set, about a second late, to the start of the run's time line.

@@ -254,7 +254,7 @@ fn plan_workflow_history(scale: Scale) -> Plan {
         scale.pick(&[2000], &[1_000_000], &[1_000_000])[0],
         Vec::new(),
     );
-    for (x, (label, shape)) in (0..).map(f64::from).zip(WORKFLOW_SHAPES).skip(1) {
+    for (x, &(label, shape)) in (0..).map(f64::from).zip(&WORKFLOW_SHAPES[1..]) {
         for (series, name, stored) in [
             (NONE_STORED, "workflows-none", 0),
             (MANY_STORED, "workflows-many", many),
