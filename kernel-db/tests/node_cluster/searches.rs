@@ -19,7 +19,7 @@ async fn a_repeated_search_follows_its_operand_its_rows_and_the_schema() {
     let search = client.prepare("SELECT count(*) FROM t WHERE tags @> ARRAY[$1::int]");
     let search = search.await.unwrap();
     for (change, tag, expected) in [
-        ("SELECT", -1, 5000),
+        ("SELECT 1", -1, 5000),
         ("DELETE FROM t WHERE k = 7", 7, 9),
         ("REINDEX INDEX tagged", 7, 9),
         ("DROP INDEX tagged", 8, 10),
