@@ -192,6 +192,12 @@ impl Gateway {
             let outcome = self.run_in(open, &request).await;
             done.push(outcome.map_err(|error| Outcomes::before(&done, error))?);
         }
+        if open.state.deferred.has_checks() {
+            // A violation fails the last statement.
+            let earlier = &done[..done.len().saturating_sub(1)];
+            let checked = Box::pin(self.check_deferred(open, &dynamic.bounds)).await;
+            checked.map_err(|error| Outcomes::before(earlier, error))?;
+        }
         Ok(done)
     }
 

@@ -434,7 +434,7 @@ impl Gateway {
     }
 
     /// Runs the deferred constraint checks. They read the newest rows at every isolation level.
-    async fn check_deferred(&self, open: &mut OpenTxn, bounds: &Bounds) -> Result<()> {
+    pub(super) async fn check_deferred(&self, open: &mut OpenTxn, bounds: &Bounds) -> Result<()> {
         let request = Request {
             plan: self.plan(
                 self.schema.catalog().scope(),
