@@ -12,6 +12,7 @@
 pub mod admin;
 pub mod certificates;
 mod config;
+pub mod log_rotation;
 pub mod protocol;
 
 pub use config::{Durability, NodeConfig, WhenFull};

@@ -82,6 +82,7 @@ where
     if let Err(error) = &result {
         tracing::error!("cannot start: {error}");
     }
+    logging::drain();
     result
 }
 

@@ -53,6 +53,7 @@ pub struct Loops {
     pub holds: crate::disk::holds::HistoryHolds,
     pub journal_indexes: Arc<kernel_base::journal::TermIndexes>,
     pub restart: crate::restart::Restart,
+    pub problems: Arc<crate::monitor::Problems>,
 }
 
 struct Mailbox {
@@ -102,6 +103,7 @@ impl Loops {
             versions: Arc::new(versions),
             holds: Default::default(),
             journal_indexes: Arc::default(),
+            problems: Arc::default(),
             restart: Default::default(),
         };
         (Arc::new(loops), receivers)

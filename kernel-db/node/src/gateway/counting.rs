@@ -48,6 +48,8 @@ impl StatementCounter {
         if is_counted(info) {
             self.usage.borrow_mut().count(&Answered {
                 prepared: &plan.prepared,
+                text: &plan.text,
+                key: plan.key,
                 subject: plan.subject,
                 catalog: &plan.catalog,
                 params,

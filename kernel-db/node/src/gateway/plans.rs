@@ -13,6 +13,7 @@ use lru::LruCache;
 use super::long_plans::Charge;
 
 use super::submit::Txn;
+use crate::monitor::StatementKey;
 use crate::resources::statement::weighed;
 use crate::resources::{lock, memory};
 use kernel_base::context::Context;
@@ -46,13 +47,14 @@ pub struct CachedPlan {
     pub system_tables: Vec<&'static str>,
     /// What its runs are counted under.
     pub subject: Option<Subject>,
+    pub key: StatementKey,
     /// The client's text, if `text` is a template in which parameters stand for its literals.
     original: Option<Arc<str>>,
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<CachedPlan>>>,
     pub(super) charge: Option<Arc<Charge>>,
     /// See `short_search.rs`.
-    pub(super) is_short_search: AtomicBool,
+    pub(super) is_short_search: Arc<AtomicBool>,
 }
 
 impl CachedPlan {
@@ -63,12 +65,13 @@ impl CachedPlan {
             param_oids: param_oids.to_vec(),
             system_tables: mentioned(text),
             subject: prepared.subject(),
+            key: StatementKey::new(text, prepared.catalog()),
             catalog: Arc::clone(prepared.catalog()),
             prepared: Arc::new(prepared),
             original: None,
             charge: None,
             next: Mutex::default(),
-            is_short_search: AtomicBool::new(false),
+            is_short_search: Arc::default(),
         }
     }
 
@@ -98,10 +101,11 @@ impl CachedPlan {
             catalog,
             system_tables: self.system_tables.clone(),
             subject: self.subject,
+            key: self.key,
             original,
             charge: self.charge.clone(),
             next: Mutex::default(),
-            is_short_search: AtomicBool::new(false),
+            is_short_search: Arc::clone(&self.is_short_search),
         })
     }
 

@@ -1,13 +1,13 @@
 //! The node's trace: one file per node, or standard error.
-//!
-//! Written without a thread in between, so that the last lines before a fatal error are there; the trace is quiet enough
-//! on the hot path for that.
 
 use std::fs::File;
-use std::sync::Mutex;
+use std::sync::OnceLock;
 
+use super::log_writer::LogWriter;
 use crate::NodeConfig;
 use kernel_base::error::{Error, Result};
+
+static WRITER: OnceLock<LogWriter> = OnceLock::new();
 
 /// Starts tracing as `config` says. A process that has a subscriber already keeps it.
 pub fn start(config: &NodeConfig) -> Result<()> {
@@ -16,14 +16,21 @@ pub fn start(config: &NodeConfig) -> Result<()> {
         .with_ansi(false)
         // A trace that cannot be written would be told on standard error, and a node whose standard error is closed panic.
         .log_internal_errors(false);
-    let started = match open_file(config)? {
-        None => builder.with_writer(std::io::stderr).try_init(),
-        Some(file) => builder.with_writer(Mutex::new(file)).try_init(),
+    let out: Box<dyn std::io::Write + Send> = match open_file(config)? {
+        None => Box::new(std::io::stderr()),
+        Some(file) => Box::new(file),
     };
-    if started.is_err() {
-        tracing::debug!("tracing was started before");
+    let writer =
+        LogWriter::start(out, config.log_file.clone()).map_err(|e| unwritable(config, &e))?;
+    if builder.with_writer(writer.clone()).try_init().is_ok() {
+        WRITER.get_or_init(|| writer);
     }
     Ok(())
+}
+
+/// Waits briefly until the trace is written.
+pub fn drain() {
+    WRITER.get().inspect(|writer| writer.drain());
 }
 
 /// `None` if the node logs to standard error.

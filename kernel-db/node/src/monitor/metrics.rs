@@ -263,6 +263,13 @@ impl Metrics {
         self.sizes(&registry, &samples)?;
         Self::groups(&registry, &samples)?;
         Self::links(&registry, &samples)?;
+        let help = "Rows of dbos.problems, as this node last saw them";
+        let problems =
+            prometheus::IntGaugeVec::new(options("problems", help), &["kind"]).map_err(broken)?;
+        for kind in self.loops.problems.surveyed_kinds() {
+            problems.with_label_values(&[&kind]).inc();
+        }
+        register(&registry, problems)?;
         let mut families = registry.gather();
         // The log store's, which counts for the whole process.
         families.extend(prometheus::gather());

@@ -16,20 +16,25 @@ mod histogram;
 mod history;
 mod hot_keys;
 mod leadership;
+mod log_writer;
 pub mod logging;
 pub mod metrics;
+pub mod problems;
 mod procedures;
 mod pull;
 mod reachability;
 mod recorder;
 mod samples;
+mod statements;
 mod usage;
 
 pub use events::{Event, EventKind};
 pub use history::History;
 pub use leadership::Leadership;
+pub use problems::{Problem, Problems};
 pub use procedures::{ObjectName, Totals};
 pub use recorder::Recorder;
+pub use statements::StatementKey;
 pub use usage::{Answered, Usage};
 
 const SECOND_US: i64 = 1_000_000;

@@ -40,6 +40,18 @@ pub struct Totals {
     pub latencies: Histogram,
 }
 
+impl Totals {
+    #[inline]
+    pub(super) fn count(&mut self, call: &Answered<'_>) {
+        self.calls += 1;
+        self.errors += u64::from(call.failed);
+        if let Some(us) = call.latency_us {
+            self.total_us += us;
+            self.latencies.record(us);
+        }
+    }
+}
+
 struct Entry {
     /// The name at the first call. It is shown after the function has been dropped.
     name: ObjectName,
@@ -60,12 +72,7 @@ impl Procedures {
         };
         self.calls += 1;
         entry.last_call = self.calls;
-        entry.totals.calls += 1;
-        entry.totals.errors += u64::from(call.failed);
-        if let Some(us) = call.latency_us {
-            entry.totals.total_us += us;
-            entry.totals.latencies.record(us);
-        }
+        entry.totals.count(call);
     }
 
     #[cold]

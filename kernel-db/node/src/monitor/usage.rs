@@ -3,6 +3,7 @@
 use super::histogram::Histogram;
 use super::hot_keys::HotKeys;
 use super::procedures::Procedures;
+use super::statements::{StatementKey, Statements};
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::Prepared;
@@ -11,6 +12,8 @@ use kernel_sql::subject::Subject;
 /// A statement whose result is known.
 pub struct Answered<'a> {
     pub prepared: &'a Prepared,
+    pub text: &'a str,
+    pub key: StatementKey,
     pub subject: Option<Subject>,
     pub catalog: &'a Catalog,
     pub params: &'a [Value],
@@ -31,6 +34,7 @@ pub struct Second {
 pub struct Usage {
     second: Second,
     pub procedures: Procedures,
+    pub statements: Statements,
     pub hot_keys: HotKeys,
 }
 
@@ -41,6 +45,7 @@ impl Usage {
         if let Some(us) = statement.latency_us {
             self.second.latencies.record(us);
         }
+        self.statements.count(statement);
         let Some(subject) = statement.subject else {
             return;
         };

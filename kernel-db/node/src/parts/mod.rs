@@ -73,6 +73,7 @@ impl Parts {
             async move |table, index, deadline| builder.resume_index(table, index, deadline).await;
         spawn_local(Rc::clone(&schema).maintain(build_index));
         spawn_local(Rc::clone(&temp_schemas).run());
+        spawn_local(Rc::clone(&status).watch_problems());
         spawn_local(Rc::clone(&audit).write(Rc::clone(&sql), cluster.config.audit_retention_days));
         spawn_local(watch_storage(
             Rc::clone(&cluster),

@@ -59,6 +59,17 @@ impl ClusterView {
         (Arc::new(view), receiver)
     }
 
+    /// The same view, in which these relations have the given rows.
+    pub(super) fn with(&self, gathered: HashMap<String, Vec<Vec<Value>>>) -> Arc<Self> {
+        Arc::new(Self {
+            jobs: self.jobs.clone(),
+            event_loop: self.event_loop,
+            history: Arc::clone(&self.history),
+            reads: Arc::clone(&self.reads),
+            gathered,
+        })
+    }
+
     fn check_thread(&self) -> Result<()> {
         if thread::current().id() == self.event_loop {
             let message = "the nodes' state cannot be read on the event loop";
@@ -174,17 +185,11 @@ impl ClusterStatus {
         }
         let mut gathered = Box::pin(self.gather(tables)).await;
         gathered.retain(|table, _| tables.contains(&table.as_str()));
-        Arc::new(ClusterView {
-            jobs: self.view.jobs.clone(),
-            event_loop: self.view.event_loop,
-            history: Arc::clone(&self.view.history),
-            reads: Arc::clone(&self.view.reads),
-            gathered,
-        })
+        self.view.with(gathered)
     }
 
     /// A snapshot without a row limit. Its reader's own budget notices a cancel.
-    async fn unbounded_snapshot(&self, past: Option<u64>) -> Result<ClusterStore> {
+    pub(super) async fn unbounded_snapshot(&self, past: Option<u64>) -> Result<ClusterStore> {
         let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
         let deadline = Instant::now() + Duration::from_millis(self.cluster.config.leader_wait_ms);
         let ts = self

@@ -4,12 +4,15 @@
 //! node that does not know a name sends no rows for it.
 
 mod branches;
+mod checks;
 mod health;
 mod hot_keys;
+mod problems;
 mod procedures;
 mod quotas;
 mod sizes;
 mod snapshots;
+mod statements;
 
 use super::ClusterStatus;
 use crate::protocol::{TableRows, encode_values};
@@ -28,6 +31,8 @@ const ACCOUNT_PARTS: &str = "account parts";
 const BRANCH_SIZE_PARTS: &str = "branch size parts";
 /// The id of a branch follows.
 const BRANCH_READS: &str = "reads of branch ";
+const PROBLEM_PARTS: &str = "problem parts";
+const STATEMENT_PARTS: &str = "statement parts";
 const HEALTH_PARTS: &str = "health parts";
 
 impl ClusterStatus {
@@ -45,6 +50,10 @@ impl ClusterStatus {
             "quotas" => {
                 let (parts, (stored, _)) = (gather(ACCOUNT_PARTS).await, self.stored_bytes().await);
                 quotas::rows(&parts, &stored, &self.schema.catalog())
+            }
+            "problems" => self.problem_rows().await,
+            "statement_statistics" => {
+                statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
             }
             "node_health" => self.health_rows().await,
             LAST_NODE => vec![self.last_node_row().await],
@@ -83,6 +92,7 @@ impl ClusterStatus {
     pub(super) fn loop_statistics(&self, names: &[String]) -> Vec<TableRows> {
         let part = |name: &String| match name.as_str() {
             PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
+            STATEMENT_PARTS => Some(encoded(name, &statements::parts(&self.counter))),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
             other => Some(encoded(
                 name,
@@ -104,6 +114,7 @@ impl ClusterStatus {
                 VERSIONS => vec![self.version_row()],
                 ACCOUNT_PARTS => quotas::account_parts(),
                 "memory" => vec![quotas::memory_row(self.cluster.config.node_id)],
+                PROBLEM_PARTS => self.problem_parts(),
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,
             };

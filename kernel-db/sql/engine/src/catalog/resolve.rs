@@ -162,7 +162,10 @@ impl Catalog {
         self.relation(schema, name).or_else(|| {
             let searched = self.search(schema);
             let audit = (name == AUDIT.name && searched.contains(&PG_CATALOG)).then_some(&*AUDIT);
-            let fallback = system::fallback(name).filter(|_| searched.contains(&KERNEL_SCHEMA));
+            // The view of a PostgreSQL extension needs no schema.
+            let is_reached =
+                searched.contains(&KERNEL_SCHEMA) || schema.is_none() && name.starts_with("pg_");
+            let fallback = system::fallback(name).filter(|_| is_reached);
             audit.or(fallback).map(Relation::Table)
         })
     }

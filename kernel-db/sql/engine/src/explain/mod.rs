@@ -204,3 +204,14 @@ pub fn partitions(routing: &Routing, writes: bool) -> String {
         several => format!("those of keys {}{more}", several.join(", ")),
     }
 }
+
+/// The operators of a row plan, one on each line. It leaves out conditions, which may hold values.
+pub fn outline(plan: &Plan) -> String {
+    let lines = operators::lines(plan, None, &Actuals::default(), &|_| false);
+    Vec::from_iter(
+        lines
+            .iter()
+            .map(|line| "  ".repeat(line.depth) + &line.title),
+    )
+    .join("\n")
+}

@@ -181,3 +181,39 @@ pub(super) fn sequences(rows: &mut Rows<'_>, ctx: &mut ExecCtx<'_>) -> Result<()
     }
     Ok(())
 }
+
+/// `pg_stat_statements`. As in PostgreSQL, only `pg_monitor` sees the texts of other roles.
+pub(super) fn statements(rows: &mut Rows<'_>, ctx: &ExecCtx<'_>) -> Result<()> {
+    let (catalog, own) = (ctx.catalog(), ctx.role());
+    for statement in cluster(ctx)?.rows("statement_statistics")? {
+        let [
+            id,
+            user,
+            database,
+            query,
+            _,
+            Value::Int8(calls),
+            _,
+            Value::Float8(total_ms),
+            ..,
+            max_ms,
+        ] = &statement[..]
+        else {
+            continue;
+        };
+        let role = user
+            .as_str()
+            .and_then(|name| Some(catalog.role(name)?.meta.oid));
+        let database = database.as_str().and_then(|name| catalog.database(name));
+        row!(rows;
+            userid = role.map(oid::role), dbid = database.map(|own| oid::object(&own.meta)),
+            toplevel = true, query = "<insufficient privilege>", calls = *calls,
+            total_exec_time = *total_ms, max_exec_time = max_ms,
+            mean_exec_time = total_ms / *calls as f64,
+        );
+        if catalog.may_monitor(own) || role == Some(own) {
+            set!(rows; queryid = id, query = query);
+        }
+    }
+    Ok(())
+}

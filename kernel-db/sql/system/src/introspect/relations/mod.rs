@@ -27,7 +27,13 @@ use kernel_sql_engine::exec::ExecCtx;
 const STEPS_PER_OBJECT: u64 = 100;
 
 /// The relations of the schema `dbos` that show the statements, keys or session ids of all roles.
-const MONITORED: [&str; 3] = ["hot_keys", "sessions", "statements"];
+const MONITORED: [&str; 5] = [
+    "hot_keys",
+    "problems",
+    "sessions",
+    "statement_statistics",
+    "statements",
+];
 
 /// The rows of a system relation.
 pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::SharedRows> {
@@ -38,6 +44,7 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
             let error = denied(format!("permission denied for view {}", table.name));
             return Err(error.hint("members of the role pg_monitor can read it"));
         }
+        KERNEL_SCHEMA if table.name == "pg_stat_statements" => None,
         KERNEL_SCHEMA => match kernel::source(&table.name) {
             None => {
                 return kernel_sql_engine::cluster::cluster(ctx)?
@@ -64,6 +71,7 @@ pub(crate) fn rows(ctx: &mut ExecCtx<'_>, table: &Table) -> Result<cache::Shared
         "pg_sequences" => activity::sequences(&mut rows, ctx)?,
         "pg_settings" => activity::settings(&mut rows, ctx),
         "pg_stat_activity" => activity::connections(&mut rows, ctx)?,
+        "pg_stat_statements" => activity::statements(&mut rows, ctx)?,
         name if name.starts_with("pg_stat") => statistics::fill(&mut rows, ctx, table)?,
         "pg_timezone_names" => activity::time_zones(&mut rows, ctx.env.wall_us),
         "pg_user" => roles::users(&mut rows, &catalog, ctx.env.context.as_deref()),

@@ -1,0 +1,137 @@
+//! `dbos.problems`: what the nodes have raised, what their silence shows, and what the checks find.
+//!
+//! Each read surveys the cluster. Every node also does so periodically, for its metric.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::{ClusterStatus, PROBLEM_PARTS, Rows, checks, unsigned};
+use crate::clock::wall_us;
+use crate::event_loop::loops::FIRST;
+use crate::monitor::Problem;
+use crate::system_tables::int4;
+use kernel_sql::Value;
+
+const SURVEY_INTERVAL: Duration = Duration::from_secs(15);
+const DAY_S: u64 = 86_400;
+const CERTIFICATE_DAYS_MIN: u64 = 30;
+
+impl ClusterStatus {
+    /// Runs until the node stops.
+    pub async fn watch_problems(self: Rc<Self>) {
+        while self.cluster.event_loop.index() == FIRST {
+            tokio::time::sleep(SURVEY_INTERVAL).await;
+            self.problem_rows().await;
+        }
+    }
+
+    pub(super) async fn problem_rows(&self) -> Rows {
+        let mut tables = self.gather(&[PROBLEM_PARTS]).await;
+        let mut take = |name| tables.remove(name).unwrap_or_default();
+        let decode = |row: &Vec<Value>| serde_json::from_str(row.first()?.as_str()?).ok();
+        let mut found: Vec<Problem> = take(PROBLEM_PARTS).iter().filter_map(decode).collect();
+        found.extend(take("nodes").iter().filter_map(|row| silent_node(row)));
+        let leaderless = Vec::from_iter(take("partitions").iter().filter_map(|row| no_leader(row)));
+        // The checks need a snapshot of all partitions.
+        if leaderless.is_empty() {
+            found.extend(checks::run(self).await);
+        }
+        found.extend(leaderless);
+        let row = |own: Problem| {
+            vec![
+                own.kind.into(),
+                own.subject.into(),
+                own.node.map_or(Value::Null, int4),
+                Value::Timestamptz(own.since_us),
+                own.cause.into(),
+                own.fix.into(),
+            ]
+        };
+        self.cluster
+            .event_loop
+            .loops()
+            .problems
+            .surveyed(found)
+            .into_iter()
+            .map(row)
+            .collect()
+    }
+
+    /// One row for each problem of this node.
+    pub(super) fn problem_parts(&self) -> Rows {
+        self.check_certificate();
+        let raised = self
+            .cluster
+            .event_loop
+            .loops()
+            .problems
+            .raised()
+            .into_iter();
+        raised
+            .map(|own| {
+                vec![
+                    serde_json::to_string(&own.of_node(self.cluster.config.node_id))
+                        .ok()
+                        .into(),
+                ]
+            })
+            .collect()
+    }
+
+    fn check_certificate(&self) {
+        const KIND: &str = "certificate_expiring";
+        let loops = self.cluster.event_loop.loops();
+        let Some(certificates) = &loops.certificates else {
+            return;
+        };
+        let subject = format!("node {}", self.cluster.config.node_id);
+        let left_s = certificates
+            .acceptor()
+            .expires_s()
+            .checked_sub(wall_us().unsigned_abs() / 1_000_000);
+        let cause = match left_s.map(|left| left / DAY_S) {
+            Some(CERTIFICATE_DAYS_MIN..) => return loops.problems.clear(KIND, &subject),
+            Some(days) => format!("the certificate of {subject} has {days} full days left"),
+            None => format!("the certificate of {subject} has expired"),
+        };
+        loops.problems.raise(
+            KIND,
+            &subject,
+            &cause,
+            "run `dbos cluster cert rotate` on its machine",
+        );
+    }
+}
+
+/// Takes a row of `dbos.nodes`.
+fn silent_node(row: &[Value]) -> Option<Problem> {
+    let [node, _, _, Value::Bool(false), ..] = row else {
+        return None;
+    };
+    let node = unsigned(node);
+    let fix = format!("run `dbos cluster restart {node}` on its machine, or repair the network");
+    Some(
+        Problem::new(
+            "node_silent",
+            &format!("node {node}"),
+            &format!("node {node} does not respond"),
+            &fix,
+        )
+        .of_node(node),
+    )
+}
+
+/// Takes a row of `dbos.partitions`.
+fn no_leader(row: &[Value]) -> Option<Problem> {
+    let [partition, _, _, Value::Null, ..] = row else {
+        return None;
+    };
+    let subject = format!("partition {}", unsigned(partition));
+    let cause = format!("{subject} has no leader, so its statements wait or fail");
+    Some(Problem::new(
+        "no_leader",
+        &subject,
+        &cause,
+        "start a majority of its nodes with `dbos cluster up`",
+    ))
+}
