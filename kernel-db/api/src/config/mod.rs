@@ -282,6 +282,17 @@ settings! {
     /// Bytes per second at which a lagging replica downloads a checkpoint. Keep it below the speed
     /// of the disk and the network, so that clients are not slowed down.
     snapshot_bytes_per_s: u64 = 64 << 20;
+    /// Seconds after which the replicas of an unreachable node are rebuilt on other nodes. 0: never.
+    /// The value of the system group's leader applies.
+    heal_after_s: u64 = 600;
+    /// The rack or data centre of this node. The replicas of a partition spread over zones. Empty:
+    /// the node counts as a zone of its own.
+    zone: String = String::new();
+    /// Bytes per second at which the node verifies its stored data, and compares the replicas of
+    /// the partitions that it leads. 0 turns this background check off.
+    scrub_bytes_per_s: u64 = 1 << 20;
+    /// Seconds before the first pass of the background check, and between its passes.
+    scrub_pause_s: u64 = 600;
     /// Rows that one multi-partition read may visit. A larger read fails with SQLSTATE 54000.
     read_rows_max: u64 = 100_000_000;
     /// Bytes of one statement's result, of its memory for each sort, grouping or join before that

@@ -13,7 +13,21 @@ impl NodeConfig {
         self.validate_cluster()?;
         self.validate_addresses()?;
         self.log_filter()?;
+        Self::validate_zone(&self.zone)?;
+        within("scrub_pause_s", self.scrub_pause_s, 1, 1 << 30)?;
         self.validate_bounds()
+    }
+
+    /// Checks the name of a zone. The empty name stands for none.
+    pub fn validate_zone(zone: &str) -> Result<()> {
+        const BYTES_MAX: usize = 63;
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if zone.len() > BYTES_MAX || !zone.chars().all(is_allowed) {
+            return Err(invalid(format!(
+                "zone = {zone:?} must be at most {BYTES_MAX} letters, digits, '-', '_' or '.'"
+            )));
+        }
+        Ok(())
     }
 
     fn validate_cluster(&self) -> Result<()> {

@@ -15,7 +15,7 @@ impl Topology {
 
     /// The next version, with one more group. None if no node that stays is up.
     pub fn add_group(&self, is_up: impl Fn(u64) -> bool) -> Option<Self> {
-        let candidates = self.staying().into_iter().filter(|node| is_up(*node));
+        let candidates = self.present().into_iter().filter(|node| is_up(*node));
         let founder = candidates.min_by_key(|node| (self.leads(*node), *node))?;
         let mut next = self.next();
         next.groups.push(vec![founder]);

@@ -4,10 +4,12 @@
 //! left over, so that all nodes agree without asking and the first start moves nothing. From the first change on the row counts. Nodes are added and removed by moving replicas one group at
 //! a time: `moving` says which, before anything of it is done, so that whoever leads the system group can go on with it.
 
+mod absence;
 mod damage;
 mod growth;
+mod spread;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -54,6 +56,12 @@ pub struct Topology {
     /// By group, the node whose replica is damaged and not deleted yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub damaged: BTreeMap<u32, u64>,
+    /// Nodes that have been unreachable for so long that other nodes take their replicas.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub away: BTreeSet<u64>,
+    /// The zone of each node that names one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub zones: BTreeMap<u64, String>,
     /// A bug injected by a test.
     #[serde(skip)]
     pub injected: Injection,
@@ -91,6 +99,8 @@ impl Topology {
             leaving: Vec::new(),
             moving: None,
             damaged: BTreeMap::new(),
+            away: BTreeSet::new(),
+            zones: BTreeMap::new(),
             injected: Injection::default(),
         };
         dealt.evened_out()
@@ -244,6 +254,8 @@ impl Topology {
         next.nodes.retain(|node| !left.contains(&node.id));
         next.leaving.retain(|node| !left.contains(node));
         next.damaged.retain(|_, node| !left.contains(node));
+        next.away.retain(|node| !left.contains(node));
+        next.zones.retain(|node, _| !left.contains(node));
         Some(next)
     }
 
@@ -278,86 +290,6 @@ impl Topology {
             (topology, count) = (topology.begin(next).settle(), count + 1);
         }
         count
-    }
-
-    fn repair(&self, group: u32) -> Option<Move> {
-        let voters = self.repaired(group)?;
-        (voters != self.voters(group)).then(|| Move {
-            group,
-            voters,
-            ..Move::default()
-        })
-    }
-
-    /// Voters of `group` on nodes that stay, those that it has first. None if there are too few nodes.
-    fn repaired(&self, group: u32) -> Option<Vec<u64>> {
-        let mut staying = self.staying();
-        let mut wanted = match group {
-            SYSTEM => system_replicas(staying.len(), self.replicas),
-            _ => partition_replicas(staying.len(), self.replicas),
-        };
-        if self.damaged.contains_key(&group) {
-            staying.retain(|node| !self.is_damaged(group, *node));
-            wanted = wanted.min(staying.len());
-        }
-        let before = self.voters(group);
-        let mut voters: Vec<u64> = before
-            .iter()
-            .copied()
-            .filter(|n| staying.contains(n))
-            .collect();
-        voters.truncate(wanted);
-        while voters.len() < wanted {
-            let free = staying.iter().copied().filter(|n| !voters.contains(n));
-            voters.push(free.min_by_key(|n| (self.load(*n), *n))?);
-        }
-        Some(voters)
-    }
-
-    fn spread_replicas(&self) -> Option<Move> {
-        let staying = self.staying();
-        let least = staying
-            .iter()
-            .copied()
-            .min_by_key(|n| (self.load(*n), *n))?;
-        let most = staying
-            .iter()
-            .copied()
-            .max_by_key(|n| (self.load(*n), *n))?;
-        if self.load(most) < self.load(least) + 2 {
-            return None;
-        }
-        let (group, voters) = (1..)
-            .zip(&self.groups[1..])
-            .filter(|(group, _)| !self.is_damaged(*group, least))
-            .find(|(_, voters)| voters.contains(&most) && !voters.contains(&least))?;
-        let swap = |node: &u64| if *node == most { least } else { *node };
-        Some(Move {
-            group,
-            voters: voters.iter().map(swap).collect(),
-            ..Move::default()
-        })
-    }
-
-    fn spread_leaders(&self) -> Option<Move> {
-        let most = self
-            .staying()
-            .into_iter()
-            .max_by_key(|n| (self.leads(*n), *n))?;
-        let (most_leads, led) = (self.leads(most), (1..).zip(&self.groups[1..]));
-        for (group, voters) in led.filter(|(_, voters)| voters.first() == Some(&most)) {
-            let better = voters.iter().position(|n| self.leads(*n) + 2 <= most_leads);
-            if let Some(place) = better {
-                let mut voters = voters.clone();
-                voters.swap(0, place);
-                return Some(Move {
-                    group,
-                    voters,
-                    ..Move::default()
-                });
-            }
-        }
-        None
     }
 
     fn load(&self, node: u64) -> usize {
