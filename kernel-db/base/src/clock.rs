@@ -5,11 +5,31 @@
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::UNIX_EPOCH;
 
 use crate::error::Result;
 use crate::transaction::Budget;
+
+static NODE_TIME: OnceLock<fn() -> i64> = OnceLock::new();
+
+/// Makes `read` the source of [`node_us`] in this process.
+pub fn install_node_time(read: fn() -> i64) {
+    NODE_TIME.get_or_init(|| read);
+}
+
+/// The node's time, which ignores jumps of the system clock. Outside a node it is [`system_us`].
+pub fn node_us() -> i64 {
+    NODE_TIME.get().map_or_else(system_us, |read| read())
+}
+
+/// The system clock, in microseconds since the Unix epoch.
+pub fn system_us() -> i64 {
+    UNIX_EPOCH
+        .elapsed()
+        .map_or(0, |since| since.as_micros() as i64)
+}
 
 /// The machine's clock.
 pub trait Timer: Debug + Sync {

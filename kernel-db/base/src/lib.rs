@@ -5,6 +5,7 @@
 //! * [`branch`]: private copies of all rows.
 //! * [`clock`]: the clock of a running statement.
 //! * [`context`]: the user, database and settings of a transaction.
+//! * [`disk_space`]: whether a node is short of disk space.
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
 //! * [`head`]: the first bytes of a large row.
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
@@ -23,6 +24,7 @@ pub mod branch;
 pub mod clock;
 pub mod column_cache;
 pub mod context;
+pub mod disk_space;
 pub mod error;
 pub mod fingerprint;
 pub mod head;

@@ -206,6 +206,7 @@ pub(super) fn add_index(
     online: bool,
 ) -> Result<()> {
     let mut table = Table::clone(&*change.definition(target.oid)?);
+    kernel_base::disk_space::require_room()?;
     let payer = change.catalog.storage_payer(&table);
     if let Some(full) = payer.filter(|role| role.quotas.is_storage_full()) {
         return Err(full.over_storage_quota());

@@ -15,6 +15,7 @@ mod checked_call;
 pub(super) mod compiled;
 mod cost;
 mod counters;
+mod disk_space;
 mod effects;
 pub mod encoded;
 pub mod entries;

@@ -1,4 +1,4 @@
-//! Refuses growth of a table whose owner has exceeded its storage quota.
+//! Refuses growth of a table whose owner has exceeded its storage quota, and applies `disk_space`.
 //!
 //! The nodes measure only committed rows. One transaction may therefore add at most the whole quota.
 
@@ -11,6 +11,7 @@ use kernel_base::error::Result;
 /// Counts a new row of so many bytes.
 #[inline]
 pub(super) fn add_row(rules: &RowRules, bytes: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    super::disk_space::admit_insert(bytes, ctx)?;
     rules
         .payer
         .as_ref()
@@ -24,6 +25,7 @@ pub(super) fn replace_row(
     (old, new): (&[Value], &[Value]),
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
+    super::disk_space::admit_update(|| (row_bytes(old), row_bytes(new)), ctx)?;
     match &rules.payer {
         Some(payer) if row_bytes(new) > row_bytes(old) => {
             charge(payer, row_bytes(new) - row_bytes(old), ctx)

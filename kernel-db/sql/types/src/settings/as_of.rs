@@ -3,8 +3,6 @@
 //! The time is fixed when it is set, so that consecutive queries see the same rows. Only a
 //! connection can change it, between statements: a running statement has chosen its snapshot.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use crate::{DataType, Value, text, time};
 use kernel_base::error::{Error, Result};
 
@@ -16,8 +14,7 @@ pub(super) fn check(value: &str) -> Result<String> {
     if value.trim().is_empty() {
         return Ok(canonical);
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let wall_us = now.map_or(0, |now| now.as_micros() as i64);
+    let wall_us = kernel_base::clock::node_us();
     let stamp = moment(&Value::text(value), wall_us);
     let micros = stamp.and_then(|stamp| time::check_timestamp(stamp.into()));
     let micros = micros.map_err(|_| {

@@ -157,6 +157,7 @@ impl Rewrite {
             false => row_value(table, row)?,
         };
         ctx.steps(cost::of_row(value.len()))?;
+        crate::exec::disk_space::admit_update(|| (stored.len() as u64, value.len() as u64), ctx)?;
         crate::exec::branch::sign(rules, Command::Update, ctx);
         ctx.put(&keys::pooled_row_key(table, row), value, None)
     }
