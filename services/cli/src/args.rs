@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 use cli_cluster::{
-    BackupCommand, BranchArgs, BranchFlag, ClusterCommand, DashboardArgs, DownArgs, HistoryArgs,
-    InstallArgs, SnapshotArgs, UpArgs,
+    BackupCommand, BranchArgs, BranchFlag, ClusterCommand, DashboardArgs, DebugCommand, DownArgs,
+    HistoryArgs, InstallArgs, SnapshotArgs, StatusArgs, UpArgs,
 };
 use cli_console::{TargetArgs, exit};
 use cli_demo::BenchArgs;
@@ -42,6 +42,15 @@ pub(crate) enum Command {
     },
     /// Stop what `dbos up` started: the dashboard, the workers and the nodes. The data is kept
     Down(DownArgs),
+    /// List what needs attention, each with its cause and its fix
+    ///
+    /// `dbos cluster status` also shows the processes, partitions and replicas.
+    Status(StatusArgs),
+    /// Collect what a bug report needs
+    Debug {
+        #[command(subcommand)]
+        command: DebugCommand,
+    },
     /// Install or update the scheduler, the file system and messaging, without starting anything
     ///
     /// `dbos up` does this for a local cluster. It is safe to run again at any time.

@@ -66,6 +66,8 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
     match command {
         Command::Up { args, no_dashboard } => cli_cluster::up(&args, !no_dashboard),
         Command::Down(args) => cli_cluster::down(&args),
+        Command::Status(args) => cli_cluster::status(args),
+        Command::Debug { command } => cli_cluster::debug(command),
         Command::Install(args) => cli_cluster::install(args),
         Command::Dashboard(args) => cli_cluster::dashboard(args),
         Command::Cluster { command } => cli_cluster::cluster(command),

@@ -57,6 +57,7 @@ async fn supervise(name: &str, mut reloads: Signal) -> Result<()> {
         if let Err(failure) = revive(&spec).await {
             failure.report();
         }
+        crate::logs::rotate(&spec);
         if maintained.elapsed() > MAINTENANCE {
             maintained = Instant::now();
             if let Err(failure) = security::renew_if_due(&spec) {

@@ -19,6 +19,7 @@
 
 mod addresses;
 pub mod background;
+pub mod bundle;
 pub mod cgroups;
 mod cores;
 pub mod daemon;
@@ -30,6 +31,7 @@ mod home;
 pub mod install;
 mod local_users;
 mod lock;
+mod logs;
 pub mod machines;
 pub mod members;
 mod mounts;

@@ -1,4 +1,4 @@
-//! The process that restarts the workers of `dbos up` when they die.
+//! The process that restarts the workers of `dbos up` when they die, and rotates their logs.
 //!
 //! It starts no node, because `dbos cluster kill` must leave one dead. `up --foreground` needs no
 //! supervisor, and restarts both.
@@ -57,6 +57,7 @@ pub async fn run(name: &str, data: &Path) -> Result<()> {
         else {
             return Ok(());
         };
+        crate::logs::rotate(&spec);
         if background::all(&spec).iter().any(Daemon::has_died)
             && !process::active_nodes(&spec).is_empty()
             && let Ok(Err(failure)) = timeout(RESTART_TIMEOUT, restart(&spec)).await

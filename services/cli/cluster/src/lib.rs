@@ -1,11 +1,14 @@
-//! `dbos up`, `down`, `cluster`, `install`, `backup`, `snapshot`, `branch`, `dashboard` and `history`.
+//! `dbos up`, `down`, `status`, `debug`, `cluster`, `install`, `backup`, `snapshot`, `branch`,
+//! `dashboard` and `history`.
 
 mod backup;
 mod branch;
 mod cluster;
 mod dashboard;
+mod debug;
 mod history;
 mod install;
+mod problems;
 mod snapshot;
 
 use cli_console::block_on;
@@ -18,8 +21,10 @@ pub use self::dashboard::DashboardArgs;
 pub use backup::BackupCommand;
 pub use branch::{BranchArgs, BranchFlag};
 pub use cluster::args::{ClusterCommand, DownArgs, UpArgs};
+pub use debug::DebugCommand;
 pub use history::{HistoryArgs, run as history};
 pub use install::InstallArgs;
+pub use problems::StatusArgs;
 pub use snapshot::SnapshotArgs;
 
 pub fn up(args: &UpArgs, with_dashboard: bool) -> Result<()> {
@@ -32,6 +37,14 @@ pub fn down(args: &DownArgs) -> Result<()> {
 
 pub fn cluster(command: ClusterCommand) -> Result<()> {
     block_on(cluster::run(command))
+}
+
+pub fn status(args: StatusArgs) -> Result<()> {
+    block_on(problems::run(args))
+}
+
+pub fn debug(command: DebugCommand) -> Result<()> {
+    block_on(debug::run(command))
 }
 
 pub fn install(args: InstallArgs) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Brings the three services, branches and provenance up to date, for `dbos up` and `dbos install`.
 
 mod capture;
+mod problems;
 
 use dbfs::{FileSystem, NewUser};
 use dbos_client::{Client, Service};
@@ -37,6 +38,7 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Insta
     let user = NewUser::named(FILE_SYSTEM_USER);
     files.create_user(user).await?;
     branches::install(client).await?;
+    problems::install(client).await?;
     Ok(Installation {
         services: outcomes,
         provenance: capture::install(client).await?,

@@ -22,6 +22,7 @@ mod memory;
 mod messages;
 mod output;
 mod package;
+mod problems;
 mod provenance;
 mod repartition;
 mod replay;

@@ -69,6 +69,8 @@ pub async fn print(spec: &ClusterSpec, json: bool) -> Result<()> {
     for (name, rows) in tables.iter().flatten() {
         if *name == WARNINGS {
             warnings(rows).for_each(|text| println!("warning: {}", escape::line(text)));
+        } else if *name == "problems" {
+            crate::problems::print(rows);
         } else {
             println!("dbos.{name}\n{}", rows.table());
         }
@@ -127,9 +129,15 @@ async fn tables(spec: &ClusterSpec) -> Option<Vec<(&'static str, Rows)>> {
     ] {
         tables.push((name, query::rows(&client, sql).await.ok()?));
     }
-    let lagging = query::rows(&client, provenance::statements::LAGGING_CONSUMERS);
-    if let Ok(Ok(rows)) = tokio::time::timeout(WARNINGS_TIMEOUT, lagging).await {
-        tables.push((WARNINGS, rows));
+    for (name, sql) in [
+        ("problems", crate::problems::QUERY),
+        (WARNINGS, provenance::statements::LAGGING_CONSUMERS),
+    ] {
+        if let Ok(Ok(rows)) =
+            tokio::time::timeout(WARNINGS_TIMEOUT, query::rows(&client, sql)).await
+        {
+            tables.push((name, rows));
+        }
     }
     Some(tables)
 }
