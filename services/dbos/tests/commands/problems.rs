@@ -73,7 +73,7 @@ fn the_services_report_problems_whose_fixes_work() {
     home.dbos(&["service", "create", "web", "--", "sh", "-c", "exit 7"]);
     home.dbos(&["queue", "create", "q", "--max-deliveries", "1"]);
     home.dbos(&["queue", "send", "q", "x"]);
-    sql(&home, "SELECT mq.nack(receipt) FROM mq.receive('q', 1)");
+    sql(&home, "SELECT mq.reject(receipt) FROM mq.receive('q', 1)");
     let found = problems(&home, &["dead_letters", "service_crashing"]);
     assert_eq!(
         found[1]["cause"],
