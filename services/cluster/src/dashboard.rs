@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use dashboard::Access;
+use dbos_client::url_encode;
 use dbos_operation::{Result, cannot};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -90,6 +91,24 @@ pub async fn listen(spec: &ClusterSpec) -> Result<(TcpListener, Access)> {
 pub fn url(spec: &ClusterSpec) -> Option<String> {
     let record = Record::read(spec).filter(|record| Some(record.pid) == daemon(spec).pid())?;
     Some(record.access().url())
+}
+
+/// The certificate and key of one of this machine's nodes, if the cluster is secure.
+pub fn certificate(spec: &ClusterSpec) -> Option<PathBuf> {
+    let path = |node| spec.node_tls_dir(node).join("node.pem");
+    spec.ids()
+        .into_iter()
+        .map(path)
+        .find(|path| spec.secure && path.exists())
+}
+
+/// URLs of a secure cluster that present no certificate. Channel binding makes a connection fail
+/// unless the node has checked the password.
+pub fn urls_with_password(spec: &ClusterSpec, role: &str, password: &str) -> Vec<String> {
+    let (role, password) = (url_encode(role), url_encode(password));
+    let login =
+        format!("&user={role}&password={password}&sslcert=&sslkey=&channel_binding=require");
+    spec.urls().into_iter().map(|url| url + &login).collect()
 }
 
 /// Starts the dashboard unless it is running, and returns its address.

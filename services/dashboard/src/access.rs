@@ -26,16 +26,31 @@ pub fn new_token() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
+/// True if a request has this token.
+pub(crate) fn carries(headers: &HeaderMap, token: &str) -> bool {
+    let sent = headers.get(header::AUTHORIZATION);
+    let sent = sent.and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+    sent.is_some_and(|sent| sent.ct_eq(token.as_bytes()).into())
+}
+
 impl Access {
     /// The address to print for the user.
     pub fn url(&self) -> String {
+        format!("http://{}/?token={}", self.authority(), self.token)
+    }
+
+    /// The address with TLS, and without the token.
+    pub fn https_url(&self) -> String {
+        format!("https://{}/", self.authority())
+    }
+
+    fn authority(&self) -> String {
         let port = self.address.port();
-        let authority = match (self.hosts.first(), self.address.ip().is_unspecified()) {
+        match (self.hosts.first(), self.address.ip().is_unspecified()) {
             (Some(host), _) => format!("{host}:{port}"),
             (None, true) => format!("localhost:{port}"),
             (None, false) => self.address.to_string(),
-        };
-        format!("http://{authority}/?token={}", self.token)
+        }
     }
 
     /// Applies to every request. A link from another site may open the page, but nothing else.
@@ -83,9 +98,7 @@ impl Access {
     }
 
     pub(crate) fn check_token(&self, headers: &HeaderMap) -> Result<()> {
-        let sent = headers.get(header::AUTHORIZATION);
-        let sent = sent.and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        if sent.is_some_and(|sent| sent.ct_eq(self.token.as_bytes()).into()) {
+        if carries(headers, &self.token) {
             return Ok(());
         }
         let error = Error::new(StatusCode::UNAUTHORIZED, "this needs the dashboard's token");

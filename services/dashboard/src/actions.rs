@@ -3,12 +3,17 @@
 use std::process::Stdio;
 
 use serde::{Deserialize, Serialize};
-use tokio_postgres::Client;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Row};
 use workflows::{Caller, Fork, Outcome, Placement, Workflows, other_owner};
 
 use crate::cluster::{Cluster, NodeAction};
 use crate::database::{Database, Scope};
 use crate::error::{Error, Result};
+
+const CANCEL: &str = include_str!("sql/cancel.sql");
+const TERMINATE: &str = include_str!("sql/terminate.sql");
+const DRAIN_REASON: &str = "drained in the dashboard";
 
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
@@ -37,6 +42,32 @@ pub enum Action {
     Node {
         command: NodeAction,
         node: u16,
+    },
+    ScaleService {
+        pool: i32,
+        service: String,
+        replicas: i32,
+    },
+    DrainWorker {
+        pool: i32,
+        worker: i32,
+    },
+    ResumeWorker {
+        pool: i32,
+        worker: i32,
+    },
+    Redrive {
+        queue: String,
+    },
+    /// `started` is its `query_start`. The connection may have begun another statement meanwhile.
+    CancelStatement {
+        pid: i32,
+        started: String,
+    },
+    /// `connected` is its `backend_start`. A restarted node uses its pids again.
+    EndConnection {
+        pid: i32,
+        connected: String,
     },
 }
 
@@ -107,7 +138,63 @@ pub async fn run(action: Action, database: &Database, cluster: &dyn Cluster) -> 
             workflow.change(database, Change::Fork(step)).await
         }
         Action::Node { command, node } => control_node(cluster, command, node),
+        Action::ScaleService {
+            pool,
+            service,
+            replicas,
+        } => scale(database, pool, &service, replicas).await,
+        Action::DrainWorker { pool, worker } => {
+            drain(database, pool, worker, Some(DRAIN_REASON)).await
+        }
+        Action::ResumeWorker { pool, worker } => drain(database, pool, worker, None).await,
+        Action::Redrive { queue } => redrive(database, &queue).await,
+        Action::CancelStatement { pid, started } => {
+            signal(database, CANCEL, pid, &started, "statement cancelled").await
+        }
+        Action::EndConnection { pid, connected } => {
+            signal(database, TERMINATE, pid, &connected, "connection ended").await
+        }
     }
+}
+
+/// Runs one statement that may write.
+async fn call(
+    database: &Database,
+    sql: &str,
+    params: &[&(dyn ToSql + Sync)],
+) -> Result<Option<Row>> {
+    let work = |client: Client| async move { Ok(client.query_opt(sql, params).await?) };
+    database.write(&Scope::default(), work).await
+}
+
+async fn scale(database: &Database, pool: i32, service: &str, replicas: i32) -> Result<Done> {
+    let sql = "SELECT sched.scale_service($1, $2, $3)";
+    call(database, sql, &[&pool, &service, &replicas]).await?;
+    Ok(format!("service {service} scaled to {replicas}").into())
+}
+
+/// No reason ends the drain.
+async fn drain(database: &Database, pool: i32, worker: i32, reason: Option<&str>) -> Result<Done> {
+    let sql = "SELECT sched.drain($1, $2, $3)";
+    call(database, sql, &[&pool, &worker, &reason]).await?;
+    let state = reason.map_or("ready", |_| "draining");
+    Ok(format!("worker {worker} is {state}").into())
+}
+
+async fn redrive(database: &Database, queue: &str) -> Result<Done> {
+    let row = call(database, "SELECT mq.redrive($1)", &[&queue]).await?;
+    let count: i64 = row.map_or(Ok(0), |row| row.try_get(0))?;
+    Ok(format!("dead letters sent again: {count}").into())
+}
+
+async fn signal(database: &Database, sql: &str, pid: i32, since: &str, done: &str) -> Result<Done> {
+    let row = call(database, sql, &[&pid, &since]).await?;
+    if row.map_or(Ok(false), |row| row.try_get(0))? {
+        return Ok(done.to_owned().into());
+    }
+    Err(Error::refused(
+        "it has already ended, or belongs to another role",
+    ))
 }
 
 async fn merge(client: Client, branch: &str) -> Result<Done> {

@@ -1,5 +1,6 @@
 //! What the dashboard needs to know about its cluster, apart from SQL.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,21 @@ pub trait Cluster: Send + Sync + 'static {
     /// True if the cluster is known to admit every Unix user of this machine without a login.
     fn admits_local_users(&self) -> bool {
         false
+    }
+
+    /// True if users may log in with a password.
+    fn has_logins(&self) -> bool {
+        false
+    }
+
+    /// Connection strings that succeed only if a node accepts this password.
+    fn urls_with_password(&self, _role: &str, _password: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// A PEM file with the certificate chain and the key for HTTPS.
+    fn certificate(&self) -> Option<PathBuf> {
+        None
     }
 
     /// The nodes' processes. Empty unless the cluster is local.

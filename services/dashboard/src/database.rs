@@ -1,7 +1,7 @@
 //! Connections to the cluster, and failover between its nodes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use dbos_client::Login;
@@ -97,6 +97,7 @@ struct Connection {
     url: String,
     scope: Scope,
     socket: Socket,
+    opened: Instant,
 }
 
 #[derive(Default)]
@@ -104,21 +105,37 @@ struct Pool {
     idle: Vec<Connection>,
     /// The node that accepted the last connection.
     preferred_url: String,
+    was_refused: bool,
 }
 
 pub struct Database {
     cluster: Arc<dyn Cluster>,
     pool: Mutex<Pool>,
     permits: Semaphore,
+    /// An older connection is not reused.
+    age_max: Duration,
 }
 
 impl Database {
-    pub fn new(cluster: Arc<dyn Cluster>) -> Self {
+    pub fn new(cluster: Arc<dyn Cluster>, age_max: Duration) -> Self {
         Self {
             cluster,
             pool: Mutex::default(),
             permits: Semaphore::new(REQUESTS_MAX),
+            age_max,
         }
+    }
+
+    /// True once a node has refused the login.
+    pub fn was_refused(&self) -> bool {
+        self.pool().was_refused
+    }
+
+    /// Closes the idle connections that cannot be reused.
+    pub fn close_old(&self) {
+        self.pool()
+            .idle
+            .retain(|idle| !idle.client.is_closed() && idle.opened.elapsed() < self.age_max);
     }
 
     /// Runs `work` on a read-only connection, and again on another if its node fails.
@@ -191,8 +208,8 @@ impl Database {
     }
 
     fn take_idle(&self, scope: &Scope) -> Option<Connection> {
+        self.close_old();
         let idle = &mut self.pool().idle;
-        idle.retain(|connection| !connection.client.is_closed());
         let found = idle
             .iter()
             .rposition(|connection| connection.scope == *scope);
@@ -221,7 +238,10 @@ impl Database {
         let attempts = urls.into_iter().map(|url| open(url, scope, purpose));
         let connection = dbos_client::first_success(attempts.collect()).await;
         let connection = connection.map_err(|last| match last {
-            Some(error) if error.code().is_some() => error,
+            Some(error) if error.code().is_some() => {
+                self.pool().was_refused |= error.is_refused_login();
+                error
+            }
             _ if self.cluster.processes().is_empty() => {
                 Error::unavailable("the server does not respond")
             }
@@ -274,6 +294,7 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
         url,
         scope,
         socket,
+        opened: Instant::now(),
     })
 }
 

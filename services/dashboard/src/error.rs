@@ -63,6 +63,11 @@ impl Error {
         self.code.as_deref()
     }
 
+    /// True for the class *invalid authorization specification*.
+    pub fn is_refused_login(&self) -> bool {
+        self.code().is_some_and(|code| code.starts_with("28"))
+    }
+
     pub fn is_unavailable(&self) -> bool {
         self.status == StatusCode::SERVICE_UNAVAILABLE
     }

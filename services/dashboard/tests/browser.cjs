@@ -1,10 +1,10 @@
 // Uses the dashboard in headless Chromium, as a person would. The cluster has three nodes, and
-// populate.sh has filled it.
+// populate.sh has filled it. For an https URL, the cluster is secure, and only the login is checked.
 //
 // usage: node browser.cjs DBOS URL TEXT SCREENSHOT_FOLDER
 
 const assert = require("node:assert/strict");
-const { execFileSync } = require("node:child_process");
+const { execFile, execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { chromium } = require("playwright-core");
@@ -15,7 +15,7 @@ const workflows = { database: "shop", schema: "dbos" };
 
 /** Each page, its parameters, and texts that it must show. */
 const PAGES = [
-  ["cluster", {}, ["leader", "Statements per second", "schema change"]],
+  ["cluster", {}, ["leader", "Statements per second", "schema change", "dead letters"]],
   ["node", { id: 1 }, ["Connections", "Committed"]],
   ["partition", { id: 0 }, ["follower", "Table sizes"]],
   ["activity", {}, ["sched.submit", "partition 3"]],
@@ -45,6 +45,7 @@ const PAGES = [
   ["branches", {}, ["trial", "rehearsal"]],
   ["branch", { name: "trial", user: "dbos", path: "/docs/a.txt" }, [text, "-abc", "queue orders"]],
   ["branch", { name: "rehearsal" }, ["cannot be merged"]],
+  ["statements", {}, ["Lock waits", "Median"]],
   ["sql", {}, [text, "Who used the processors"]],
 ];
 
@@ -53,6 +54,8 @@ const address = (name, params = {}) => `${origin}/#/${name}?${new URLSearchParam
 const region = (page, name) => page.getByRole("region", { name, exact: true });
 const sees = (scope, words) => scope.getByText(words).filter({ visible: true }).first().waitFor();
 const press = (scope, name) => scope.getByRole("button", { name, exact: true }).first().click();
+
+const capture = (page, name) => page.screenshot({ path: path.join(screenshots, `${name}.png`) });
 
 async function confirm(page, scope, name) {
   await press(scope, name);
@@ -235,6 +238,90 @@ async function pagesShowAnEarlierMoment(page) {
   await page.waitForURL(/at=/);
 }
 
+async function theConsoleHighlightsAndCompletes(page) {
+  await page.goto(address("sql"));
+  await page.reload();
+  const editor = page.getByLabel("SQL", { exact: true });
+  for (const [typed, choice] of [
+    ["sel", "SELECT"],
+    [" 1, '<img>' FROM worker_l", "sched.worker_list"],
+    [" ORDER BY free_", "free_cpus"],
+  ]) {
+    await editor.pressSequentially(typed);
+    await page.getByRole("option", { name: choice, selected: true }).waitFor();
+    await capture(page, "completion");
+    await editor.press("Tab");
+  }
+  const expected = "SELECT 1, '<img>' FROM sched.worker_list ORDER BY free_cpus";
+  assert.equal(await editor.inputValue(), expected);
+  assert.equal(await page.locator('[data-token="string"]').textContent(), "'<img>'");
+}
+
+async function aLockWaitIsEnded(page) {
+  dbos("sql", "-c", "CREATE TABLE seats (id int PRIMARY KEY); INSERT INTO seats VALUES (1)");
+  const script = `BEGIN ISOLATION LEVEL READ COMMITTED;
+    SELECT * FROM seats WHERE id = 1 FOR UPDATE; SELECT pg_sleep(100)`;
+  const start = () => new Promise((ended) => execFile(program, ["sql", "-c", script], ended));
+  const clients = [start(), start()];
+  await page.goto(address("statements", { text: "seats" }));
+  await sees(region(page, "Lock waits"), "pg_sleep");
+  await capture(page, "lock-wait");
+  await confirm(page, region(page, "Lock waits"), "End blocker");
+  await sees(page, "No statement waits");
+  await page.reload();
+  await confirm(page, region(page, "Running").getByRole("row", { name: "pg_sleep(100)" }), "Cancel");
+  assert.ok((await Promise.all(clients)).every(Boolean));
+  await region(page, "Fingerprints").getByRole("link", { name: "FOR UPDATE" }).click();
+  await sees(region(page, "Plan"), "seats");
+  await capture(page, "statement");
+}
+
+async function problemsAreFoundAndFixed(page) {
+  const downloaded = async () => {
+    const [file] = await Promise.all([page.waitForEvent("download"), press(page, "Download")]);
+    return fs.readFileSync(await file.path(), "utf8");
+  };
+  dbos("service", "create", "crash", "--", "sh", "-c", 'echo "$0"; exit 7', text);
+  await page.goto(address("service", { name: "crash" }));
+  await sees(region(page, "Last exits"), "exit 7");
+  await sees(region(page, "Output"), text);
+  await capture(page, "crash");
+  assert.ok((await downloaded()).startsWith(text));
+  await page.getByRole("spinbutton").fill("0");
+  await confirm(page, page, "Scale");
+  await sees(region(page, "State"), "0 of 0");
+  await page.goto(address("worker", { id: 1 }));
+  await confirm(page, page, "Drain");
+  await press(page, "Resume");
+  await sees(region(page, "State"), /^ready$/);
+  await page.goto(address("queue", { name: "orders" }));
+  await confirm(page, page, "Redrive");
+  await sees(page, "There are no dead letters");
+  await page.goto(address("files", { user: "dbos", path: "/docs/deep/b.bin" }));
+  assert.equal(await downloaded(), "\x00\x01\x02\x03\x04");
+}
+
+async function aUserLogsInOverHttps(page) {
+  dbos("sql", "-c", "CREATE USER ann PASSWORD 'right'");
+  await page.goto(address("sql", { q: "SELECT 'I am ' || session_user" }));
+  const logIn = async (password) => {
+    await page.getByLabel("Role").fill("ann");
+    await page.getByLabel("Password").fill(password);
+    await press(page, "Log in");
+  };
+  await logIn("wrong");
+  await sees(page, "authentication failed");
+  await capture(page, "login");
+  await logIn("right");
+  await press(page, "Run");
+  await sees(region(page, "Result"), "I am ann");
+  await capture(page, "logged-in");
+  await press(page, "Log out ann");
+  await page.getByLabel("Password").waitFor();
+  const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));
+  assert.doesNotMatch(stored, /session_user/);
+}
+
 async function aFailoverIsSeenLive(page) {
   await page.goto(address("cluster"));
   const node = (id) => page.getByRole("article", { name: `Node ${id}` });
@@ -270,7 +357,7 @@ async function main() {
   }).trim();
   const browser = await chromium.launch({ executablePath });
   try {
-    const page = await (await browser.newContext()).newPage();
+    const page = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
     page.setDefaultTimeout(60_000);
     const problems = [];
     page.on("pageerror", (error) => problems.push(error.stack));
@@ -296,9 +383,12 @@ async function main() {
       aLinkRunsNothingAndNeedsTheToken,
       pagesShowAnEarlierMoment,
       workflowsAreCancelledResumedAndForked,
+      theConsoleHighlightsAndCompletes,
+      aLockWaitIsEnded,
+      problemsAreFoundAndFixed,
       aFailoverIsSeenLive,
     ];
-    for (const check of checks) {
+    for (const check of url.startsWith("https:") ? [aUserLogsInOverHttps] : checks) {
       await check(page).catch(async (error) => {
         await page.screenshot({ path: path.join(screenshots, "failed.png"), fullPage: true });
         throw error;

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
+import { completions, names, tokens } from "../web/console/syntax.js";
 import { errorPosition } from "../web/format.js";
 import { readable } from "../web/pickle.js";
 import { Terminal } from "../web/terminal.js";
@@ -71,4 +72,25 @@ test("colours are kept, and other control characters are visible", () => {
 
 test("an error's position is marked in its line", () => {
   assert.equal(errorPosition("SELECT '😀',\n  nothing\nFROM t", 15), "LINE 2:   nothing\n          ^");
+});
+
+test("SQL is split into tokens without losing text", () => {
+  const sql = `select "a""b", É, $1, E'\\'--', $f$ ' $f$ /* from */ 😀 'open`;
+  const all = tokens(sql);
+  assert.equal(all.map(({ text }) => text).join(""), sql);
+  const kinds = all.map(({ kind }) => kind).filter((kind) => kind !== "other");
+  assert.equal(kinds.join(" "), "keyword quoted name number string string comment string");
+  assert.deepEqual(names(sql), ['a"b', "é"]);
+});
+
+test("keywords, tables and columns are completed, but not in strings or comments", () => {
+  const complete = (before) =>
+    completions(before, ["sched.job", 'public."Big"'], ["job_id"]).map(
+      ({ start, text }) => before.slice(0, start) + text,
+    );
+  assert.deepEqual(complete("sel"), ["SELECT"]);
+  assert.deepEqual(complete("FROM jo"), ["FROM sched.job"]);
+  assert.deepEqual(complete("FROM public."), ['FROM public."Big"']);
+  assert.deepEqual(complete("WHERE j.jo"), ["WHERE j.job_id"]);
+  for (const text of ["", "sel ", "'sel", "-- sel", "select"]) assert.deepEqual(complete(text), []);
 });

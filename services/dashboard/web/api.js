@@ -1,7 +1,8 @@
 // Requests to the dashboard's server, and the token that they carry.
 
 const TOKEN_KEY = "dbos.token";
-let token = localStorage.getItem(TOKEN_KEY);
+/** A login's token is in `sessionStorage`, so it belongs to one tab. */
+let token = sessionStorage.getItem(TOKEN_KEY) ?? localStorage.getItem(TOKEN_KEY);
 
 /**
  * Sends a GET request, or a POST request if there is a body. It never throws.
@@ -18,11 +19,11 @@ export async function request(path, body, signal) {
       body: body && JSON.stringify(body),
       signal,
     });
-    if (response.headers.get("content-type")?.startsWith("text/csv")) {
+    if (response.headers.has("content-disposition")) {
       return { value: { file: await response.blob() } };
     }
     const reply = await response.json();
-    return response.ok ? { value: reply } : reply;
+    return response.ok ? { value: reply } : { ...reply, status: response.status };
   } catch {
     if (signal?.aborted)
       return {
@@ -44,6 +45,18 @@ export async function adoptToken() {
   history.replaceState(null, "", location.pathname + location.hash);
   const previous = token;
   token = offered;
-  if ((await request("state")).value?.has_token) localStorage.setItem(TOKEN_KEY, offered);
-  else token = previous;
+  if ((await request("state")).value?.has_token) {
+    localStorage.setItem(TOKEN_KEY, offered);
+    sessionStorage.removeItem(TOKEN_KEY);
+  } else token = previous;
+}
+
+/**
+ * Continues with a login's token, or with none. The reload discards the previous user's data.
+ * @param {string} next
+ * @returns {void}
+ */
+export function switchUser(next) {
+  sessionStorage.setItem(TOKEN_KEY, next);
+  location.reload();
 }

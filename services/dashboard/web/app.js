@@ -9,9 +9,11 @@ import { consolePage } from "./pages/console.js";
 import { filesPage } from "./pages/files.js";
 import { jobPage } from "./pages/job.js";
 import { jobsPage } from "./pages/jobs.js";
+import { loginView, logoutButton } from "./pages/login.js";
 import { provenancePage } from "./pages/provenance.js";
 import { queuePage, queuesPage, topicPage } from "./pages/queues.js";
 import { schedulePage, servicePage, servicesPage } from "./pages/services.js";
+import { statementPage, statementsPage } from "./pages/statements.js";
 import { workerPage, workersPage } from "./pages/workers.js";
 import { workflowPage, workflowsPage } from "./pages/workflows.js";
 import { href, moment, param, route } from "./route.js";
@@ -22,7 +24,7 @@ import { empty } from "./ui/widgets.js";
 import { html, nothing, render } from "./vendor/lit-html.min.js";
 
 const THEME_KEY = "dbos.theme";
-const SECTION_KEYS = "1234567890b";
+const SECTION_KEYS = "1234567890bs";
 
 /** @type {Map<string, () => Page>} */
 const PAGES = new Map(
@@ -49,6 +51,8 @@ const PAGES = new Map(
     provenance: provenancePage,
     branches: branchesPage,
     branch: branchPage,
+    statements: statementsPage,
+    statement: statementPage,
   }),
 );
 
@@ -65,6 +69,7 @@ const SECTIONS = [
   ["sql", "SQL console", "M4 6l4 4-4 4M10 15h6"],
   ["provenance", "Provenance", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4"],
   ["branches", "Branches", "M6 3v14M6 13c0-4 8-2 8-6M12 3h4v4h-4z"],
+  ["statements", "Statements", "M3 5h14M3 10h10M3 15h6"],
 ];
 
 /**
@@ -109,11 +114,14 @@ function navigation(page) {
     </div>
     <nav aria-label="Sections">${SECTIONS.map(entry)}</nav>
     <button class="quiet theme" @click=${switchTheme}>Use ${other} theme</button>
+    ${logoutButton()}
   </aside>`;
 }
 
 /** @returns {void} */
 function draw() {
+  const root = /** @type {HTMLElement} */ (document.getElementById("app"));
+  if (server.needsLogin) return void render(loginView(), root);
   const missing = () => ({
     title: "Not found",
     section: "",
@@ -141,7 +149,7 @@ function draw() {
       <div class="panels">${page.body}</div>
     </main>
     ${overlays()}`;
-  render(view, /** @type {HTMLElement} */ (document.getElementById("app")));
+  render(view, root);
 }
 
 /** @returns {void} */

@@ -27,6 +27,13 @@ export const server = {
   processes: [],
   has_token: false,
   isReachable: true,
+  /**
+   * The role that has logged in.
+   * @type {string | null}
+   */
+  role: null,
+  needsLogin: false,
+  needsHttps: false,
 };
 
 /**
@@ -166,7 +173,10 @@ function runDue() {
 /** @returns {Promise<void>} */
 async function readServer() {
   const before = JSON.stringify(server);
-  const { value } = await request("state");
+  const { value, status } = await request("state");
+  const offer = status === 401 ? (await request("login")).value : undefined;
+  server.needsLogin = Boolean(offer?.has_logins);
+  server.needsHttps = Boolean(offer?.needs_https);
   const { now_ms: now, ...state } = value ?? {};
   Object.assign(server, state, { isReachable: Boolean(value) });
   if (value) clockOffset = now - Date.now();

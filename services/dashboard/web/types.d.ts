@@ -26,7 +26,8 @@ interface ResultTable {
 }
 
 type Reply<T> =
-  { value: T; error?: undefined } | { value?: undefined; error: Failure; sql?: string };
+  | { value: T; error?: undefined; status?: undefined }
+  | { value?: undefined; error: Failure; sql?: string; status?: number };
 
 interface Scope {
   database?: string | null;

@@ -25,7 +25,10 @@ pub struct DashboardArgs {
     /// A host name by which browsers reach the dashboard, for example through a proxy
     #[arg(long, value_name = "NAME", value_parser = host_name)]
     allow_host: Vec<String>,
-    /// Print the address as one line of JSON: url
+    /// A PEM file with a certificate and its key, for HTTPS [default: a secure cluster's own]
+    #[arg(long, value_name = "FILE")]
+    certificate: Option<PathBuf>,
+    /// Print the address as one line of JSON: url, https_url
     #[arg(long)]
     json: bool,
     /// Run as the background dashboard of the cluster whose data is in this directory
@@ -47,16 +50,23 @@ pub async fn run(args: DashboardArgs) -> Result<()> {
     let mut interrupts = Interrupts::listen()?;
     let urls = args.target.urls()?;
     let spec = args.target.cluster()?;
+    let certificate = args.certificate.clone();
+    if let Some(path) = &certificate {
+        dashboard::check_certificate(path)
+            .map_err(|error| Failure::new(format!("--certificate {}: {error}", path.display())))?;
+    }
+    let has_tls = certificate.is_some() || spec.as_ref().is_some_and(|spec| spec.secure);
     let (listener, access) = match (&spec, &args.background) {
         (Some(spec), Some(_)) => dbos_cluster::dashboard::listen(spec).await?,
-        _ => listen(&args).await?,
+        _ => listen(&args, has_tls).await?,
     };
     let cluster: Arc<dyn Cluster> = match spec {
         Some(spec) => Arc::new(Local {
             spec,
             program: std::env::current_exe()?,
+            certificate,
         }),
-        None => Arc::new(Remote { urls }),
+        None => Arc::new(Remote { urls, certificate }),
     };
     tokio::select! {
         served = dashboard::serve(listener, access, cluster) => Ok(served?),
@@ -64,7 +74,7 @@ pub async fn run(args: DashboardArgs) -> Result<()> {
     }
 }
 
-async fn listen(args: &DashboardArgs) -> Result<(TcpListener, Access)> {
+async fn listen(args: &DashboardArgs, has_tls: bool) -> Result<(TcpListener, Access)> {
     let address = SocketAddr::new(args.listen, args.port.unwrap_or(0));
     let listener = TcpListener::bind(address).await.map_err(|error| {
         Failure::new(format!("cannot listen on {address}: {error}"))
@@ -75,12 +85,17 @@ async fn listen(args: &DashboardArgs) -> Result<(TcpListener, Access)> {
         hosts: args.allow_host.clone(),
         token: dashboard::new_token(),
     };
-    if !args.listen.is_loopback() {
+    if !args.listen.is_loopback() && !has_tls {
         tell("warning: the token and all data cross the network unencrypted");
     }
-    match args.json {
-        true => println!("{}", json!({"url": access.url()})),
-        false => println!("dashboard: {}\nCtrl-C stops it", access.url()),
+    let https_url = has_tls.then(|| access.https_url());
+    if args.json {
+        println!("{}", json!({"url": access.url(), "https_url": https_url}));
+    } else {
+        let encrypted =
+            https_url.filter(|_| args.certificate.is_some() || !args.listen.is_loopback());
+        let url = encrypted.map_or(access.url(), |url| format!("{url}?token={}", access.token));
+        println!("dashboard: {url}\nCtrl-C stops it");
     }
     Ok((listener, access))
 }
@@ -90,6 +105,7 @@ struct Local {
     spec: ClusterSpec,
     /// Looked up once, because Linux reports another path after an upgrade has replaced the file.
     program: PathBuf,
+    certificate: Option<PathBuf>,
 }
 
 impl Local {
@@ -115,6 +131,19 @@ impl Cluster for Local {
     fn urls_as(&self, role: &str) -> Result<Vec<String>, String> {
         let urls = self.current().urls_as(role);
         urls.map_err(|failure| failure.message)
+    }
+
+    fn has_logins(&self) -> bool {
+        self.current().secure
+    }
+
+    fn urls_with_password(&self, role: &str, password: &str) -> Vec<String> {
+        dbos_cluster::dashboard::urls_with_password(&self.current(), role, password)
+    }
+
+    fn certificate(&self) -> Option<PathBuf> {
+        let given = self.certificate.clone();
+        given.or_else(|| dbos_cluster::dashboard::certificate(&self.current()))
     }
 
     fn admits_local_users(&self) -> bool {
@@ -155,6 +184,7 @@ impl Cluster for Local {
 /// A server given by `--target`. Its URL may hold a password, so the pages never show it.
 struct Remote {
     urls: Vec<String>,
+    certificate: Option<PathBuf>,
 }
 
 impl Cluster for Remote {
@@ -168,6 +198,10 @@ impl Cluster for Remote {
 
     fn urls(&self) -> Vec<String> {
         self.urls.clone()
+    }
+
+    fn certificate(&self) -> Option<PathBuf> {
+        self.certificate.clone()
     }
 
     fn urls_as(&self, role: &str) -> Result<Vec<String>, String> {

@@ -2,10 +2,13 @@
 
 import { request } from "../api.js";
 import { moment } from "../route.js";
-import { redraw } from "../store.js";
+import { redraw, server } from "../store.js";
 import { report } from "../ui/actions.js";
+import { save } from "../ui/download.js";
 
-const HISTORY_KEY = "dbos.history";
+/** The next user of the browser must not see the queries of one who has logged in. */
+const storage = () => (server.role === null ? localStorage : sessionStorage);
+const historyKey = () => `dbos.history${server.role ?? ""}`;
 const HISTORY_ENTRIES = 30;
 /** Longer queries are not remembered, because the browser's storage is small. */
 const HISTORY_CHARACTERS_MAX = 20_000;
@@ -60,7 +63,7 @@ export function parameters() {
 
 /** @returns {Statement[]} */
 export function history() {
-  return JSON.parse(localStorage.getItem(HISTORY_KEY) ?? "[]");
+  return JSON.parse(storage().getItem(historyKey()) ?? "[]");
 }
 
 /**
@@ -68,7 +71,7 @@ export function history() {
  * @returns {void}
  */
 export function saveHistory(entries) {
-  localStorage.setItem(HISTORY_KEY, JSON.stringify(entries.slice(0, HISTORY_ENTRIES)));
+  storage().setItem(historyKey(), JSON.stringify(entries.slice(0, HISTORY_ENTRIES)));
   redraw();
 }
 
@@ -144,13 +147,5 @@ export async function send(sent, offsets) {
  */
 export async function download(sent) {
   const reply = await exclusively("console.csv", { ...sent, write: false });
-  if (!reply) return;
-  report(reply.error ? reply : null);
-  if (reply.error) return;
-  const link = Object.assign(document.createElement("a"), {
-    href: URL.createObjectURL(reply.value.file),
-    download: "result.csv",
-  });
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+  if (reply) save(reply, "result.csv");
 }

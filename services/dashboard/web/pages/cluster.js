@@ -9,9 +9,9 @@ import { listPanel, numberColumn, table, textColumn } from "../ui/table.js";
 import { badge, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { hotKeysPanel, tablesPanel } from "./activity.js";
-import { consumerWarnings } from "./consumers.js";
 import { eventPanels } from "./events.js";
 import { loadPanels } from "./load.js";
+import { problemsPanel } from "./problems.js";
 
 /**
  * The tables of the present have no history, so the past comes from the nodes' samples.
@@ -173,13 +173,7 @@ export function clusterPage() {
   return {
     title: "Cluster",
     section: "cluster",
-    body: [
-      consumerWarnings(),
-      nodesPanel(null),
-      loadPanels(null),
-      partitions,
-      eventPanels(null, null),
-    ],
+    body: [problemsPanel(), nodesPanel(null), loadPanels(null), partitions, eventPanels(null, null)],
   };
 }
 

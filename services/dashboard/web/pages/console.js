@@ -1,5 +1,6 @@
 // The SQL console's editor. The address may hold a query `q`, its parameters `p`, and a `database`.
 
+import { sqlField } from "../console/field.js";
 import { resultPanel } from "../console/result.js";
 import { execute, load, parameters, session } from "../console/session.js";
 import { sidebar } from "../console/sidebar.js";
@@ -81,10 +82,6 @@ function parameterFields() {
 
 /** @returns {View} */
 function editor() {
-  const edit = (/** @type {Event} */ event) => {
-    session.sql = valueOf(event);
-    drawNow();
-  };
   const runByKey = (/** @type {KeyboardEvent} */ event) =>
     event.key === "Enter" && (event.ctrlKey || event.metaKey) && execute();
   const switchWrites = () => {
@@ -92,15 +89,7 @@ function editor() {
     drawNow();
   };
   return html`<section class="panel editor" aria-label="Query" @keydown=${runByKey}>
-    <textarea
-      aria-label="SQL"
-      rows="9"
-      spellcheck="false"
-      autocapitalize="off"
-      placeholder="SELECT * FROM dbos.nodes"
-      .value=${session.sql}
-      @input=${edit}
-    ></textarea>
+    ${sqlField()}
     ${parameterFields()}
     <header>
       <button

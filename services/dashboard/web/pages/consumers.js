@@ -4,8 +4,7 @@ import * as format from "../format.js";
 import { query } from "../store.js";
 import { panel } from "../ui/panel.js";
 import { numberColumn, table, textColumn } from "../ui/table.js";
-import { badge, empty, failure } from "../ui/widgets.js";
-import { nothing } from "../vendor/lit-html.min.js";
+import { badge, empty } from "../ui/widgets.js";
 
 const WARNING_PERCENT = 50;
 
@@ -35,20 +34,4 @@ export function consumersPanel() {
   return panel("Consumers", consumers(), (rows) => table(columns, rows), {
     empty: empty("No consumer holds events back."),
   });
-}
-
-/**
- * A panel that exists only while some consumer is behind.
- * @returns {View}
- */
-export function consumerWarnings() {
-  const source = consumers();
-  const behind = (source.rows ?? []).filter((row) => row.held_percent >= WARNING_PERCENT);
-  const warning = (/** @type {Row} */ { consumer, held_percent: percent }) =>
-    failure({
-      message: `The consumer ${format.printable(consumer)} holds back ${percent} % of provenance_bytes_max.`,
-      detail: "At 100 %, writes to captured tables fail, or the consumer loses events.",
-      hint: "Start it, or remove it with `dbos provenance drop-consumer NAME`.",
-    });
-  return behind.length > 0 ? panel("Warnings", source, () => behind.map(warning)) : nothing;
 }

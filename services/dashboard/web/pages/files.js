@@ -4,6 +4,7 @@ import * as format from "../format.js";
 import { param } from "../route.js";
 import { query } from "../store.js";
 import { bars } from "../ui/chart.js";
+import { downloadButton } from "../ui/download.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, textColumn, timeColumn } from "../ui/table.js";
 import { code, empty, facts, link } from "../ui/widgets.js";
@@ -160,6 +161,10 @@ function entry(user, names) {
     type
       ? panel("Preview", query("files/preview", key), preview, {
           empty: empty("This file is empty."),
+          tools: downloadButton(
+            { kind: "file", user, path: `/${names.join("/")}` },
+            names[names.length - 1],
+          ),
         })
       : nothing,
   ];

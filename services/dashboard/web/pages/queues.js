@@ -3,6 +3,7 @@
 import * as format from "../format.js";
 import { NEWEST, param } from "../route.js";
 import { query } from "../store.js";
+import { actionButton } from "../ui/actions.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, table, textColumn, timeColumn } from "../ui/table.js";
 import { badge, code, elapsed, empty, figures, link, meter } from "../ui/widgets.js";
@@ -174,6 +175,11 @@ export function queuePage() {
       ...CONTENT,
     ],
     empty: empty("There are no dead letters."),
+    tools: actionButton(
+      "Redrive",
+      { action: "redrive", queue: name },
+      { question: `Send all dead letters of ${format.printable(name)} again?` },
+    ),
   });
   const body = [
     panel("State", query("queues/show", [name], { pace: "scan" }), queueState),

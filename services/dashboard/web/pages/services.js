@@ -2,11 +2,14 @@
 
 import * as format from "../format.js";
 import { param, pool } from "../route.js";
+import { actionButton } from "../ui/actions.js";
 import { logPanel } from "../ui/log.js";
-import { query } from "../store.js";
-import { listPanel, numberColumn, textColumn } from "../ui/table.js";
-import { badge, code, empty, jobLink, link, meter } from "../ui/widgets.js";
+import { matchingLinesPanel } from "../ui/log-search.js";
+import { drawNow, query } from "../store.js";
+import { listPanel, numberColumn, textColumn, timeColumn } from "../ui/table.js";
+import { badge, code, elapsed, empty, jobLink, link, meter, valueOf } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { outcome } from "./job.js";
 import { poolMenu } from "./jobs.js";
 
 /** @type {Column} */
@@ -84,6 +87,53 @@ function schedulesPanel(only) {
   });
 }
 
+/** The number of replicas that the user has typed, and the address of its page. */
+let typed = { address: "", value: "" };
+
+/**
+ * @param {string} service
+ * @returns {View}
+ */
+function scaleControl(service) {
+  const current = query("services/list", [pool(), service, 0]).rows?.[0]?.replicas;
+  if (current === undefined) return nothing;
+  const value = typed.address === location.hash ? typed.value : String(current);
+  const edit = (/** @type {Event} */ event) => {
+    typed = { address: location.hash, value: valueOf(event) };
+    drawNow();
+  };
+  const action = { action: "scale_service", pool: Number(pool()), service, replicas: Number(value) };
+  const question = `Scale ${format.printable(service)} to ${value}? This ends any automatic scaling.`;
+  const done = () => (typed.address = "");
+  return html`<label>
+      Replicas <input type="number" min="0" max="1000" .value=${value} @input=${edit} />
+    </label>
+    ${/^\d+$/.test(value) ? actionButton("Scale", action, { question, done }) : html`<button disabled>Scale</button>`}`;
+}
+
+/**
+ * How the replicas last ended, and the output of the one that ended last.
+ * @param {string} name
+ * @returns {View}
+ */
+function exitPanels(name) {
+  const exits = listPanel("Last exits", {
+    query: "services/exits",
+    params: (offset) => [pool(), name, offset],
+    columns: [
+      { title: "Instance", cell: (row) => jobLink(row.job_id, row.instance) },
+      { title: "Outcome", cell: (row) => badge(...outcome(row)) },
+      numberColumn("Attempt", "attempt"),
+      timeColumn("Ended", "finished_at"),
+      { title: "Ran for", kind: "number", cell: (row) => elapsed(row.started_at, row.finished_at) },
+      { ...textColumn("Detail", "detail"), kind: "text" },
+    ],
+    empty: empty("No replica has exited."),
+  });
+  const job = query("services/exits", [pool(), name, 0]).rows?.[0]?.job_id;
+  return [exits, job ? [logPanel(job, null, true), matchingLinesPanel(job, null)] : nothing];
+}
+
 /** @returns {View[]} */
 function trail() {
   return [link("Services and cron", "services", { pool: pool() })];
@@ -127,7 +177,8 @@ export function servicePage() {
     title: name,
     section: "services",
     trail: trail(),
-    body: [servicesPanel(name), replicas],
+    actions: scaleControl(name),
+    body: [servicesPanel(name), replicas, exitPanels(name)],
   };
 }
 

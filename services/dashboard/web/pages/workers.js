@@ -3,6 +3,7 @@
 import * as format from "../format.js";
 import { href, param, pool } from "../route.js";
 import { query, shownTime } from "../store.js";
+import { actionButton } from "../ui/actions.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, textColumn, timeColumn } from "../ui/table.js";
 import { timeline } from "../ui/timeline.js";
@@ -27,6 +28,18 @@ const LEGEND = [
   ["worker lost or stopped", "warn"],
   ["cancelled", "plain"],
 ];
+
+/**
+ * @param {Row} row
+ * @returns {View}
+ */
+function drainButton({ worker_id: worker, state }) {
+  const key = { pool: Number(pool()), worker };
+  if (state === "draining") return actionButton("Resume", { action: "resume_worker", ...key });
+  if (state !== "ready") return nothing;
+  const question = `Give worker ${worker} no more tasks, and move its services' replicas?`;
+  return actionButton("Drain", { action: "drain_worker", ...key }, { question });
+}
 
 /**
  * @param {Row} attempt
@@ -104,7 +117,7 @@ function workersPanel(only) {
         cell: (row) =>
           link(`${row.name} #${row.worker_id}`, "worker", { pool: pool(), id: row.worker_id }),
       },
-      { title: "State", cell: (row) => badge(row.state) },
+      { title: "State", cell: (row) => html`${badge(row.state)} ${drainButton(row)}` },
       numberColumn("Tasks", "tasks"),
       { title: "Processors", cell: (row) => usage(row.busy_cpus, row.cpus, format.count) },
       {

@@ -5,6 +5,7 @@ import { NEWEST, pool } from "../route.js";
 import { query, redraw } from "../store.js";
 import { Terminal } from "../terminal.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { downloadButton } from "./download.js";
 import { searchField } from "./log-search.js";
 import { panel } from "./panel.js";
 import { pager, trailOf } from "./table.js";
@@ -88,8 +89,14 @@ export function logPanel(job, task, withLabels, tasks = []) {
       >
       ${pager(trail.length > 0 ? "Earlier output" : "Latest output", hasEarlier ? earlier : null, trail.length > 0 ? later : null)}`;
   };
+  const output = {
+    kind: "output",
+    pool: Number(pool()),
+    job: Number(job),
+    task: task === null ? null : Number(task),
+  };
   return panel("Output", source, body, {
-    tools: searchField(),
+    tools: [searchField(), downloadButton(output, `job-${job}.log`)],
     empty: trail.length > 0 ? undefined : empty("No output."),
   });
 }

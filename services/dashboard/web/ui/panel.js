@@ -56,7 +56,7 @@ function content({ rows, error, name }, body, options) {
   if (
     error &&
     NOT_INSTALLED.includes(error.code ?? "") &&
-    !/^(cluster|activity|workflows)\//.test(name)
+    !/^(cluster|activity|statements|workflows)\//.test(name)
   ) {
     return html`${failure(error)}${empty("The service may not be installed.", "dbos up{}")}`;
   }

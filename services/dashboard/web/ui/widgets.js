@@ -178,7 +178,7 @@ export function empty(text, ...commands) {
  * @param {string} text
  * @returns {View[]}
  */
-function withCode(text) {
+export function withCode(text) {
   return text
     .split(/`([^`]*)`/)
     .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));

@@ -2,6 +2,8 @@
 
 mod console;
 mod http;
+mod logins;
+mod operations;
 mod panels;
 mod server;
 
@@ -75,11 +77,24 @@ fn long_the_dashboard_works_in_chromium() {
     let home = Home::new();
     let dashboard = up(&home, "3");
     populate(&home);
+    browse(&home, &dashboard.url);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_user_logs_in_with_chromium() {
+    let home = Home::new();
+    home.dbos(&["cluster", "up", "--secure", "--nodes", "1"]);
+    let server = Foreground::start(&home, &[]);
+    browse(&home, &format!("https://{}/", server.dashboard.address));
+}
+
+fn browse(home: &Home, url: &str) {
     succeed(
-        &home,
+        home,
         Command::new("node")
             .arg(script("browser.cjs"))
-            .args([BINARY, &dashboard.url, HOSTILE])
+            .args([BINARY, url, HOSTILE])
             .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("dashboard"))
             .env("NODE_PATH", clients().join("node/node_modules")),
     );

@@ -22,6 +22,8 @@ fn present_cases(table_oid: &str) -> Vec<Case> {
         ("cluster/nodes", json!([]), json!({"node_id": 1, "alive": true, "leaders": 4})),
         ("cluster/replicas", json!([]), json!({"partition_id": 3, "leader": 1, "role": "leader"})),
         ("cluster/sessions", json!(["1", "0"]), json!({"state": "active"})),
+        ("cluster/problems", json!(["0"]), json!({"kind": "dead_letters"})),
+        ("console/names", json!([r#"["job"]"#]), json!({"name": "job_id"})),
         ("cluster/snapshots", json!([]), json!({"name": "populated"})),
         ("activity/procedures", json!(["0"]), json!({"procedure_name": "sched.submit", "calls": 3})),
         ("activity/latencies", json!(["dbos", "sched.submit"]), json!({})),
@@ -124,7 +126,8 @@ fn every_panel_shows_its_data_and_every_button_works() {
     let table_oid =
         &dashboard.panel("branches/tables", json!({"params": ["trial", "0"]}))[0]["table_oid"];
     let all = [present_cases(&table_oid.to_string()), with_history.clone()].concat();
-    let covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
+    let mut covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
+    covered.extend(super::operations::PANELS);
     assert_eq!(covered, dashboard::panel_names().collect());
     for case in &all {
         check(&dashboard, case, None);

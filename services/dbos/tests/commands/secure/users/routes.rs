@@ -23,7 +23,8 @@ const QUERIES: [&str; 8] = [
 /// The SQLSTATE that a panel shows in place of rows. The other panels of its page still load.
 fn refusal(panel: &str, is_allowed: bool) -> Option<&'static str> {
     match panel {
-        "activity/hot_keys" | "cluster/sessions" => Some("42501"),
+        "activity/hot_keys" | "cluster/sessions" | "cluster/problems" | "statements/list"
+        | "statements/show" => Some("42501"),
         _ if is_allowed => None,
         "jobs/why" => Some("42501"),
         "queues/dead_letters" | "queues/messages" | "queues/show" => Some("P0002"),
@@ -89,7 +90,11 @@ impl Data {
             "queues/publications" => json!([name, NEWEST]),
             "queues/subscriptions" | "queues/topics" => json!([name, "0"]),
             "services/cron" | "services/list" | "workers/list" => json!(["0", null, "0"]),
-            "services/replicas" => json!(["0", name, "0"]),
+            "cluster/problems" | "statements/running" | "statements/waits" => json!(["0"]),
+            "console/names" => json!([r#"["job"]"#]),
+            "statements/list" => json!([null, null, "0"]),
+            "statements/show" => json!(["1", name, "dbos"]),
+            "services/exits" | "services/replicas" => json!(["0", name, "0"]),
             "workers/timeline" => json!(["0", "3600"]),
             _ => json!([]),
         }
@@ -132,6 +137,12 @@ impl<'a> Reader<'a> {
         let dashboard = &self.server.dashboard;
         let console = dashboard.post("console", json!({"sql": QUERIES[0]}));
         check("the console", &console.ok().to_string());
+        for download in [
+            json!({"kind": "file", "user": name, "path": "/note"}),
+            json!({"kind": "output", "pool": 0, "job": job.parse::<i64>().unwrap()}),
+        ] {
+            check("a download", &dashboard.post("download", download).body);
+        }
         let mut showing = Vec::new();
         let has_data =
             |name: &&str| !name.starts_with("workflows/") && !name.starts_with("branches/");
@@ -162,8 +173,17 @@ impl<'a> Reader<'a> {
             ON n.oid = c.relnamespace WHERE n.nspname = 'dbos' ORDER BY 1";
         let tables = ok(&mut query(tables));
         assert!(tables.contains("events"), "{tables}");
-        let (monitored, open): (Vec<&str>, Vec<&str>) = (tables.lines().skip(1))
-            .partition(|name| ["hot_keys", "sessions", "statements"].contains(name));
+        let (monitored, open): (Vec<&str>, Vec<&str>) =
+            (tables.lines().skip(1)).partition(|name| {
+                [
+                    "hot_keys",
+                    "problems",
+                    "sessions",
+                    "statement_statistics",
+                    "statements",
+                ]
+                .contains(name)
+            });
         let select = |name: &&str| format!("SELECT * FROM dbos.{name};");
         for name in &monitored {
             fails(&mut query(&select(name)), "permission denied");
@@ -190,5 +210,17 @@ impl<'a> Reader<'a> {
             json!({"action": "cancel_job", "pool": 0, "job": other.job.parse::<i64>().unwrap()});
         let refused = self.server.dashboard.post("actions", cancel);
         refused.fails(422, "42501");
+        for (action, code) in [
+            (
+                json!({"action": "drain_worker", "pool": 0, "worker": 1}),
+                "42501",
+            ),
+            (json!({"action": "redrive", "queue": other.owner}), "P0002"),
+        ] {
+            self.server
+                .dashboard
+                .post("actions", action)
+                .fails(422, code);
+        }
     }
 }

@@ -1,0 +1,37 @@
+// What needs attention, from `dbos.problems`.
+
+import { printable } from "../format.js";
+import { listPanel, timeColumn } from "../ui/table.js";
+import { badge, code, nodeLink, withCode } from "../ui/widgets.js";
+import { html, nothing } from "../vendor/lit-html.min.js";
+
+/**
+ * A fix is a command, or a sentence with commands between backticks.
+ * @param {Row} problem
+ * @returns {View}
+ */
+function explanation({ subject, node_id: node, cause, fix }) {
+  return html`<p>
+      <strong>${printable(subject ?? "")}</strong>: ${printable(cause ?? "")}
+      ${node === null ? nothing : html`(${nodeLink(node)})`}
+    </p>
+    <p>
+      <span class="muted">Fix:</span>
+      ${fix?.includes("`") && !fix.startsWith("dbos ") ? withCode(printable(fix)) : code(fix)}
+    </p>`;
+}
+
+/** @returns {View} */
+export function problemsPanel() {
+  return listPanel("Problems", {
+    query: "cluster/problems",
+    params: (offset) => [offset],
+    options: { presentOnly: true, every: 5000 },
+    columns: [
+      { title: "Problem", cell: (row) => badge(row.kind, "bad") },
+      { title: "Cause and fix", kind: "text", cell: explanation },
+      timeColumn("Since", "since"),
+    ],
+    empty: html`<p class="padded">${badge("healthy")} Nothing needs attention.</p>`,
+  });
+}
