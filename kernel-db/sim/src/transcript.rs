@@ -25,6 +25,7 @@ pub fn input(input: &Input) -> String {
         Input::Resume { id } => format!("resume {id}"),
         Input::Flush => "flush".into(),
         Input::Campaign => "campaign".into(),
+        Input::StandAside(is_aside) => format!("stand aside: {is_aside}"),
         Input::TransferLeader(to) => format!("transfer to {to}"),
         Input::Checkpointed(Ok(made)) => format!("checkpointed {}", made.index),
         Input::Checkpointed(Err(_)) => "checkpoint failed".into(),

@@ -37,7 +37,10 @@ fn node_process() {
     let config = NodeConfig::load(&path).unwrap();
     let disk = Arc::new(BreakableDisk {
         broken: path.with_file_name(SYNC_FAILS),
-        hangs: path.with_file_name(SYNC_HANGS),
+        hangs: [
+            path.with_file_name(SYNC_HANGS),
+            path.with_extension(SYNC_HANGS),
+        ],
         panics: path.with_file_name(format!("{READ_PANICS}{}", config.node_id)),
     });
     let open_log = move |dir: &Path, identity| -> kernel_db::Result<Arc<dyn LogStore>> {

@@ -10,14 +10,15 @@ type RealHandle = <DefaultFileSystem as FileSystem>::Handle;
 
 pub struct BreakableDisk {
     pub broken: PathBuf,
-    pub hangs: PathBuf,
+    /// One file for all nodes, and one for this node.
+    pub hangs: [PathBuf; 2],
     pub panics: PathBuf,
 }
 
 pub struct BreakableHandle {
     real: Arc<RealHandle>,
     broken: PathBuf,
-    hangs: PathBuf,
+    hangs: [PathBuf; 2],
 }
 
 impl Handle for BreakableHandle {
@@ -33,7 +34,7 @@ impl Handle for BreakableHandle {
         if self.broken.exists() {
             return Err(Error::other("injected: fdatasync failed"));
         }
-        while self.hangs.exists() {
+        while self.hangs.iter().any(|file| file.exists()) {
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
         self.real.sync()

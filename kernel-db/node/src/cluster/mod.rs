@@ -230,7 +230,7 @@ impl Cluster {
                 };
                 self.remote(group, node, call::Body::Maintain(body), on_loss)
             }
-            Leader::Unknown => no_leader(group),
+            Leader::Unknown => self.no_leader(group),
         }
     }
 
@@ -253,7 +253,7 @@ impl Cluster {
                     on_loss,
                 )
             }
-            Leader::Unknown => no_leader(group),
+            Leader::Unknown => self.no_leader(group),
         };
         async move { Answer::from_bytes(reply.await?) }.boxed_local()
     }
@@ -294,7 +294,7 @@ impl Cluster {
                         async move { receiver.await.unwrap_or_else(|_| Err(gone())) }.boxed_local(),
                     )
                 }
-                Leader::Unknown => (0, async move { Err(leaderless(group)) }.boxed_local()),
+                Leader::Unknown => (0, self.no_leader(group)),
             };
             match attempt.await {
                 Err(error) if is_routing(&error) && Instant::now() < deadline => {
@@ -353,6 +353,26 @@ impl Cluster {
         }
     }
 
+    /// The error of an attempt while no leader of `group` is known. It names the unreachable voters.
+    pub fn no_leader<T: 'static>(&self, group: u32) -> LocalBoxFuture<'static, Result<T>> {
+        let name = match group {
+            SYSTEM => "the system group".to_owned(),
+            _ => format!("partition {}", group - 1),
+        };
+        let mut message = format!("not leader: {name} has no leader now");
+        let (own, voters) = (self.config.node_id, self.placement.voters(group));
+        let lost = voters
+            .iter()
+            .filter(|node| **node != own && !self.peers.connected(**node));
+        let lost: Vec<String> = lost.map(|node| format!("node {node}")).collect();
+        if !lost.is_empty() {
+            message += &format!(", and node {own} cannot reach {}", lost.join(" or "));
+        }
+        let error = Error::retry(sqlstate::NOT_LEADER, message)
+            .hint("a majority of its replicas must be alive and reach each other");
+        std::future::ready(Err(error)).boxed_local()
+    }
+
     fn remote(
         &self,
         group: u32,
@@ -377,23 +397,6 @@ pub fn reply_of(group: u32, node: u64, answer: Result<answer::Body>) -> Result<B
 
 async fn local(receiver: oneshot::Receiver<Result<Bytes>>) -> Result<Bytes> {
     receiver.await.unwrap_or_else(|_| Err(gone()))
-}
-
-fn leaderless(group: u32) -> Error {
-    let name = if group == 0 {
-        "the system group".to_string()
-    } else {
-        format!("partition {}", group - 1)
-    };
-    Error::retry(
-        sqlstate::NOT_LEADER,
-        format!("not leader: {name} has no leader now"),
-    )
-    .hint("a majority of its replicas must be alive and reach each other")
-}
-
-pub fn no_leader(group: u32) -> LocalBoxFuture<'static, Result<Bytes>> {
-    async move { Err(leaderless(group)) }.boxed_local()
 }
 
 /// The node id in a not-leader error's detail: the only number there.

@@ -8,7 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::FutureExt;
 
-use super::{Cluster, Leader, no_leader};
+use super::{Cluster, Leader};
 use crate::clock::wall_us;
 use crate::monitor::metrics::Counters;
 use crate::peers::OnLoss;
@@ -92,7 +92,7 @@ impl Env for NodeEnv {
 
     fn forward(&self, group: u32, work: Bytes) -> Task<Result<Bytes>> {
         let Leader::Node(node) = self.cluster.leader_of(group) else {
-            return no_leader(group);
+            return self.cluster.no_leader(group);
         };
         let body = call::Body::Statement(Transact { group, work });
         self.cluster.remote(group, node, body, OnLoss::Retry)

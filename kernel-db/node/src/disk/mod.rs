@@ -3,7 +3,7 @@
 //! * `datadir` locks and identifies the data directory, and `open` opens the log and the stores.
 //! * `threads` are the log writer and the apply threads. `group_commit` says when the log is synced.
 //! * `reclaim` returns disk space, except the row versions that `holds` retains for backups.
-//! * `scratch` provides temporary files.
+//! * `scratch` provides temporary files. `stalls` detects a disk that has stopped responding.
 
 pub mod datadir;
 mod group_commit;
@@ -11,4 +11,5 @@ pub mod holds;
 pub mod open;
 pub mod reclaim;
 pub mod scratch;
+pub mod stalls;
 pub mod threads;

@@ -93,6 +93,8 @@ impl Maintenance {
 
     /// Everything else, for ever.
     pub async fn run(self: Rc<Self>) {
+        let (config, event_loop) = (Rc::clone(&self.config), Rc::clone(&self.event_loop));
+        tokio::task::spawn_local(super::partial_failures::watch(config, event_loop));
         self.bootstrap().await;
         futures::future::join3(self.look(), self.flush(), self.recover()).await;
     }
@@ -184,7 +186,10 @@ impl Maintenance {
                 continue;
             }
             let since = *leading.entry(group).or_insert_with(Instant::now);
-            if preferred == self.config.node_id || since.elapsed() < handback.wait() || !connected {
+            if preferred == self.config.node_id
+                || since.elapsed() < handback.wait()
+                || !self.peers.may_lead(preferred)
+            {
                 continue;
             }
             // A rollback locks every table in every partition: it would fail with one of its leaders.
@@ -243,7 +248,12 @@ impl Maintenance {
         group.unflushed_bytes.set(0);
         // A replica that is dropped meanwhile is to go.
         drop(group);
-        match tokio::task::spawn_blocking(move || work.flush()).await {
+        let disk = self.event_loop.disk_watch();
+        let flush = move || {
+            let _work = disk.state_work.begin();
+            work.flush()
+        };
+        match tokio::task::spawn_blocking(flush).await {
             Ok(Ok(())) => self
                 .event_loop
                 .send(number, Input::Applied(flush_report(&*store))),
@@ -431,7 +441,7 @@ pub fn give_away(
         let next = status
             .followers
             .iter()
-            .filter(|f| f.active && peers.connected(f.node) && status.voters.contains(&f.node))
+            .filter(|f| f.active && peers.may_lead(f.node) && status.voters.contains(&f.node))
             .min_by_key(|f| f.lag);
         if let Some(next) = next {
             possible += 1;

@@ -34,6 +34,8 @@ impl EventLoop {
         if self.group(group).is_some()
             || self.leaving.borrow().contains_key(&group)
             || self.quarantined.borrow().contains_key(&group)
+// Creating its files would block the loop.
+|| self.disk_watch().is_stalled()
         {
             return Ok(());
         }

@@ -10,6 +10,7 @@ pub mod loops;
 pub mod maintenance;
 mod members;
 mod metronome;
+mod partial_failures;
 mod postponed;
 mod quarantine;
 mod shrink;

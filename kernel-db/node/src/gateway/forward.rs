@@ -14,7 +14,7 @@ use super::Gateway;
 use super::plans::{CachedPlan, work_of};
 use super::submit::Txn;
 use super::txn::given_up;
-use crate::cluster::{CATCH_UP, Leader, failed, no_leader, reply, reply_of};
+use crate::cluster::{CATCH_UP, Leader, failed, reply, reply_of};
 use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, answer, call, decode_values, encode_values};
 use kernel_base::error::{Error, Result};
@@ -52,7 +52,7 @@ impl Gateway {
                 place,
             })),
             Leader::Node(node) => Either::Right(self.remote_sql(group, node, txn, place)),
-            Leader::Unknown => Either::Right(no_leader(group)),
+            Leader::Unknown => Either::Right(self.cluster.no_leader(group)),
         };
         Attempt::InGroup(group, Rc::clone(txn), reply)
     }

@@ -24,7 +24,7 @@ use super::plans::{CachedPlan, work_of};
 use super::submit::plan_of;
 use super::target::Target;
 use super::txn::{REPEATED_WITHIN, is_too_long};
-use crate::cluster::{Leader, no_leader, reply_of};
+use crate::cluster::{Leader, reply_of};
 use crate::peers::{OnLoss, Peers};
 use crate::protocol::{self as peer, Execute, call, encode_values};
 use kernel_base::context::Context;
@@ -249,7 +249,7 @@ impl Call {
             let forwarded = match self.gateway.cluster.leader_of(group) {
                 Leader::Here => return self.register_here(group, work).await,
                 Leader::Node(node) => self.forward(group, node, &work).await,
-                Leader::Unknown => no_leader(group).await,
+                Leader::Unknown => self.gateway.cluster.no_leader(group).await,
             };
             match forwarded {
                 Ok(reply) if self.writes => self.deliver(reply),

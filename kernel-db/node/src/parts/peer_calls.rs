@@ -90,7 +90,7 @@ impl Calls for Parts {
                 empty_reply()
             }
             Body::Purge(request) => self.admin.purges.answer(request),
-            Body::Ping(_) => empty_reply(),
+            Body::Ping(_) => self.pong(),
             Body::FetchPiece(_) | Body::SnapshotDone(_) | Body::Cancel(_) => {
                 failed(Error::internal("this is the peer server's to answer"))
             }
@@ -99,6 +99,11 @@ impl Calls for Parts {
 }
 
 impl Parts {
+    fn pong(&self) -> Response {
+        let disk = self.cluster.event_loop.disk_watch().state();
+        respond(std::future::ready(Ok(self.cluster.peers.pong(disk))))
+    }
+
     fn adopt(&self, topology: &[u8]) -> Result<()> {
         self.admin
             .membership

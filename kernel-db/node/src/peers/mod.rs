@@ -15,6 +15,8 @@ mod fuzz;
 #[cfg(feature = "next-version")]
 mod next_version;
 pub mod placement;
+mod pong;
+mod route;
 pub mod server;
 #[cfg(test)]
 mod tests;
@@ -31,29 +33,24 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use prost::Message as _;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::clock::NodeClock;
 use super::{NodeAddress, NodeConfig};
-use crate::event_loop::fatal;
 use crate::event_loop::loops::Loops;
 use crate::protocol::{
-    Answer, Call, Cancel, FrameReader, GroupMessage, Hello, PROTOCOL, Ping, REFUSAL_ID, answer,
-    call, encode_frame, frame, from_failure, raft_batches, write_frames,
+    Answer, Call, Cancel, FrameReader, GroupMessage, Ping, REFUSAL_ID, answer, call, encode_frame,
+    frame, from_failure, raft_batches, write_frames,
 };
-use disks::LOST;
-use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Unsent;
 use pg_wire::tls::Certificates;
 use pg_wire::{ReadHalf, Socket, WriteHalf};
 use versions::StoredVersions;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Between two attempts: short at first, so that a node that starts is found at once.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+/// A busy peer is pinged this often, so that its `Pong` stays current.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A peer that nothing was heard of for this long is asked.
 const SILENCE: Duration = Duration::from_millis(250);
@@ -103,6 +100,9 @@ struct Link {
     node: u64,
     address: SocketAddr,
     connected: Cell<bool>,
+    /// The node that the connection goes through.
+    relay: Cell<Option<u64>>,
+    pong: RefCell<pong::Pong>,
     heard: Cell<tokio::time::Instant>,
     queue: RefCell<Vec<Bytes>>,
     queued_bytes: Cell<u64>,
@@ -131,6 +131,8 @@ pub struct Peers {
     clock: Rc<NodeClock>,
     certificates: Option<Arc<Certificates>>,
     versions: Arc<StoredVersions>,
+    /// The active protocol version. Reading it takes no lock that is held during a write.
+    active: Arc<std::sync::atomic::AtomicU32>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
 }
@@ -156,6 +158,7 @@ impl Peers {
             clock: NodeClock::new(Arc::clone(&loops.seen)),
             certificates: loops.certificates.clone(),
             versions: Arc::clone(&loops.versions),
+            active: loops.versions.shared_active(),
             unsent: Arc::clone(&loops.unsent),
         };
         peers.know(nodes);
@@ -199,19 +202,8 @@ impl Peers {
     /// Starts one task per peer on the current `LocalSet`.
     pub fn start(self: &Rc<Self>) {
         for link in self.links.borrow().values() {
-            let hello = Hello {
-                protocol: PROTOCOL,
-                // Each connection sends the current one.
-                floor: 0,
-                cluster: Bytes::copy_from_slice(&self.cluster.to_be_bytes()),
-                from: self.own,
-                to: link.node,
-                disk: self.disk,
-                event_loop: self.event_loop,
-            };
-            let (certificates, versions) = (self.certificates.clone(), Arc::clone(&self.versions));
             let start =
-                || tokio::task::spawn_local(Rc::clone(link).keep(hello, certificates, versions));
+                || tokio::task::spawn_local(Rc::clone(self).keep_connected(Rc::clone(link)));
             self.tasks
                 .borrow_mut()
                 .entry(link.node)
@@ -366,6 +358,8 @@ impl Link {
             node,
             address,
             connected: Cell::new(false),
+            relay: Cell::new(None),
+            pong: RefCell::default(),
             heard: Cell::new(tokio::time::Instant::now()),
             queue: RefCell::default(),
             queued_bytes: Cell::new(0),
@@ -396,49 +390,15 @@ impl Link {
         true
     }
 
-    async fn keep(
-        self: Rc<Self>,
-        mut hello: Hello,
-        certificates: Option<Arc<Certificates>>,
-        versions: Arc<StoredVersions>,
-    ) {
-        let mut backoff = BACKOFF.0;
-        loop {
-            if let Ok(Ok(stream)) =
-                tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(self.address)).await
-            {
-                // Without it small frames wait for the peer's acknowledgement.
-                let _ = stream.set_nodelay(true);
-                tracing::info!(node = self.node, "connected");
-                let started = tokio::time::Instant::now();
-                hello.floor = versions.get().floor;
-                let error = match certificates::connect(certificates.as_deref(), stream).await {
-                    Ok(socket) => self.serve(socket, hello.clone()).await,
-                    Err(error) => error,
-                };
-                self.disconnected();
-                if error.sqlstate() == LOST {
-                    fatal(&error);
-                }
-                if error.class() == kernel_base::error::Class::Request {
-                    tracing::warn!(node = self.node, "refused: {error}");
-                } else {
-                    tracing::info!(node = self.node, "disconnected: {error}");
-                }
-                if started.elapsed() > BACKOFF.1 {
-                    backoff = BACKOFF.0;
-                }
-            }
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(BACKOFF.1);
-        }
+    fn is_direct(&self) -> bool {
+        self.connected.get() && self.relay.get().is_none()
     }
 
-    async fn serve(&self, mut socket: Socket, hello: Hello) -> Error {
+    /// The handshake must be in the queue.
+    async fn serve(&self, mut socket: Socket) -> Error {
         let (read, write) = socket.split();
-        self.enqueue(encode_frame(frame::Body::Hello(hello)));
         self.heard.set(tokio::time::Instant::now());
-        self.ping();
+        self.enqueue(self.ping_frame());
         let result = tokio::select! {
             r = self.read(read) => r,
             r = self.write(write) => r,
@@ -449,16 +409,17 @@ impl Link {
             .unwrap_or_else(|| Error::retry(sqlstate::CONNECTION_FAILURE, "closed by the peer"))
     }
 
-    fn ping(&self) {
-        self.enqueue(encode_frame(frame::Body::Call(Call {
+    fn ping_frame(&self) -> Bytes {
+        encode_frame(frame::Body::Call(Call {
             id: PING_ID,
             seen: self.clock.seen(),
             body: Some(call::Body::Ping(Ping {})),
-        })));
+        }))
     }
 
     /// Ends when the peer has been silent for too long.
     async fn watch(&self) -> Result<()> {
+        let mut pinged = tokio::time::Instant::now();
         loop {
             crate::event_loop::pause(WATCH).await;
             let silence = self.heard.get().elapsed();
@@ -468,8 +429,9 @@ impl Link {
                     format!("nothing heard for {} ms", silence.as_millis()),
                 ));
             }
-            if silence >= SILENCE {
-                self.ping();
+            if silence >= SILENCE || pinged.elapsed() >= PING_INTERVAL {
+                pinged = tokio::time::Instant::now();
+                self.enqueue(self.ping_frame());
             }
             if silence >= QUIET {
                 self.give_up_led_elsewhere();
@@ -500,6 +462,9 @@ impl Link {
             };
             // Before the caller goes on.
             self.clock.learn(seen);
+            if let (PING_ID, Some(answer::Body::Reply(response))) = (id, &body) {
+                self.pong.borrow_mut().update(response);
+            }
             // The caller may have given up already.
             if let Some(waiting) = self.calls.borrow_mut().remove(&id) {
                 let result = match body {
@@ -529,6 +494,7 @@ impl Link {
 
     fn disconnected(&self) {
         self.connected.set(false);
+        self.pong.take();
         self.queue.borrow_mut().clear();
         self.batch.borrow_mut().clear();
         self.queued_bytes.set(0);

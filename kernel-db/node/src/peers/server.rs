@@ -149,12 +149,15 @@ impl PeerServer {
 
     async fn serve(&self, from: u64, mut stream: Socket, buffered: BytesMut) -> Result<()> {
         let (read, write) = stream.split();
-        let frames = FrameReader::resume(read, buffered);
+        let mut frames = FrameReader::resume(read, buffered);
         let answers = Rc::new(Answers::new(self.event_loop.clock()));
-        tokio::select! {
-            result = self.read(from, frames, &answers) => result,
-            result = answers.write(write) => result,
-        }
+        let onward = tokio::select! {
+            result = self.read(from, &mut frames, &answers) => result?,
+            result = answers.write(write) => return result,
+        };
+        let Some(hello) = onward else { return Ok(()) };
+        let buffered = frames.into_buffered().freeze();
+        self.event_loop.peers().relay(stream, hello, buffered).await
     }
 
     fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {
@@ -178,16 +181,20 @@ impl PeerServer {
         Ok(hello.from)
     }
 
+    /// Returns a second handshake, by which a node asks this one to relay its connection.
     async fn read(
         &self,
         from: u64,
-        mut frames: FrameReader<ReadHalf<'_>>,
+        frames: &mut FrameReader<ReadHalf<'_>>,
         answers: &Rc<Answers>,
-    ) -> Result<()> {
+    ) -> Result<Option<Hello>> {
         while let Some(body) = frames.next().await? {
             match body {
                 frame::Body::Raft(batch) => self.raft(batch)?,
                 frame::Body::Call(call) => self.start(from, call, answers),
+                frame::Body::Hello(hello) if from != 0 && hello.from == from => {
+                    return Ok(Some(hello));
+                }
                 _ => {
                     return Err(Error::retry(
                         sqlstate::PROTOCOL_VIOLATION,
@@ -196,7 +203,7 @@ impl PeerServer {
                 }
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     fn raft(&self, batch: RaftBatch) -> Result<()> {

@@ -66,6 +66,8 @@ pub struct Driver {
     now_us: u64,
     promise: Promise,
     paced: Vec<pacing::Paced>,
+    /// See [`Self::stand_aside`].
+    is_aside: bool,
 }
 
 impl Driver {
@@ -125,6 +127,7 @@ impl Driver {
             now_us: 0,
             promise: Promise::new(config.tick_us, config.election_ticks),
             paced: Vec::new(),
+            is_aside: false,
             config,
             no_vote_before,
             installing: None,
@@ -392,14 +395,14 @@ impl Driver {
         effects.push(Effect::Committed { entries, members });
     }
 
-    /// This leader is no voter any more: the voter that holds most is to lead, without waiting for an election timeout.
+    /// This leader steps down: the other voter that holds most is to lead, without waiting for an election timeout.
     fn hand_on(&mut self) {
         let raft = &mut self.node.raft;
         let (own, term) = (raft.id, raft.term);
         let prs = raft.prs();
         let voters = prs
             .iter()
-            .filter(|(id, _)| prs.conf().voters().contains(**id));
+            .filter(|(id, _)| **id != own && prs.conf().voters().contains(**id));
         let heir = voters.max_by_key(|(id, progress)| (progress.matched, **id));
         if let Some((heir, _)) = heir {
             let mut go = Message::default();

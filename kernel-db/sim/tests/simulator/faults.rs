@@ -38,6 +38,10 @@ impl World {
             self.stall_links_to(node);
             return Ok(());
         }
+        if self.plan.stalls_disks() && self.rng.permille(200) {
+            self.stall_disk(node);
+            return Ok(());
+        }
         let transfers = self.plan.transfer_permille();
         if transfers > 0 && self.rng.permille(transfers) {
             return self.transfer_to(node);

@@ -20,6 +20,7 @@
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
 //! * `slots`: slot moves beside writers. `standing`: standing calls and their clients.
 //! * `branches`: branches and merges beside writers.
+//! * `disk_stalls`: disks that stop, and replicas that stand aside.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
 //! Tests named `quick_*` take a few seconds in all. Tests named `long_*` search hundreds of seeds,
@@ -30,6 +31,7 @@
 mod branches;
 mod check;
 mod clients;
+mod disk_stalls;
 mod faults;
 mod gateway;
 mod kept;

@@ -324,6 +324,11 @@ impl Plan {
         self.sought == Some(InjectedBug::LeaderStays)
     }
 
+    /// In one run of three, above the seeds of `kept.rs`, whose runs keep their faults.
+    pub fn stalls_disks(&self) -> bool {
+        self.sought.is_none() && self.fault_seed >= 1000 && self.fault_seed.is_multiple_of(3)
+    }
+
     /// Links stall during elections. In one run of eight, so that the others in `kept.rs` keep
     /// their faults.
     pub fn stalls_links(&self) -> bool {

@@ -334,6 +334,12 @@ fn more_seeds_give_correct_histories() {
     assert!(totals.get("fault: stalled links") > 0);
 }
 
+#[test]
+fn histories_hold_while_disks_stall() {
+    let totals = check_seeds(1000..1008, |seed| Plan::of_seed(3 * seed));
+    assert!(totals.get("replicas that stood aside") > 0);
+}
+
 /// Every run moves slots.
 fn check_slot_moves(runs: u64) {
     let plan = |seed| Plan {

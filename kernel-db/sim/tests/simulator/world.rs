@@ -129,6 +129,7 @@ pub struct Node {
     pub machine: Machine,
     pub paused_until: u64,
     pub slow_until: u64,
+    pub disk_stall: Option<super::disk_stalls::DiskStall>,
     /// Its next write to the log fails.
     pub disk_fails: bool,
     /// It crashes when it has carried out this many more outputs.
@@ -150,6 +151,7 @@ impl Node {
             machine: Machine::new(configs.collect(), plan.durability, plan.log()?)?,
             paused_until: 0,
             slow_until: 0,
+            disk_stall: None,
             disk_fails: false,
             armed: None,
             drain_due: vec![false; plan.all_groups() as usize],
@@ -388,6 +390,7 @@ impl World {
             self.now + TICK_US.saturating_add_signed(-drift),
             Event::Tick(node),
         );
+        self.watch_disk(node)?;
         self.tick_groups(node)
     }
 

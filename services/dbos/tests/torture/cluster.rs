@@ -9,6 +9,7 @@ use testkit::{Configs, NodeProcesses, Program, Signal};
 use tokio_postgres::Client;
 
 use super::proxy::Network;
+use crate::disks::Disk;
 
 pub const PARTITIONS: u32 = 4;
 
@@ -16,6 +17,8 @@ pub const PARTITIONS: u32 = 4;
 pub struct Cluster {
     processes: NodeProcesses,
     pub network: Arc<Network>,
+    /// By node, or empty. Data on them is not kept.
+    pub disks: Vec<Disk>,
 }
 
 impl Deref for Cluster {
@@ -34,6 +37,10 @@ impl DerefMut for Cluster {
 
 impl Cluster {
     pub async fn start(nodes: u64) -> Self {
+        Self::start_on(nodes, Vec::new()).await
+    }
+
+    pub async fn start_on(nodes: u64, disks: Vec<Disk>) -> Self {
         let configs = Configs::new(nodes, PARTITIONS, 3).with("cluster = 'torture'");
         let peers = configs.ids().map(|node| (node, configs.peer(node)));
         let network = Arc::new(Network::start(&peers.collect()).await);
@@ -43,9 +50,19 @@ impl Cluster {
             configs.set(node, &format!("cores = {cores}"));
             configs.route(node, |other| network.address(node, other));
         }
+        for (node, disk) in (1..).zip(&disks) {
+            configs.set(
+                node,
+                &format!("data_dir = '{}/data'", disk.path().display()),
+            );
+        }
         let mut processes = NodeProcesses::new(configs, Program::Dbos);
         processes.spawn_all();
-        Self { processes, network }
+        Self {
+            processes,
+            network,
+            disks,
+        }
     }
 
     pub fn nodes(&self) -> RangeInclusive<u64> {

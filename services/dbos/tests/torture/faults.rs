@@ -14,6 +14,9 @@ const FAILOVER_MAX: Duration = Duration::from_secs(20);
 /// Every partition must work through every node this long after everything was healed.
 const SETTLE_MAX: Duration = Duration::from_secs(40);
 
+/// With one frozen disk or one cut link, every node must serve all partitions again by then.
+pub const PARTIAL_PAUSE_MAX: Duration = Duration::from_secs(10);
+
 /// All but `Reset` and `KillAll` strike the leader of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
@@ -29,13 +32,19 @@ pub enum Fault {
     Deaf,
     /// The others hear nothing of it.
     Mute,
+    /// Cut off from one other node.
+    CutLink,
+    /// Its file system completes no write.
+    Freeze,
     /// Every connection between nodes breaks at once.
     Reset,
     /// kill -9 of all nodes.
     KillAll,
 }
 
-pub const FAULTS: [Fault; 8] = [
+pub const FAULTS: [Fault; 10] = [
+    Fault::CutLink,
+    Fault::Freeze,
     Fault::Kill,
     Fault::Pause,
     Fault::Isolate,
@@ -101,8 +110,11 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
     }
     let now = humantime::format_rfc3339_millis(SystemTime::now());
     println!("{now} {fault:?} of node {victim}, which leads partition {partition}");
+    let mut frozen = None;
     let struck = Instant::now();
     match fault {
+        Fault::CutLink => cluster.network.close_between(victim, victim % 3 + 1),
+        Fault::Freeze => frozen = Some(cluster.disks[victim as usize - 1].freeze()),
         Fault::Kill => cluster.kill(victim),
         Fault::Restart => assert_eq!(cluster.stop(victim).await, Some(0), "exit code"),
         Fault::Pause => cluster.signal(victim, Signal::STOP),
@@ -124,14 +136,58 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
             "partition {partition} did not work again after {fault:?}"
         )),
     }
+    if matches!(fault, Fault::CutLink | Fault::Freeze) {
+        check_partial_failure(cluster, fault, victim, struck).await;
+    }
     tokio::time::sleep(hold).await;
     match fault {
+        Fault::Freeze => drop(frozen),
         Fault::Kill | Fault::Restart => cluster.spawn(victim),
         Fault::Pause => cluster.signal(victim, Signal::CONT),
-        Fault::Isolate | Fault::Deaf | Fault::Mute => cluster.network.open_all(),
+        Fault::Isolate | Fault::Deaf | Fault::Mute | Fault::CutLink => cluster.network.open_all(),
         Fault::Reset | Fault::KillAll => {}
     }
     settled(cluster).await;
+    if fault == Fault::Freeze {
+        // Until then, this node would not take over from another frozen one.
+        until_health(cluster, victim, "IS NULL").await;
+    }
+}
+
+/// While the fault lasts, every node writes and reads all partitions, and the victim reports it.
+async fn check_partial_failure(cluster: &Cluster, fault: Fault, victim: u64, struck: Instant) {
+    let serving = async {
+        for node in cluster.nodes() {
+            let client = cluster.connect(node).await;
+            for sql in ["UPDATE probe SET n = n + 1", "SELECT sum(n) FROM probe"] {
+                while client.simple_query(sql).await.is_err() {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            }
+        }
+    };
+    let rest = PARTIAL_PAUSE_MAX.saturating_sub(struck.elapsed());
+    if tokio::time::timeout(rest, serving).await.is_err() {
+        cluster.give_up(&format!("not every node serves during {fault:?}"));
+    }
+    println!("every node serves after {:?}", struck.elapsed());
+    let report = match fault {
+        Fault::Freeze => "= 'has a stalled disk'",
+        _ => "LIKE 'reaches node % only through node %'",
+    };
+    until_health(cluster, victim, report).await;
+}
+
+async fn until_health(cluster: &Cluster, node: u64, condition: &str) {
+    let sql =
+        format!("SELECT 1 FROM dbos.node_health WHERE node_id = {node} AND problem {condition}");
+    let (client, start) = (cluster.connect(node).await, Instant::now());
+    while number(&client, &sql).await.is_none() {
+        if start.elapsed() > SETTLE_MAX {
+            cluster.give_up(&format!("no row: {sql}"));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 /// The node that leads `partition`, once there is one.

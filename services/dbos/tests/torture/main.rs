@@ -5,7 +5,7 @@
 //! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (a quarter by
 //! default, fractions allowed; every kind of fault strikes once at least), `TORTURE_SEED` the order of faults,
 //! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds, `TORTURE_CORES` the event loops of each node (by default 2, 3 and 1).
-//! `make torture MINUTES=n` runs it as long as one likes.
+//! `make torture MINUTES=n` runs it as long as one likes. As root, such a run also freezes disks.
 //!
 //! `machines` runs the same clients against a cluster in three network namespaces.
 //!
@@ -15,6 +15,7 @@
 mod alone;
 mod blocks;
 mod cluster;
+mod disks;
 mod faults;
 mod history;
 mod lists;
@@ -28,7 +29,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use cluster::Cluster;
-use faults::{FAULTS, Failovers};
+use faults::{FAULTS, Failovers, Fault};
 use history::History;
 
 /// A number of the environment.
@@ -54,15 +55,42 @@ impl Order {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
+    let mut kinds = FAULTS.to_vec();
+    if let Ok(names) = std::env::var("TORTURE_FAULTS") {
+        kinds = faults::chosen(&names);
+    } else if setting::<f64>("TORTURE_MINUTES").is_none() {
+        kinds.retain(|fault| *fault != Fault::Freeze);
+    }
+    torture(kinds).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: make test-long"]
+async fn long_histories_hold_while_disks_freeze_and_links_are_cut() {
+    torture(vec![Fault::Freeze, Fault::CutLink]).await;
+}
+
+/// Removes `Freeze` from `kinds` if this user may not mount.
+fn mount_disks(kinds: &mut Vec<Fault>) -> Vec<disks::Disk> {
+    if !kinds.contains(&Fault::Freeze) {
+        return Vec::new();
+    }
+    let disks: Option<Vec<_>> = (0..3).map(|_| disks::Disk::mount()).collect();
+    disks.unwrap_or_else(|| {
+        eprintln!("SKIPPED: Freeze, because this user may not mount a loop device");
+        kinds.retain(|fault| *fault != Fault::Freeze);
+        assert!(!kinds.is_empty(), "no other fault was chosen");
+        Vec::new()
+    })
+}
+
+async fn torture(mut kinds: Vec<Fault>) {
     let minutes: f64 = setting("TORTURE_MINUTES").unwrap_or(0.25);
     let seed: u64 = setting("TORTURE_SEED").unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
-    let kinds = match std::env::var("TORTURE_FAULTS") {
-        Ok(names) => faults::chosen(&names),
-        Err(_) => FAULTS.to_vec(),
-    };
+
     println!("TORTURE_SEED={seed} TORTURE_MINUTES={minutes}");
     let mut order = Order(seed.max(1));
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_on(3, mount_disks(&mut kinds)).await;
     for node in cluster.nodes() {
         cluster.connect(node).await;
     }

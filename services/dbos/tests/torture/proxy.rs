@@ -68,6 +68,10 @@ impl Network {
         self.set(|(from, _)| from == node, false);
     }
 
+    pub fn close_between(&self, one: u64, other: u64) {
+        self.set(|way| way == (one, other) || way == (other, one), false);
+    }
+
     pub fn open_all(&self) {
         self.set(|_| true, true);
     }

@@ -24,6 +24,7 @@ use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::group_commit::GroupCommit;
+use super::stalls::DiskWatch;
 use crate::State;
 use crate::run::shorten_slices;
 use kernel_base::error::{Error, Result, panic_text};
@@ -80,6 +81,7 @@ struct LogState {
     /// Queued jobs with data, of all loops, that are not appended yet.
     unwritten: AtomicUsize,
     postponed: postponed::Jobs,
+    disk: Arc<DiskWatch>,
 }
 
 /// The log writer and its queue. Dropping it lets the thread finish what waits, and joins it.
@@ -152,9 +154,9 @@ impl Threads {
         let for_loop = |(index, reports): (usize, UnboundedSender<Report>)| {
             let (applies, jobs) = bounded(JOBS_MAX);
             let hurried: Arc<AtomicBool> = Arc::default();
-            let flag = Arc::clone(&hurried);
+            let (flag, disk) = (Arc::clone(&hurried), Arc::clone(&state.disk));
             let apply = spawn("apply", reports.clone(), move || {
-                apply_loop(&jobs, &flag, &reports);
+                apply_loop(&jobs, &flag, &disk, &reports);
             })?;
             Ok(Self {
                 index,
@@ -233,6 +235,10 @@ impl Threads {
                 Some(Report::Fatal(error))
             }
         }
+    }
+
+    pub fn disk_watch(&self) -> Arc<DiskWatch> {
+        Arc::clone(&self.state.disk)
     }
 
     /// The log writer's report of these jobs was taken.
@@ -322,6 +328,7 @@ fn append(
         done[index].push((job.group, job.token));
         job.write
     });
+    let _write = state.disk.writes.begin();
     log.append(writes.collect(), sync)?;
     state.unwritten.fetch_sub(count, Ordering::AcqRel);
     for (reports, done) in reports.iter().zip(done).filter(|(_, d)| !d.is_empty()) {
@@ -361,6 +368,7 @@ fn write_loop(
             },
             Err(TryRecvError::Disconnected) => break,
         }
+        let _write = state.disk.writes.begin();
         written = written.and_then(|()| log.catch_up());
         // Under steady load nothing times out: the background sync is due all the same, behind the reports.
         let unsynced = state.unsynced.load(Ordering::Acquire);
@@ -397,6 +405,7 @@ fn sync_now(log: &dyn LogStore, state: &LogState) -> Result<()> {
 fn apply_loop(
     jobs: &Receiver<(Arc<State>, ApplyJob)>,
     hurried: &AtomicBool,
+    disk: &DiskWatch,
     reports: &UnboundedSender<Report>,
 ) {
     let mut next = Instant::now();
@@ -414,6 +423,7 @@ fn apply_loop(
             }
         }
         let mut slice = Slice::new(if is_awaited { began } else { next }, hurried);
+        let _work = disk.state_work.begin();
         for (group, (store, job)) in merged {
             let report = match apply_in_steps(&store, job, || _ = slice.end_if_due()) {
                 Ok(report) => Report::Applied { group, report },

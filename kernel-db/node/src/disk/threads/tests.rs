@@ -274,7 +274,12 @@ fn applied(jobs: &[(u32, &Arc<State>, u64, &'static [u8])]) -> UnboundedReceiver
         queue.send((Arc::clone(store), job)).unwrap();
     }
     drop(queue);
-    apply_loop(&waiting, &AtomicBool::new(false), &sender);
+    apply_loop(
+        &waiting,
+        &AtomicBool::new(false),
+        &DiskWatch::default(),
+        &sender,
+    );
     reports
 }
 

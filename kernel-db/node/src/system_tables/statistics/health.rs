@@ -26,6 +26,9 @@ struct Report {
     recovering: bool,
     /// The nodes that one of its event loops has no connection to.
     unreachable: Vec<u64>,
+    /// The nodes that one of its event loops reaches only through a relay, each with that relay.
+    relayed: Vec<(u64, u64)>,
+    disk_stalled: bool,
     replicas: Vec<ReplicaReport>,
     /// The highest id of a node that has ever connected to it.
     last_peer: u64,
@@ -98,11 +101,14 @@ impl ClusterStatus {
         for other in self.cluster.event_loop.ask_others(of_other).await {
             report.recovering |= other.recovering;
             report.unreachable.extend(other.unreachable);
+            report.relayed.extend(other.relayed);
             report.replicas.extend(other.replicas);
         }
         let directory = self.cluster.config.data_dir.clone();
-        let disks = tokio::task::spawn_blocking(move || Disks::open(&directory)).await;
-        if let Ok(Ok(disks)) = disks {
+        let open = move || Disks::open(&directory);
+        if !report.disk_stalled
+            && let Ok(Ok(disks)) = tokio::task::spawn_blocking(open).await
+        {
             report.last_peer = disks.last_node();
         }
         vec![vec![serde_json::to_string(&report).ok().into()]]
@@ -125,6 +131,8 @@ impl ClusterStatus {
             started_us: restart.started_us,
             restarting: restart.is_under_way(),
             recovering: !self.cluster.event_loop.is_complete(),
+            relayed: self.cluster.peers.relayed(),
+            disk_stalled: self.cluster.event_loop.disk_watch().is_stalled(),
             unreachable,
             replicas: self
                 .cluster
@@ -142,12 +150,18 @@ fn problem(own: &Report, all: &[Report], topology: &Topology) -> Option<String> 
     if own.restarting {
         return Some("is restarting".to_owned());
     }
+    if own.disk_stalled {
+        return Some("has a stalled disk".to_owned());
+    }
     if own.recovering {
         return Some("is recovering a replica".to_owned());
     }
     let is_serving = |node: &&u64| all.iter().any(|r| r.node == **node && !r.restarting);
     if let Some(other) = own.unreachable.iter().find(is_serving) {
         return Some(format!("cannot reach node {other}"));
+    }
+    if let Some((other, relay)) = own.relayed.first() {
+        return Some(format!("reaches node {other} only through node {relay}"));
     }
     let mut committed = vec![0; topology.groups.len()];
     for replica in all.iter().flat_map(|report| &report.replicas) {

@@ -267,6 +267,9 @@ pub enum Input {
     /// Campaign now (bootstrap, or to take over a preferred leadership).
     Campaign,
     TransferLeader(u64),
+    /// While true, the replica neither leads nor campaigns, because its disk has stalled. An only
+    /// voter ignores it.
+    StandAside(bool),
     /// A checkpoint was made (`StateStore::checkpoint`), or could not be.
     Checkpointed(Result<Checkpoint>),
     /// The offered checkpoint was removed.

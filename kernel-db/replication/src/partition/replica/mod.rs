@@ -178,6 +178,7 @@ impl<S: StateStore> Replica<S> {
                 }
             }
             Input::TransferLeader(to) => self.transfer(to, out),
+            Input::StandAside(is_aside) => self.stand_aside(is_aside, out),
             Input::SnapshotTs { id, large } => self.snapshot_ts(id, large, out),
             Input::SnapshotAt { id, ts, large } => self.snapshot_at(id, ts, large, out),
         }

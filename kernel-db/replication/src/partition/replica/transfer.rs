@@ -18,6 +18,15 @@ impl<S: StateStore> Replica<S> {
         }
     }
 
+    pub(super) fn stand_aside(&mut self, is_aside: bool, out: &mut Vec<Output>) {
+        if is_aside {
+            self.propose_read_events(out);
+            // Only a leader's appends leave before its own write is done.
+            self.collect(out);
+        }
+        self.driver.stand_aside(is_aside);
+    }
+
     /// The events of reads wait in this leader's memory, and would be lost with it.
     fn propose_read_events(&mut self, out: &mut Vec<Output>) {
         let Some(journal) = self.executor.as_mut().map(Executor::journal) else {

@@ -7,6 +7,9 @@ use super::super::member_id::node_of;
 use super::Driver;
 use kernel_base::injected_bugs::InjectedBug;
 
+/// With this many readies behind a write, heartbeats get no more responses.
+const PENDING_MAX: usize = 1024;
+
 impl Driver {
     /// Sets the monotonic time of the inputs that follow.
     pub fn set_time(&mut self, now_us: u64) {
@@ -41,7 +44,9 @@ impl Driver {
             {
                 return Ok(());
             }
-            MessageType::MsgTimeoutNow if self.has_left() || self.takes_a_checkpoint() => {
+            MessageType::MsgTimeoutNow
+                if self.has_left() || self.stands_aside() || self.takes_a_checkpoint() =>
+            {
                 return Ok(());
             }
             MessageType::MsgTimeoutNow
@@ -49,6 +54,10 @@ impl Driver {
             | MessageType::MsgRequestVoteResponse
                 if self.would_lead_early() =>
             {
+                return Ok(());
+            }
+            MessageType::MsgHeartbeat if self.would_pile_up(&message) => {
+                self.node.raft.election_elapsed = 0;
                 return Ok(());
             }
             MessageType::MsgHeartbeat if self.commits_nothing() => message.commit = 0,
@@ -98,6 +107,35 @@ impl Driver {
         message.to == own || leads && newer && renames
     }
 
+    /// While set, this member neither leads nor campaigns, unless it is the only voter. A leader
+    /// steps down at once, because that needs no write. Its lease ends with its executor (I6).
+    pub fn stand_aside(&mut self, is_aside: bool) {
+        self.is_aside = is_aside;
+        if !self.stands_aside() {
+            return;
+        }
+        match self.node.raft.state {
+            raft::StateRole::Follower => {}
+            raft::StateRole::Leader => self.hand_on(),
+            _ => {
+                let term = self.node.raft.term;
+                self.node.raft.become_follower(term, 0);
+            }
+        }
+        self.draw_timeout();
+    }
+
+    fn stands_aside(&self) -> bool {
+        self.is_aside && !self.is_alone()
+    }
+
+    /// Responses wait behind earlier writes, which a stalled disk may not complete for days.
+    fn would_pile_up(&self, heartbeat: &Message) -> bool {
+        let raft = &self.node.raft;
+        self.pending.len() >= PENDING_MAX
+            && (heartbeat.term, heartbeat.from) == (raft.term, raft.leader_id)
+    }
+
     pub fn campaign(&mut self) {
         let ready = self.may_vote() && !self.must_delay_campaign();
         if ready && self.node.raft.promotable() && !self.has_left() {
@@ -142,7 +180,7 @@ impl Driver {
         // A candidate votes for itself. The only voter need not wait: its predecessor has given up
         // the lease (`leaves_a_single_voter`).
         let promised = self.promise.holds(self.now_us) && !self.is_leader() && !self.is_alone();
-        promised || self.takes_a_checkpoint() || self.would_lead_early()
+        promised || self.stands_aside() || self.takes_a_checkpoint() || self.would_lead_early()
     }
 }
 

@@ -4,6 +4,7 @@
 //! cluster, and against the clusters that its backups are restored into.
 
 mod backups;
+mod cut_link;
 mod network;
 mod sandbox;
 mod steps;

@@ -138,12 +138,17 @@ impl Network {
 
     /// Cuts or mends the links between a machine and the other machines. Clients still reach it.
     pub fn set_links(&self, machine: u64, are_whole: bool) {
-        let verb = if are_whole { "delete" } else { "add" };
         for other in MACHINES.into_iter().filter(|other| *other != machine) {
-            for (from, to) in [(machine, other), (other, machine)] {
-                let to = self.address(to);
-                self.ip(from, &format!("route {verb} blackhole {to}"));
-            }
+            self.set_link(machine, other, are_whole);
+        }
+    }
+
+    /// Cuts or mends the link between two machines.
+    pub fn set_link(&self, one: u64, other: u64, is_whole: bool) {
+        let verb = if is_whole { "delete" } else { "add" };
+        for (from, to) in [(one, other), (other, one)] {
+            let to = self.address(to);
+            self.ip(from, &format!("route {verb} blackhole {to}"));
         }
     }
 
