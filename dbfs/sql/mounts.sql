@@ -270,3 +270,13 @@ BEGIN
                      AND mount_id = in_mount AND owner = in_owner);
 END
 $$;
+
+-- A mount keeps its lease while a disk is nearly full. PostgreSQL lets only a superuser store a
+-- custom setting.
+DO $$
+BEGIN
+    ALTER FUNCTION fs.heartbeat SET dbos_provenance.essential = 'on';
+EXCEPTION WHEN insufficient_privilege THEN
+    NULL;
+END
+$$;

@@ -73,6 +73,7 @@ if [ "$goal" = long ]; then
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi
 [[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
+[[ $goal != @(test|long) ]] || command -v faketime >/dev/null || missing+=(faketime)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
 [[ $goal == @(build|check|applications|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)

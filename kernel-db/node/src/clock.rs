@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use crossbeam::utils::CachePadded;
 
@@ -90,10 +90,9 @@ impl NodeClock {
     }
 }
 
-/// The wall clock, in microseconds since the epoch.
+/// The node's time, in microseconds since the epoch. It ignores jumps of the system clock.
 pub fn wall_us() -> i64 {
-    let wall = SystemTime::now().duration_since(UNIX_EPOCH);
-    wall.map_or(0, |d| d.as_micros() as i64)
+    crate::steady_time::now_us()
 }
 
 #[cfg(test)]

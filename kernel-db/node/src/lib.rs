@@ -78,6 +78,7 @@ mod peers;
 mod resources;
 mod restart;
 mod run;
+mod steady_time;
 mod system_tables;
 mod timer;
 

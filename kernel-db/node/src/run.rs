@@ -18,8 +18,11 @@ use crate::event_loop::loops::Loops;
 use crate::event_loop::tasks::{LoopThreads, RunningLoop, block_on};
 use crate::monitor::logging;
 use crate::monitor::metrics::Metrics;
+use crate::monitor::vitals;
 use crate::peers::disks::Disks;
 use crate::resources::memory;
+use crate::resources::space::{self, SpaceGauge};
+use crate::steady_time::Timekeeper;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server as pg;
 use kernel_replication::partition::Unsent;
@@ -87,7 +90,7 @@ where
 }
 
 async fn node<F, L>(
-    config: NodeConfig,
+    mut config: NodeConfig,
     shutdown: F,
     log: L,
     preflight: Option<Preflight>,
@@ -106,6 +109,8 @@ where
     let peers = bind(own.peer, "peer").await?;
     let metrics = bind_metrics(config.metrics_port).await?;
     let dir = DataDir::open(&config)?;
+    space::prepare_start(&mut config);
+    let time = Timekeeper::start(&config);
     let disks = Disks::open(dir.path())?;
     let (storage, planned) = open(&config, &dir, log)?;
     let loops = Arc::clone(&storage.loops);
@@ -128,6 +133,8 @@ where
     let first = first.open()?;
     threads.start().await?;
     storage.remove_orphans();
+    let gauge = SpaceGauge::new(&config, storage.rocks.clone());
+    let _vitals = vitals::watch(own.id, Arc::clone(&loops), gauge, time)?;
     let first = RunningLoop::start(first, server);
     let recorder = Recorder::start(&config, &first);
     tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks, owner_only));

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use pgwire::messages::response::TransactionStatus;
 
@@ -11,8 +10,7 @@ use kernel_base::error::Error;
 
 /// Microseconds since the epoch.
 pub(crate) fn now_us() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_micros() as i64)
+    kernel_base::clock::node_us()
 }
 
 /// Times are in microseconds since the epoch.

@@ -68,10 +68,15 @@ pub fn disk_bytes(dir: &Path) -> Result<u64> {
     Ok(stats.f_blocks.saturating_mul(stats.f_frsize))
 }
 
+/// The bytes that an unprivileged user can still write to the file system of `dir`.
+pub fn free_bytes(dir: &Path) -> Result<u64> {
+    let stats = rustix::fs::statvfs(dir).map_err(|error| io_error("read", dir, &error.into()))?;
+    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+}
+
 /// 53100 unless the file system of `dir` has `bytes` available.
 pub fn require_free_bytes(dir: &Path, bytes: u64) -> Result<()> {
-    let stats = rustix::fs::statvfs(dir).map_err(|error| io_error("read", dir, &error.into()))?;
-    let free = stats.f_bavail.saturating_mul(stats.f_frsize);
+    let free = free_bytes(dir)?;
     if free >= bytes {
         return Ok(());
     }

@@ -25,13 +25,20 @@ const PIECE_BYTES: u64 = 1 << 20;
 /// Pause behind each piece.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Fills a log file that nobody writes yet up to `file_bytes`.
+/// Fills a log file that nobody writes yet up to `file_bytes`. On a full disk it keeps its size.
 pub fn fill_up(path: &Path, file_bytes: u64) -> io::Result<()> {
     let mut file = OpenOptions::new().append(true).open(path)?;
-    let mut filled = file.metadata()?.len();
+    let before = file.metadata()?.len();
+    let mut filled = before;
     while filled < file_bytes {
         let bytes = (file_bytes - filled).min(WRITE_BYTES as u64);
-        file.write_all(&[0; WRITE_BYTES][..bytes as usize])?;
+        match file.write_all(&[0; WRITE_BYTES][..bytes as usize]) {
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                file.set_len(before)?;
+                break;
+            }
+            written => written?,
+        }
         filled += bytes;
     }
     file.sync_all()
@@ -128,7 +135,7 @@ impl Drop for Filler {
 impl Shared {
     fn serve(&self, asked: &Receiver<()>) {
         while asked.recv().is_ok() {
-            if self.ready.load(Ordering::Relaxed) {
+            if self.ready.load(Ordering::Relaxed) || kernel_base::disk_space::shortage().is_some() {
                 continue;
             }
             match self.fill() {

@@ -118,7 +118,7 @@ pub(super) fn storage_error(message: &str) -> Error {
     // The second is what raft-engine says.
     if lower.contains("no space left") || lower.contains("nospace") {
         return Error::new(sqlstate::DISK_FULL, message)
-            .hint("free space on the node's disk and start the node again");
+            .hint("free space on the node's disk, 64 MiB or more, and start the node again");
     }
     // raft-engine drops the error number of a failed open.
     if lower.contains(NO_DESCRIPTOR) || lower.contains("\"open\"") && lacks_descriptors() {

@@ -47,7 +47,7 @@ mod synced;
 mod synced_tests;
 pub mod transfer;
 
-pub use files::disk_bytes;
+pub use files::{disk_bytes, free_bytes};
 pub use log::{Appended, LogStore, LogWrite};
 pub use patch::Patch;
 pub use pins::{ALL_PINS, Amendment, PINS_KEY, Pins, is_pinnable};

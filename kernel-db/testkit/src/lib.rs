@@ -34,6 +34,7 @@ pub mod permissions;
 mod postgres;
 mod processes;
 pub mod raw;
+pub mod small_disk;
 pub mod sql;
 mod thread;
 pub mod tls;

@@ -1,10 +1,11 @@
 //! What breaks: disks, processes that stop answering, majorities.
 
 use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
+
 use std::time::{Duration, Instant};
 
 use kernel_db::node::Durability;
+use testkit::small_disk::SmallDisk;
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::cluster::{Cluster, PATIENCE, READ_PANICS, SYNC_FAILS, eventually, first, query};
@@ -76,84 +77,10 @@ async fn a_failed_fsync_stops_the_node_and_loses_nothing() {
     assert_rows(&client, 20).await;
 }
 
-/// A file system of its own for one node's data, in a mount namespace that goes with the process that holds it.
-struct SmallDisk {
-    holder: Child,
-}
-
-impl SmallDisk {
-    /// `None` where this machine gives no mount namespaces.
-    fn mount(at: &std::path::Path, bytes: u64) -> Option<Self> {
-        std::fs::create_dir_all(at).unwrap();
-        let (at, ready) = (at.display(), at.with_extension("mounted"));
-        let script = format!(
-            "mount -t tmpfs -o size={bytes} none '{at}' && touch '{}' && exec sleep 600",
-            ready.display()
-        );
-        let mut holder = Command::new("unshare")
-            .args(["--map-root-user", "--mount", "sh", "-c", &script])
-            .stdin(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .ok()?;
-        while holder.try_wait().unwrap().is_none() {
-            if ready.exists() {
-                return Some(Self { holder });
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        None
-    }
-
-    /// The words that run a command where the disk is mounted.
-    fn runner(&self) -> Vec<String> {
-        let holder = self.holder.id().to_string();
-        [
-            "nsenter",
-            "--preserve-credentials",
-            "--user",
-            "--mount",
-            "--target",
-            &holder,
-        ]
-        .map(str::to_string)
-        .to_vec()
-    }
-
-    /// Takes all free space with a file at `path`.
-    fn fill(&self, path: &std::path::Path) {
-        let runner = self.runner();
-        let filled = Command::new(&runner[0])
-            .args(&runner[1..])
-            .args(["cp", "/dev/zero", "--sparse=never"])
-            .arg(path)
-            .env("LC_ALL", "C")
-            .output();
-        let error = String::from_utf8(filled.unwrap().stderr).unwrap();
-        assert!(error.contains("No space left"), "{error}");
-    }
-
-    fn grow(&self, at: &std::path::Path, bytes: u64) {
-        let runner = self.runner();
-        let grown = Command::new(&runner[0])
-            .args(&runner[1..])
-            .args(["mount", "-o", &format!("remount,size={bytes}")])
-            .arg(at)
-            .status();
-        assert!(grown.unwrap().success());
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_full_disk_stops_the_node_and_loses_nothing() {
-    let mut cluster = Cluster::prepare(1, 1, 1, Durability::Fsync);
+    let mut cluster = Cluster::prepare(1, 1, 1, Durability::Fsync)
+        .configured(|config| config.disk_reserve_bytes = 0);
     let data = cluster.dir().join("1");
     let disk = SmallDisk::mount(&data, 24 << 20);
     match &disk {

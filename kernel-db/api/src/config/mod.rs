@@ -237,6 +237,9 @@ settings! {
     /// that it can reuse. Below 32 MiB, the first file grows on demand and later files are
     /// preallocated in the background. It applies only with `fsync`.
     log_prefill_bytes: u64 = 64 << 20;
+    /// Free bytes on the node's disk below which the cluster refuses writes that add data, with
+    /// SQLSTATE 53100. A quarter of the disk applies if that is smaller. 0 keeps no reserve.
+    disk_reserve_bytes: u64 = 1 << 30;
     /// Bytes of Raft log after which a partition flushes its tables to disk, so that the log can be
     /// truncated. Half of `log_bytes_max` applies if that is smaller.
     flush_log_bytes: u64 = 64 << 20;

@@ -14,6 +14,7 @@ use crate::event_loop::{EventLoop, Opener, Quarantined, Siblings};
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::peers::versions::StoredVersions;
+use crate::resources::space;
 use crate::{Durability, NodeConfig, State};
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
@@ -328,14 +329,25 @@ fn with_overflow(
 pub fn open_log(config: &NodeConfig, dir: &Path, identity: Identity) -> Result<Arc<dyn LogStore>> {
     // Entries live until their partition is flushed. With less room than that the log would rewrite them, to free the files they are in.
     let live = config.flush_log_bytes * u64::from(config.partitions);
+    let capacity = space::capacity(&config.data_dir);
+    // Without preallocation, the log also deletes the spare files that it finds.
+    let needed = config
+        .log_prefill_bytes
+        .saturating_mul(3)
+        .saturating_add(space::reserve_bytes(config));
+    let has_room = kernel_storage::free_bytes(&config.data_dir)? >= needed;
     let options = EngineLogOptions {
-        purge_bytes: (live + live / 2).clamp(LOG_BYTES_MIN, LOG_BYTES_MAX),
+        // Shrinking the log needs room for two files, which the reserve of a small disk must have.
+        file_bytes: ((capacity / 64) >> 20 << 20)
+            .clamp(1 << 20, EngineLogOptions::default().file_bytes),
+        purge_bytes: (live + live / 2)
+            .clamp(LOG_BYTES_MIN, LOG_BYTES_MAX)
+            .min((capacity / 8).max(4 << 20)),
         prefill_bytes: match config.durability {
-            Durability::Fsync => config.log_prefill_bytes,
-            Durability::Memory => 0,
+            Durability::Fsync if has_room => config.log_prefill_bytes,
+            _ => 0,
         },
         fill_ahead: config.durability == Durability::Fsync,
-        ..EngineLogOptions::default()
     };
     Ok(Arc::new(EngineLog::open(dir, &options, identity)?))
 }

@@ -23,7 +23,7 @@ use kernel_storage::StateStore;
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The pause after a failure, such as a disk without room for the compaction.
-const RETRY_PAUSE: Duration = Duration::from_secs(300);
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// The log shrinks after this many pauses in which it grew more slowly than the next constant. A
 /// busier node needs its spare log files.
 const QUIET_PAUSES: u32 = 3;

@@ -18,12 +18,12 @@ use crate::NodeConfig;
 const CLOSE_ELSEWHERE_BYTES: u64 = 4 << 20;
 
 pub(crate) fn on_disk(config: &NodeConfig) -> Scratch {
-    bounded(config, too_large)
+    bounded(config, true, too_large)
 }
 
 /// For the sorts and joins of a read.
 pub(crate) fn for_reads(config: &NodeConfig) -> Scratch {
-    bounded(config, |max| {
+    bounded(config, false, |max| {
         let message =
             format!("a sort or join needs more than transaction_bytes_max = {max} bytes on disk");
         Error::limit_exceeded(message).hint(
@@ -32,12 +32,13 @@ pub(crate) fn for_reads(config: &NodeConfig) -> Scratch {
     })
 }
 
-fn bounded(config: &NodeConfig, too_large: fn(u64) -> Error) -> Scratch {
+fn bounded(config: &NodeConfig, is_replicated: bool, too_large: fn(u64) -> Error) -> Scratch {
     let (directory, bytes_max) = (config.data_dir.clone(), config.transaction_bytes_max);
     Arc::new(move || {
         Ok(Box::new(DiskFile {
             file: Some(tempfile::tempfile_in(&directory).map_err(failed)?),
             bytes: 0,
+            is_replicated,
             bytes_max,
             too_large,
         }))
@@ -49,6 +50,8 @@ struct DiskFile {
     file: Option<File>,
     bytes: u64,
     bytes_max: u64,
+    /// The contents will also go to the log and the state of each replica.
+    is_replicated: bool,
     too_large: fn(u64) -> Error,
 }
 
@@ -75,6 +78,17 @@ impl ScratchFile for DiskFile {
         self.bytes += data.len() as u64;
         if self.bytes > self.bytes_max {
             return Err((self.too_large)(self.bytes_max));
+        }
+        let later = if self.is_replicated {
+            2 * self.bytes
+        } else {
+            0
+        };
+        if later + data.len() as u64 > crate::monitor::vitals::headroom_bytes() {
+            let message =
+                "the fullest disk of the cluster has no room for a statement of this size";
+            return Err(Error::new(sqlstate::DISK_FULL, message)
+                .hint("free disk space, or work on fewer rows at a time"));
         }
         self.file()?.write_all(data).map_err(failed)
     }

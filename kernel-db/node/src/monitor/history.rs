@@ -9,6 +9,7 @@ use crate::protocol::{HistoryCursor, HistoryPage, PullHistory};
 use kernel_sql::Value;
 
 pub struct History {
+    pub(super) vitals: super::vitals::Vitals,
     node: u64,
     /// Identifies this run of the process. Sequence numbers start again with each run.
     run: u64,
@@ -27,6 +28,7 @@ impl History {
         Self {
             node,
             run: rand::random(),
+            vitals: Default::default(),
             events: Mutex::default(),
             samples: Mutex::default(),
         }
@@ -38,6 +40,10 @@ impl History {
 
     pub(super) fn samples(&self) -> MutexGuard<'_, SampleLog> {
         self.samples.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn own_space(&self) -> Option<crate::protocol::DiskSpace> {
+        self.vitals.space(self.node)
     }
 
     pub fn record(&self, event: Event) {
@@ -68,6 +74,8 @@ impl History {
         HistoryPage {
             events: events.after(after.events),
             samples: wanted.cloned().collect(),
+            space: self.own_space(),
+            time_us: Some(wall_us()),
             next: Some(HistoryCursor {
                 run: self.run,
                 events: events.sequence,

@@ -339,6 +339,11 @@ impl Metrics {
                 Some(self.shared.recent_bytes() as u64),
             ),
             (
+                "disk_free_bytes",
+                "Free bytes on the disk of the data directory",
+                self.loops.history.own_space().map(|space| space.free_bytes),
+            ),
+            (
                 "log_disk_bytes",
                 "Bytes of the log on disk",
                 samples.first().map(|s| s.log_disk_bytes),

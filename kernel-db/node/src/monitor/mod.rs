@@ -27,6 +27,7 @@ mod recorder;
 mod samples;
 mod statements;
 mod usage;
+pub mod vitals;
 
 pub use events::{Event, EventKind};
 pub use history::History;

@@ -32,6 +32,7 @@ impl Puller {
     /// Starts a pull from each peer that has none under way. A silent peer delays no other.
     pub fn pull(&mut self, peers: &Peers, history: &Arc<History>) {
         let nodes = peers.nodes();
+        history.vitals.set_peer_count(nodes.len());
         self.sources.retain(|node, _| nodes.contains(node));
         for node in nodes.into_iter().filter(|node| peers.connected(*node)) {
             let source = Rc::clone(self.sources.entry(node).or_default());
@@ -42,6 +43,7 @@ impl Puller {
                 after: source.cursor.get(),
                 all_nodes: source.pulled_at.get().is_none_or(|at| at.elapsed() > GAP),
             };
+            let asked_us = crate::steady_time::boot_us();
             let response = peers.call(node, call::Body::PullHistory(request), OnLoss::Retry);
             let history = Arc::clone(history);
             tokio::task::spawn_local(async move {
@@ -51,6 +53,7 @@ impl Puller {
                 {
                     source.cursor.set(page.next);
                     source.pulled_at.set(Some(Instant::now()));
+                    history.vitals.record_peer(node, &page, asked_us);
                     history.merge(page);
                 }
                 source.is_pulling.set(false);

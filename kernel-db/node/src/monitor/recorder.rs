@@ -16,6 +16,7 @@ use super::metrics::resident_bytes;
 use super::pull::Puller;
 use super::reachability::Reachability;
 use super::usage::Second;
+use super::vitals::{STARTING, URGENT_INTERVAL};
 use super::{SECOND_US, samples};
 use crate::NodeConfig;
 use crate::clock::wall_us;
@@ -100,13 +101,19 @@ async fn watch_and_save(node: u64, first: Rc<RunningLoop>, saver: Rc<Saver>) {
 
 async fn sample_and_pull(node: u64, first: Rc<RunningLoop>) {
     let (history, mut puller) = (&first.event_loop.loops().history, Puller::default());
+    let started = std::time::Instant::now();
     loop {
         let began = wall_us();
         let rest = SECOND_US - began.rem_euclid(SECOND_US);
-        tokio::time::sleep(Duration::from_micros(rest.unsigned_abs())).await;
+        let mut rest = Duration::from_micros(rest.unsigned_abs());
+        if started.elapsed() < STARTING || history.vitals.is_any_tight() {
+            puller.pull(&first.peers, history);
+            rest = rest.min(URGENT_INTERVAL);
+        }
+        tokio::time::sleep(rest).await;
         let now = wall_us();
         if now / SECOND_US == began / SECOND_US {
-            // The wall clock is slower than the timer.
+            // The second has not ended yet.
             continue;
         }
         let sample = take_sample(node, (now / SECOND_US - 1) * SECOND_US, &first).await;

@@ -5,6 +5,7 @@
 //! * `statement` is the meter under which a statement is parsed, planned and run on a thread.
 //! * `processors` gives those threads their turns, role by role.
 //! * `loop_share` keeps a role's expensive requests from filling an event loop.
+//! * `space` keeps a reserve of free disk space.
 //!
 //! The heap and the processors belong to the process, so this state is global. Nodes that run in
 //! one process share it, under the budget of the one that started last.
@@ -15,6 +16,7 @@ pub mod loop_share;
 pub mod memory;
 mod processors;
 mod round_robin;
+pub mod space;
 pub mod statement;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -120,12 +120,13 @@ impl RocksState {
         let previous = self.reclaim.previous.lock();
         let mut previous = previous.unwrap_or_else(PoisonError::into_inner);
         let allowance = self.reclaim.write_allowance(&mut previous);
+        let allowance = kernel_base::disk_space::shortage().map_or(allowance, |_| 0);
         let size = self.file_bytes();
         let threshold = garbage_threshold(size).saturating_add(allowance);
         if threshold > size || !self.may_have_garbage(threshold / 2, &mut previous)? {
             return Ok(false);
         }
-        require_free_bytes(&self.path, 2 * self.property(SORTED_BYTES))?;
+        self.require_room_to_compact()?;
         self.reclaim.estimate().reset();
         previous.blob_garbage = self.property(BLOB_GARBAGE_BYTES);
         if !self.has_garbage(threshold)? {
@@ -159,6 +160,21 @@ impl RocksState {
         if self.reclaim.compacting.load(Ordering::SeqCst) {
             self.db.cancel_all_background_work(false);
         }
+    }
+
+    /// The output holds only live records, so a store that is mostly garbage needs little room.
+    fn require_room_to_compact(&self) -> Result<()> {
+        require_free_bytes(&self.path, 2 * self.property(SORTED_BYTES)).or_else(|error| {
+            let room = crate::free_bytes(&self.path)? / 2;
+            let live = self
+                .scan_up_to(room)
+                .live(self.watermark.load(Ordering::SeqCst))?;
+            if live.bytes <= room {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        })
     }
 
     /// True if the estimate has reached `bytes`. It reads at most that much of the deleted ranges.
