@@ -101,6 +101,7 @@ setup-long:
 	@scripts/build/clients.sh long "$(CLIENTS)"
 	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
 	@scripts/build/mount-tools.sh tests "$(MOUNT_TOOLS)"
+	@scripts/build/mount-tools.sh peers "$(MOUNT_TOOLS)"
 	$(CARGO) build $(TRANSACT_CRATE)
 
 setup-applications:

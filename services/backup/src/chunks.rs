@@ -1,18 +1,12 @@
-//! Chunks: the files that hold a backup's data. Each is named by its SHA-256.
+//! Chunks: the files that hold a backup's data. Each is named by the checksum of its content.
 //!
 //! The keys decide where a chunk ends. Unchanged rows therefore form the same chunks in the next
 //! backup, whatever has changed around them, and are not stored again.
 
-use std::fs::File;
-use std::io::{self, Read, Write};
-use std::path::Path;
-
-use dbos_operation::{Failure, Result};
-use dbos_text::escape;
+use dbos_operation::Result;
 use kernel_api::records::Record;
-use sha2::{Digest, Sha256};
 
-use crate::directory::{Directory, PARTIAL_CHUNK, at};
+use crate::store::{CHUNKS, Store};
 
 /// After the minimum, a chunk ends within `SPACING_BYTES` on average.
 const CHUNK_BYTES_MIN: usize = 64 << 10;
@@ -29,56 +23,44 @@ pub struct Chunk {
     pub bytes: u64,
 }
 
-pub fn checksum(data: &[u8]) -> String {
-    hex::encode(Sha256::digest(data))
-}
-
-pub fn damaged(path: &Path, cause: &str) -> Failure {
-    Failure::new(format!("damaged backup: {} {cause}", escape::path(path)))
-        .hint("use another copy of the directory, or another backup in it with --number")
-}
-
 impl Chunk {
-    /// Writes `data` unless the directory has an intact copy. Also returns true if it has written.
-    pub fn store(directory: &Directory, data: &[u8]) -> Result<(Self, bool)> {
+    pub fn name(&self) -> String {
+        format!("{CHUNKS}/{}/{}", &self.checksum[..2], self.checksum)
+    }
+
+    /// Writes `data` unless the store has an intact copy. If it writes, it also returns the compressed size.
+    pub fn store(store: &Store, data: &[u8]) -> Result<(Self, Option<u64>)> {
         let chunk = Self {
-            checksum: checksum(data),
+            checksum: store.checksum(data),
             bytes: data.len() as u64,
         };
-        let path = directory.chunk_path(&chunk.checksum);
-        if chunk.read_file(&path).is_ok_and(|stored| stored == data) {
-            return Ok((chunk, false));
+        let stored = store.try_get(&chunk.name(), chunk.bytes)?.ok();
+        if stored.and_then(|stored| chunk.expand(stored)).as_deref() == Some(data) {
+            return Ok((chunk, None));
         }
-        let mut file = directory.create_partial(PARTIAL_CHUNK)?;
-        at(&path, file.write_all(data))?;
-        directory.publish(&file, PARTIAL_CHUNK, &path)?;
-        Ok((chunk, true))
+        let compressed = zstd::bulk::compress(data, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+        let shorter = if compressed.len() < data.len() {
+            &compressed[..]
+        } else {
+            data
+        };
+        store.put(&chunk.name(), shorter)?;
+        Ok((chunk, Some(shorter.len() as u64)))
     }
 
     /// Reads the data and checks it.
-    pub fn load(&self, directory: &Directory) -> Result<Vec<u8>> {
-        let path = directory.chunk_path(&self.checksum);
-        let data = match self.read_file(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(damaged(&path, "is missing"));
-            }
-            read => at(&path, read)?,
-        };
-        if data.len() as u64 != self.bytes {
-            return Err(damaged(&path, "has the wrong size"));
-        }
-        match checksum(&data) == self.checksum {
-            true => Ok(data),
-            false => Err(damaged(&path, "does not match its checksum")),
-        }
+    pub fn load(&self, store: &Store) -> Result<Vec<u8>> {
+        let data = self.expand(store.get(&self.name(), self.bytes)?);
+        data.filter(|data| store.checksum(data) == self.checksum)
+            .ok_or_else(|| store.damaged(&self.name(), "does not match its checksum"))
     }
 
-    /// Reads one byte more than expected, to notice a longer file.
-    fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
-        let mut data = Vec::with_capacity(self.bytes as usize + 1);
-        let mut file = File::open(path)?.take(self.bytes + 1);
-        file.read_to_end(&mut data)?;
-        Ok(data)
+    /// A file is compressed if it is shorter than its content. So both formats can share chunks.
+    fn expand(&self, stored: Vec<u8>) -> Option<Vec<u8>> {
+        if stored.len() as u64 == self.bytes {
+            return Some(stored);
+        }
+        zstd::bulk::decompress(&stored, self.bytes as usize).ok()
     }
 }
 

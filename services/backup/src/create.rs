@@ -1,19 +1,18 @@
 //! Takes a backup: reads every partition at one commit stamp, and writes chunks and a manifest.
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Progress, Result, Servers};
-use dbos_text::escape;
+use dbos_operation::{Failure, Progress, Result, Servers, notify};
 use futures::future::LocalBoxFuture;
 use indicatif::HumanBytes;
 use kernel_api::records::{Records, Step};
 
 use crate::chunks::Chunker;
-use crate::directory::Directory;
 use crate::manifest::{Summary, Writer};
+use crate::prune::{Pruned, Retention, prune_locked};
 use crate::session::{Session, Stop};
-use crate::{Catalogues, Selection};
+use crate::store::{Location, Store};
+use crate::{Catalogues, Selection, erasures, watch};
 
 /// Snapshots that one command tries.
 const ATTEMPTS_MAX: u32 = 3;
@@ -24,50 +23,88 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub struct CreateOptions {
-    /// Add a backup to the directory's earlier ones. Without it, the directory must have none.
+    /// Add a backup to the store's earlier ones. Without it, the store must have none.
     pub incremental: bool,
     /// Work for this percentage of the time, from 1 to 100, and pause for the rest.
     pub pace: u32,
+    /// Applied once the new backup is complete.
+    pub retention: Option<Retention>,
+    /// From now on, a failed backup, or a newest backup older than this, is a problem of the cluster.
+    pub age_max: Option<Duration>,
 }
 
 pub struct Created {
     pub summary: Summary,
-    /// The size of the chunks that the directory did not have yet.
+    /// The size of the chunks that the store did not have yet.
     pub written_bytes: u64,
+    /// Their size after compression.
+    pub compressed_bytes: u64,
+    pub pruned: Option<Pruned>,
 }
 
-/// Copies all databases and roles of `target` into `directory`. It needs a superuser.
+/// Copies all databases and roles of `target` into a store. It needs a superuser.
 pub fn create<'a>(
     target: &'a dyn Servers,
-    directory: &'a Path,
+    location: Location<'a>,
     options: CreateOptions,
     catalogues: &'a dyn Catalogues,
 ) -> LocalBoxFuture<'a, Result<Created>> {
-    Box::pin(run(target, directory, options, catalogues))
+    Box::pin(async move {
+        let name = location.absolute()?;
+        let session = Session::open(target).await?;
+        // A cluster that refuses writes, as with a full disk, must still get its backup.
+        let warn =
+            |failure: Failure| notify(format!("warning: dbos.problems was not updated: {failure}"));
+        if let Some(age_max) = options.age_max {
+            watch::start(target, &name, age_max)
+                .await
+                .unwrap_or_else(warn);
+        }
+        let mut stamp = None;
+        let work = async {
+            let store = Store::for_writing(location)?;
+            let mut created = add(session, &store, options, catalogues).await?;
+            stamp = Some(created.summary.stamp);
+            let finished = finish(target, &store, options.retention).await;
+            created.pruned = finished.map_err(|failure| Failure {
+                message: format!("created {}, but then failed: {failure}", created.summary),
+                ..failure.behind_changes()
+            })?;
+            Ok(created)
+        };
+        let result: Result<Created> = work.await;
+        watch::record(target, &name, stamp, result.as_ref().err())
+            .await
+            .unwrap_or_else(warn);
+        result
+    })
 }
 
-async fn run(
+async fn finish(
     target: &dyn Servers,
-    directory: &Path,
-    CreateOptions { incremental, pace }: CreateOptions,
+    store: &Store,
+    retention: Option<Retention>,
+) -> Result<Option<Pruned>> {
+    // `dbos forget` skips a store until its first manifest is there.
+    erasures::catch_up(target, store).await?;
+    retention
+        .map(|retention| prune_locked(store, retention))
+        .transpose()
+}
+
+async fn add(
+    mut session: Session<'_>,
+    store: &Store,
+    CreateOptions {
+        incremental, pace, ..
+    }: CreateOptions,
     catalogues: &dyn Catalogues,
 ) -> Result<Created> {
-    let mut session = Session::open(target).await?;
-    let directory = Directory::for_writing(directory)?;
-    let (number, pace) = (next_number(&directory, incremental)?, pace.clamp(1, 100));
+    let (number, pace) = (next_number(store, incremental)?, pace.clamp(1, 100));
     let progress = Progress::start("backup");
     let mut attempts = 1;
     loop {
-        match take(
-            &mut session,
-            &directory,
-            number,
-            pace,
-            catalogues,
-            &progress,
-        )
-        .await
-        {
+        match take(&mut session, store, number, pace, catalogues, &progress).await {
             Err(Stop::SnapshotLost(cause)) if attempts < ATTEMPTS_MAX => {
                 progress.notify(format!("{cause}; starting over at a new snapshot"));
                 attempts += 1;
@@ -77,13 +114,12 @@ async fn run(
     }
 }
 
-fn next_number(directory: &Directory, incremental: bool) -> Result<u32> {
-    let path = escape::path(directory.path());
-    match directory.numbers()?.last() {
+fn next_number(store: &Store, incremental: bool) -> Result<u32> {
+    match store.numbers()?.last() {
         None => Ok(1),
         Some(last) if incremental => (last.checked_add(1))
-            .ok_or_else(|| Failure::new(format!("{path} has no backup numbers left"))),
-        Some(_) => Err(Failure::new(format!("{path} already holds a backup"))
+            .ok_or_else(|| Failure::new(format!("{store} has no backup numbers left"))),
+        Some(_) => Err(Failure::new(format!("{store} already holds a backup"))
             .hint("pass --incremental to add one, or name a new directory for a full backup")),
     }
 }
@@ -91,7 +127,7 @@ fn next_number(directory: &Directory, incremental: bool) -> Result<u32> {
 /// Takes one snapshot and copies it.
 async fn take(
     session: &mut Session<'_>,
-    directory: &Directory,
+    store: &Store,
     number: u32,
     pace: u32,
     catalogues: &dyn Catalogues,
@@ -101,10 +137,10 @@ async fn take(
     let snapshot = session.run(Step::Snapshot, &[]).await?;
     let (stamp, partitions): (i64, i64) = (snapshot.get("stamp"), snapshot.get("partitions"));
     let catalogue: &[u8] = snapshot.get("catalogue");
-    session.register(stamp, directory).await?;
+    session.register(stamp, store).await?;
     let mut copy = Copier {
         selection: catalogues.selection(catalogue)?,
-        manifest: Writer::new(directory, number, stamp, catalogue)?,
+        manifest: Writer::new(store, number, stamp, catalogue)?,
         chunker: Chunker::default(),
         session,
         progress,
@@ -122,10 +158,13 @@ async fn take(
     copy.add_whole(&counters)?;
     copy.session.run(Step::Release, &[&stamp]).await?;
     copy.session.run(Step::Check, &[&catalogue]).await?;
-    let written_bytes = copy.manifest.written_bytes;
+    // A complete backup must not lack the erasures that ran beside it.
+    erasures::catch_up(copy.session.target, store).await?;
     Ok(Created {
+        written_bytes: copy.manifest.written_bytes,
+        compressed_bytes: copy.manifest.compressed_bytes,
         summary: copy.manifest.commit()?,
-        written_bytes,
+        pruned: None,
     })
 }
 

@@ -1,73 +1,122 @@
-//! The folder `forgotten` of a backup directory: the erasures that a restore must repeat.
+//! The folder `forgotten` of a store: the erasures that a restore must repeat.
 //!
 //! Each is a file of its own, so `dbos forget` needs no lock against a running backup.
 
-use std::fs;
-use std::io::{ErrorKind, Write};
-use std::path::Path;
+use std::collections::BTreeSet;
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, Servers, db};
 use kernel_api::records::Erasure;
+use provenance::governance::Session;
 
-use crate::chunks::{checksum, damaged};
-use crate::directory::{Directory, FORGOTTEN, at, create_directory, sync};
 use crate::manifest::Reader;
+use crate::store::{FORGOTTEN, Location, Store};
 
 /// A backup's stamp and an erasure's time may come from the clocks of different nodes.
 const CLOCK_OFFSET_US: i64 = 1_000_000;
+const FILE_BYTES_MAX: u64 = 32 << 20;
+const REPAIR: &str =
+    "take the file from a copy of the store, or run `dbos governance update-backup`";
+const DATABASES: &str = include_str!("../sql/databases.sql");
 
-/// True if the directory holds a backup with one of these stamps. Another cluster may use it by now.
-pub fn holds_backup(path: &Path, stamps: &[i64]) -> Result<bool> {
-    let directory = Directory::for_reading(path);
+/// As [`store`], if the store holds a backup with one of these stamps. Another cluster may use it by now.
+pub fn store_if_own(location: Location<'_>, stamps: &[i64], erasures: &[String]) -> Result<bool> {
+    let store = Store::open(location)?;
     let is_listed = |number: &u32| {
-        Reader::open(&directory, *number).is_ok_and(|own| stamps.contains(&own.summary.stamp))
+        Reader::open(&store, *number).is_ok_and(|own| stamps.contains(&own.summary.stamp))
     };
-    Ok(at(path, path.try_exists())? && directory.numbers()?.iter().any(is_listed))
+    let is_own = store.numbers()?.iter().any(is_listed);
+    if is_own {
+        add(&store, erasures)?;
+    }
+    Ok(is_own)
 }
 
-/// Adds the erasures that the directory lacks. Each is the JSON of `governance.forgotten`.
-pub fn store(path: &Path, erasures: &[String]) -> Result<()> {
-    Directory::for_reading(path).select(None)?;
-    let folder = path.join(FORGOTTEN);
-    create_directory(&folder)?;
+/// Adds the erasures that the store lacks. Each is the JSON of `governance.forgotten`.
+pub fn store(location: Location<'_>, erasures: &[String]) -> Result<()> {
+    let store = Store::open(location)?;
+    store.select(None)?;
+    add(&store, erasures)
+}
+
+/// Adds the erasures of all databases that the store lacks.
+pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<()> {
+    let mut session = Session::open(target).await?;
+    let mut databases = async || -> Result<Vec<String>> {
+        Ok(session
+            .query(DATABASES, &[])
+            .await?
+            .iter()
+            .map(|row| row.get(0))
+            .collect())
+    };
+    for database in databases().await? {
+        let urls = db::in_database(target.urls()?, &database);
+        let read = async { Session::open(&urls).await?.erasures().await };
+        match read.await {
+            Ok(erasures) => add(store, &erasures)?,
+            Err(failure) if databases().await?.contains(&database) => return Err(failure),
+            Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+fn add(store: &Store, erasures: &[String]) -> Result<()> {
+    if erasures.is_empty() {
+        return Ok(());
+    }
     for erasure in erasures {
         let erasure: Erasure = serde_json::from_str(erasure)
             .map_err(|error| Failure::new(format!("governance.forgotten is damaged: {error}")))?;
         let json = serde_json::to_vec(&erasure).map_err(Failure::new)?;
-        let file = folder.join(format!("{}.json", checksum(&json)));
-        if fs::read(&file).is_ok_and(|stored| stored == json) {
-            continue;
+        let name = format!("{FORGOTTEN}/{}.json", store.checksum(&json));
+        if store.try_get(&name, FILE_BYTES_MAX)?.as_ref() != Ok(&json) {
+            store.put(&name, &json)?;
         }
-        let mut partial = at(&folder, tempfile::NamedTempFile::new_in(&folder))?;
-        at(&file, partial.write_all(&json))?;
-        at(&file, partial.as_file().sync_data())?;
-        at(&file, partial.persist(&file).map_err(|failed| failed.error))?;
     }
-    sync(&folder)?;
-    sync(path)
+    store.sync()
 }
 
 /// The erasures of values that the backup with this stamp may hold.
-pub(crate) fn after(directory: &Directory, stamp: i64) -> Result<Vec<Erasure>> {
-    let (folder, mut erasures) = (directory.path().join(FORGOTTEN), Vec::<Erasure>::new());
-    let entries = match fs::read_dir(&folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(erasures),
-        entries => at(&folder, entries)?,
-    };
-    for entry in entries {
-        let file = at(&folder, entry)?.path();
-        let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let Some(expected) = name
-            .strip_suffix(".json")
-            .filter(|own| !own.starts_with('.'))
-        else {
-            continue;
-        };
-        let json = at(&file, fs::read(&file))?;
+pub(crate) fn after(store: &Store, stamp: i64) -> Result<Vec<Erasure>> {
+    let mut erasures = Vec::<Erasure>::new();
+    let listed = store
+        .numbers()?
+        .into_iter()
+        .rev()
+        .find_map(|number| listed_by(store, number).ok());
+    let mut all = checksums(store)?;
+    all.extend(listed.unwrap_or_default());
+    for expected in all {
+        let name = format!("{FORGOTTEN}/{expected}.json");
+        let json = store
+            .try_get(&name, FILE_BYTES_MAX)?
+            .map_err(|cause| store.damaged(&name, cause).hint(REPAIR))?;
         let erasure = serde_json::from_slice(&json).ok();
-        let erasure = erasure.filter(|_| checksum(&json) == expected);
-        erasures.push(erasure.ok_or_else(|| damaged(&file, "does not match its checksum"))?);
+        let erasure = erasure.filter(|_| store.checksum(&json) == expected);
+        erasures.push(erasure.ok_or_else(|| {
+            store
+                .damaged(&name, "does not match its checksum")
+                .hint(REPAIR)
+        })?);
     }
     erasures.retain(|own| own.erased_at_us.saturating_add(CLOCK_OFFSET_US) >= stamp);
     Ok(erasures)
+}
+
+/// Of the erasures in the store.
+pub(crate) fn checksums(store: &Store) -> Result<BTreeSet<String>> {
+    let files = store.list(FORGOTTEN)?;
+    let checksums = files.iter().filter_map(|file| file.strip_suffix(".json"));
+    Ok(checksums
+        .filter(|own| !own.starts_with('.'))
+        .map(Into::into)
+        .collect())
+}
+
+/// The newest intact manifest reveals the loss of an erasure that older backups need.
+fn listed_by(store: &Store, number: u32) -> Result<Vec<String>> {
+    let mut manifest = Reader::open(store, number)?;
+    while manifest.next_chunk()?.is_some() {}
+    Ok(manifest.erasures)
 }

@@ -1,7 +1,7 @@
-//! Backups: consistent copies of a running cluster in a directory. See docs/operating/backup.md.
+//! Backups: consistent copies of a running cluster in a directory or a bucket. See docs/operating/backup.md.
 //!
 //! [`create()`], [`verify()`] and [`restore()`] talk to any node over SQL (`session`). This crate owns
-//! the files: `directory` names them, `chunks` holds the data by checksum, and a `manifest` lists
+//! the files: `store` names and encrypts them, `chunks` holds the data by checksum, and a `manifest` lists
 //! the chunks of one backup.
 //!
 //! Only the SQL engine can read a catalogue. The caller supplies that as [`Catalogues`], so that
@@ -9,20 +9,25 @@
 
 mod chunks;
 mod create;
-mod directory;
 pub mod erasures;
 mod manifest;
+mod prune;
 mod restore;
 mod session;
+mod store;
 mod verify;
+mod watch;
 
 use kernel_api::records::Record;
 
 pub use create::{CreateOptions, Created, create};
 pub use manifest::Summary;
+pub use prune::{Pruned, Retention, prune};
 pub use restore::{Restored, restore};
 pub use session::{Session, Stop};
+pub use store::{Access, Location, generate_key};
 pub use verify::verify;
+pub use watch::unwatch;
 
 /// Reads the encoded catalogue of a snapshot.
 pub trait Catalogues {

@@ -1,23 +1,21 @@
-//! A manifest: the text file that lists the chunks of one backup. docs/operating/backup.md has its format.
-//!
-//! It is written and read line by line, so that memory does not grow with the backup.
+//! A manifest: the text file that lists the chunks of one backup. docs/internals/backup.md has its format.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader, BufWriter, Read, Write};
-use std::path::PathBuf;
+use std::io::{BufRead, Cursor, Read};
 
 use dbos_operation::{Failure, Result};
-use dbos_text::escape;
 use kernel_api::FORMAT_VERSION;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::chunks::{Chunk, FILE_BYTES_MAX, damaged};
-use crate::directory::{Directory, PARTIAL_MANIFEST, at, sync};
+use crate::chunks::{Chunk, FILE_BYTES_MAX};
+use crate::erasures;
+use crate::store::{Store, manifest_name};
 
 const MAGIC: &str = "dbos backup";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
+/// Enough for about 3 TiB of records.
+const BYTES_MAX: u64 = 1 << 30;
 const LINE_BYTES_MAX: u64 = 4096;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -81,25 +79,21 @@ impl std::fmt::Display for Summary {
 }
 
 pub struct Writer<'a> {
-    directory: &'a Directory,
-    file: BufWriter<File>,
-    hasher: Sha256,
+    store: &'a Store,
+    text: String,
     pub summary: Summary,
-    /// The size of the chunks that the directory did not have yet.
+    /// The size of the chunks that the store did not have yet.
     pub written_bytes: u64,
+    /// Their size after compression.
+    pub compressed_bytes: u64,
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(
-        directory: &'a Directory,
-        number: u32,
-        stamp: i64,
-        catalogue: &[u8],
-    ) -> Result<Self> {
+    pub fn new(store: &'a Store, number: u32, stamp: i64, catalogue: &[u8]) -> Result<Self> {
         let mut writer = Self {
-            directory,
-            file: BufWriter::new(directory.create_partial(PARTIAL_MANIFEST)?),
-            hasher: Sha256::new(),
+            store,
+            text: String::new(),
+            compressed_bytes: 0,
             summary: Summary::new(number, stamp),
             written_bytes: 0,
         };
@@ -120,52 +114,65 @@ impl<'a> Writer<'a> {
     }
 
     fn store(&mut self, kind: &str, data: &[u8]) -> Result<()> {
-        let (chunk, is_new) = Chunk::store(self.directory, data)?;
+        let (chunk, compressed) = Chunk::store(self.store, data)?;
         self.summary.count(&chunk);
-        self.written_bytes += if is_new { chunk.bytes } else { 0 };
+        if let Some(bytes) = compressed {
+            self.written_bytes += chunk.bytes;
+            self.compressed_bytes += bytes;
+        }
         self.line(&format!("{kind} {} {}", chunk.checksum, chunk.bytes))
     }
 
     fn line(&mut self, text: &str) -> Result<()> {
-        let line = format!("{text}\n");
-        self.hasher.update(&line);
-        at(self.directory.path(), self.file.write_all(line.as_bytes()))
+        self.text.extend([text, "\n"]);
+        if self.text.len() as u64 > BYTES_MAX {
+            return Err(Failure::new(
+                "the backup has too many chunks for one manifest",
+            ));
+        }
+        Ok(())
     }
 
     /// Makes the backup complete and durable.
     pub fn commit(mut self) -> Result<Summary> {
-        self.summary.id = hex::encode(self.hasher.clone().finalize());
+        for checksum in erasures::checksums(self.store)? {
+            self.line(&format!("erasure {checksum}"))?;
+        }
+        self.summary.id = hex::encode(Sha256::digest(&self.text));
         self.line(&format!("end {}", self.summary.id))?;
-        let path = self.directory.manifest_path(self.summary.number);
-        at(&path, self.file.flush())?;
-        self.directory.sync_names()?;
-        (self.directory).publish(self.file.get_ref(), PARTIAL_MANIFEST, &path)?;
-        sync(self.directory.path())?;
+        // The manifest comes last, so a crash leaves the backup complete or absent.
+        self.store.sync()?;
+        self.store
+            .put(&manifest_name(self.summary.number), self.text.as_bytes())?;
+        self.store.sync()?;
         Ok(self.summary)
     }
 }
 
-pub struct Reader {
-    lines: Lines,
+pub struct Reader<'a> {
+    lines: Lines<'a>,
     pub catalogue: Chunk,
+    /// The checksums of the erasures that the store held. They follow the last chunk.
+    pub erasures: Vec<String>,
     /// Complete when [`Reader::next_chunk`] has returned none.
     pub summary: Summary,
 }
 
-impl Reader {
-    pub fn open(directory: &Directory, number: u32) -> Result<Self> {
-        let path = directory.manifest_path(number);
+impl<'a> Reader<'a> {
+    pub fn open(store: &'a Store, number: u32) -> Result<Self> {
+        let name = manifest_name(number);
         let mut lines = Lines {
-            file: BufReader::new(at(&path, File::open(&path))?),
+            file: Cursor::new(store.get(&name, BYTES_MAX)?),
             hasher: Sha256::new(),
-            path,
+            store,
+            name,
         };
         let first = lines.read()?;
         let version = first.strip_prefix(MAGIC).map(|rest| rest.trim().parse());
         match version {
-            Some(Ok(VERSION)) => {}
+            Some(Ok(1..=VERSION)) => {}
             Some(Ok(other)) => return Err(lines.unsupported("backup format", other)),
-            _ => return Err(damaged(&lines.path, "is not a manifest")),
+            _ => return Err(lines.damaged("is not a manifest")),
         }
         let header: Header = serde_json::from_str(&lines.read()?).map_err(|_| lines.malformed())?;
         if header.store_format > FORMAT_VERSION {
@@ -178,22 +185,27 @@ impl Reader {
         Ok(Self {
             lines,
             catalogue,
+            erasures: Vec::new(),
             summary,
         })
     }
 
     /// The next chunk of records. Before it returns none, it checks the manifest's own checksum.
     pub fn next_chunk(&mut self) -> Result<Option<Chunk>> {
-        let hasher = self.lines.hasher.clone();
-        let line = self.lines.read()?;
+        let (hasher, line) = loop {
+            let (hasher, line) = (self.lines.hasher.clone(), self.lines.read()?);
+            match line.strip_prefix("erasure ") {
+                Some(checksum) => self.erasures.push(checksum.to_owned()),
+                None => break (hasher, line),
+            }
+        };
         let Some(id) = line.strip_prefix("end ") else {
             let chunk = parse_chunk(&line, "records").ok_or_else(|| self.lines.malformed())?;
             self.summary.count(&chunk);
             return Ok(Some(chunk));
         };
-        let Lines { file, path, .. } = &mut self.lines;
-        if id != hex::encode(hasher.finalize()) || !at(path, file.fill_buf())?.is_empty() {
-            return Err(damaged(path, "does not match its checksum"));
+        if id != hex::encode(hasher.finalize()) || !self.lines.file.fill_buf()?.is_empty() {
+            return Err(self.lines.damaged("does not match its checksum"));
         }
         self.summary.id = id.to_string();
         Ok(None)
@@ -211,33 +223,38 @@ fn parse_chunk(line: &str, kind: &str) -> Option<Chunk> {
     is_checksum.then_some(Chunk { checksum, bytes })
 }
 
-struct Lines {
-    path: PathBuf,
-    file: BufReader<File>,
+struct Lines<'a> {
+    store: &'a Store,
+    name: String,
+    file: Cursor<Vec<u8>>,
     /// Of the lines that were read.
     hasher: Sha256,
 }
 
-impl Lines {
+impl Lines<'_> {
+    fn damaged(&self, cause: &str) -> Failure {
+        self.store.damaged(&self.name, cause)
+    }
+
     fn read(&mut self) -> Result<String> {
         let mut line = Vec::new();
         let mut bounded = (&mut self.file).take(LINE_BYTES_MAX);
-        at(&self.path, bounded.read_until(b'\n', &mut line))?;
+        bounded.read_until(b'\n', &mut line)?;
         self.hasher.update(&line);
         let is_at_end = (line.len() as u64) < LINE_BYTES_MAX;
         match line.pop() {
             Some(b'\n') => String::from_utf8(line).map_err(|_| self.malformed()),
-            _ if is_at_end => Err(damaged(&self.path, "is truncated")),
+            _ if is_at_end => Err(self.damaged("is truncated")),
             _ => Err(self.malformed()),
         }
     }
 
     fn malformed(&self) -> Failure {
-        damaged(&self.path, "has a malformed line")
+        self.damaged("has a malformed line")
     }
 
     fn unsupported(&self, what: &str, version: u32) -> Failure {
-        let path = escape::path(&self.path);
+        let path = format!("{}/{}", self.store, self.name);
         let message = format!("{path} has {what} {version}, which this dbos cannot read");
         Failure::new(message).hint("use the version of dbos that wrote it, or a newer one")
     }

@@ -1,19 +1,17 @@
 //! Checks a backup, and then sends it to a new cluster.
 
 use std::collections::HashSet;
-use std::path::Path;
 use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, Servers};
 use futures::future::LocalBoxFuture;
 use indicatif::HumanBytes;
-use kernel_api::records::{Erasure, Step};
+use kernel_api::records::Step;
 use provenance::{forget, governance};
 
-use crate::chunks::damaged;
-use crate::directory::Directory;
 use crate::manifest::{Reader, Summary};
 use crate::session::Session;
+use crate::store::{Location, Store, manifest_name};
 use crate::verify::{check, read_catalogue};
 use crate::{Catalogues, erasures};
 
@@ -31,24 +29,24 @@ pub struct Restored {
 /// a superuser. Repeating it finishes an interrupted restore.
 pub fn restore<'a>(
     target: &'a dyn Servers,
-    directory: &'a Path,
+    location: Location<'a>,
     number: Option<u32>,
     catalogues: &'a dyn Catalogues,
 ) -> LocalBoxFuture<'a, Result<Restored>> {
     Box::pin(async move {
-        let directory = Directory::for_reading(directory);
-        let number = directory.select(number)?.pop().unwrap_or_default();
+        let store = Store::open(location)?;
+        let number = store.select(number)?.pop().unwrap_or_default();
         let mut session = Session::open(target).await?;
-        let summary = check(&directory, number, catalogues, &mut HashSet::new())?;
-        let erasures = erasures::after(&directory, summary.stamp)?;
-        let is_new = send(&mut session, &directory, &summary, catalogues, &erasures).await?;
-        if !erasures.is_empty() {
+        let summary = check(&store, number, catalogues, &mut HashSet::new())?;
+        erasures::after(&store, summary.stamp)?;
+        let (is_new, erasures) = send(&mut session, &store, &summary, catalogues).await?;
+        if erasures > 0 {
             purge_erased(target).await?;
         }
         Ok(Restored {
             summary,
             is_new,
-            erasures: erasures.len(),
+            erasures,
         })
     })
 }
@@ -66,38 +64,41 @@ async fn purge_erased(target: &dyn Servers) -> Result<()> {
     })
 }
 
-/// Returns false if an earlier command has finished this restore.
+/// Returns false if an earlier command has finished this restore, and the number of erasures.
 async fn send(
     session: &mut Session<'_>,
-    directory: &Directory,
+    store: &Store,
     backup: &Summary,
     catalogues: &dyn Catalogues,
-    erasures: &[Erasure],
-) -> Result<bool> {
-    let mut manifest = Reader::open(directory, backup.number)?;
-    let (catalogue, next_id) = read_catalogue(directory, &manifest.catalogue, catalogues)?;
+) -> Result<(bool, usize)> {
+    let mut manifest = Reader::open(store, backup.number)?;
+    let (catalogue, next_id) = read_catalogue(store, &manifest.catalogue, catalogues)?;
     let (id, next_id) = (&backup.id, i64::from(next_id));
     let begun = session.run(Step::BeginRestore, &[id, &next_id]).await?;
     if begun.get("finished") {
-        return Ok(false);
+        return Ok((false, erasures::after(store, backup.stamp)?.len()));
     }
     let (progress, total) = (Progress::start("restoring"), HumanBytes(backup.bytes));
     while let Some(chunk) = manifest.next_chunk()? {
-        let records = chunk.load(directory)?;
+        let records = chunk.load(store)?;
         session.run(Step::RestoreRows, &[id, &records]).await?;
         let done = HumanBytes(manifest.summary.bytes);
         progress.update(format!("restoring: {done} of {total}"));
     }
     if manifest.summary.id != *id {
-        let path = directory.manifest_path(backup.number);
-        return Err(damaged(&path, "has changed during the restore"));
+        return Err(store.damaged(
+            &manifest_name(backup.number),
+            "has changed during the restore",
+        ));
     }
     progress.update("committing the catalogue");
-    session.register(backup.stamp, directory).await?;
-    let erasures = serde_json::json!(erasures).to_string();
+    session.register(backup.stamp, store).await?;
+    // The original cluster may have added an erasure while the rows were loading.
+    let erasures = erasures::after(store, backup.stamp)?;
+    let json = serde_json::json!(erasures).to_string();
     session
-        .run(Step::FinishRestore, &[id, &catalogue, &erasures])
+        .run(Step::FinishRestore, &[id, &catalogue, &json])
         .await?;
     progress.finish();
-    Ok(true)
+    Ok((true, erasures.len()))
 }

@@ -7,7 +7,7 @@ use kernel_api::records::{SNAPSHOT_LOST, Step};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Row};
 
-use crate::directory::{Directory, at};
+use crate::store::Store;
 
 /// How long one attempt may take, and for how long a step is repeated after its first failure.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -45,7 +45,7 @@ impl From<Stop> for Failure {
 }
 
 pub struct Session<'a> {
-    target: &'a dyn Servers,
+    pub(crate) target: &'a dyn Servers,
     client: Client,
 }
 
@@ -56,10 +56,10 @@ impl<'a> Session<'a> {
     }
 
     /// Tells the cluster where the backup with this stamp is, so that `dbos forget` finds it.
-    pub(crate) async fn register(&mut self, stamp: i64, directory: &Directory) -> Result<(), Stop> {
-        let path = at(directory.path(), directory.path().canonicalize())?;
-        let path = path.to_string_lossy();
-        self.run(Step::Register, &[&stamp, &path]).await.map(drop)
+    pub(crate) async fn register(&mut self, stamp: i64, store: &Store) -> Result<(), Stop> {
+        self.run(Step::Register, &[&stamp, &store.canonical])
+            .await
+            .map(drop)
     }
 
     /// Runs a step. Every step may be repeated, even if its outcome is unknown.

@@ -1,33 +1,32 @@
 //! Reads every file of a backup and checks it. This needs no cluster.
 
 use std::collections::HashSet;
-use std::path::Path;
 
 use dbos_operation::{Failure, Progress, Result};
 use indicatif::HumanBytes;
 use kernel_api::records::Records;
 
 use crate::Catalogues;
-use crate::chunks::{Chunk, damaged};
-use crate::directory::Directory;
+use crate::chunks::Chunk;
 use crate::manifest::{Reader, Summary};
+use crate::store::{Location, Store};
 
 /// Chunks that are remembered as intact, so that the next backup need not read them again.
 const REMEMBERED_MAX: usize = 500_000;
 
 /// Checks the backup with this `number`, or all backups. `on_intact` gets each that passes.
 pub fn verify(
-    directory: &Path,
+    location: Location<'_>,
     number: Option<u32>,
     catalogues: &dyn Catalogues,
     on_intact: &mut dyn FnMut(Summary),
 ) -> Result<()> {
-    let directory = Directory::for_reading(directory);
-    let numbers = directory.select(number)?;
-    super::erasures::after(&directory, 0)?;
+    let store = Store::open(location)?;
+    let numbers = store.select(number)?;
+    super::erasures::after(&store, 0)?;
     let (mut intact, mut failed) = (HashSet::new(), Vec::new());
     for &number in &numbers {
-        match check(&directory, number, catalogues, &mut intact) {
+        match check(&store, number, catalogues, &mut intact) {
             Ok(summary) => on_intact(summary),
             Err(failure) if numbers.len() == 1 => return Err(failure),
             Err(failure) => {
@@ -47,25 +46,24 @@ pub fn verify(
 
 /// Checks one backup, apart from the chunks that are known to be `intact`.
 pub fn check(
-    directory: &Directory,
+    store: &Store,
     number: u32,
     catalogues: &dyn Catalogues,
     intact: &mut HashSet<Chunk>,
 ) -> Result<Summary> {
     // The manifest comes first, so that its damage is not blamed on a chunk.
-    let mut manifest = Reader::open(directory, number)?;
+    let mut manifest = Reader::open(store, number)?;
     while manifest.next_chunk()?.is_some() {}
-    read_catalogue(directory, &manifest.catalogue, catalogues)?;
+    read_catalogue(store, &manifest.catalogue, catalogues)?;
     let total = HumanBytes(manifest.summary.bytes);
     let progress = Progress::start("checking");
-    let mut manifest = Reader::open(directory, number)?;
+    let mut manifest = Reader::open(store, number)?;
     while let Some(chunk) = manifest.next_chunk()? {
         if intact.contains(&chunk) {
             continue;
         }
-        if Records(&chunk.load(directory)?).any(|record| record.is_err()) {
-            let path = directory.chunk_path(&chunk.checksum);
-            return Err(damaged(&path, "has a truncated record"));
+        if Records(&chunk.load(store)?).any(|record| record.is_err()) {
+            return Err(store.damaged(&chunk.name(), "has a truncated record"));
         }
         if intact.len() < REMEMBERED_MAX {
             intact.insert(chunk);
@@ -79,13 +77,12 @@ pub fn check(
 
 /// The encoded catalogue, and its first unused object id.
 pub fn read_catalogue(
-    directory: &Directory,
+    store: &Store,
     chunk: &Chunk,
     catalogues: &dyn Catalogues,
 ) -> Result<(Vec<u8>, u32)> {
-    let bytes = chunk.load(directory)?;
-    let path = directory.chunk_path(&chunk.checksum);
+    let bytes = chunk.load(store)?;
     let next_id = catalogues.next_id(&bytes);
-    let next_id = next_id.map_err(|_| damaged(&path, "is not a catalogue"))?;
+    let next_id = next_id.map_err(|_| store.damaged(&chunk.name(), "is not a catalogue"))?;
     Ok((bytes, next_id))
 }

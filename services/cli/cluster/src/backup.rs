@@ -1,41 +1,107 @@
 //! `dbos backup`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use cli_console::TargetArgs;
 use cli_console::output::report;
-use dbos_backup::{Catalogues, CreateOptions, Created, Restored, Summary};
-use dbos_operation::Result;
+use cli_console::{StoreArgs, TargetArgs};
+use dbos_backup::{
+    Access, Catalogues, CreateOptions, Created, Location, Pruned, Restored, Retention, Summary,
+};
+use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 use indicatif::HumanBytes;
+use serde_json::json;
 
 #[derive(Subcommand)]
 pub enum BackupCommand {
-    /// Copy all databases and roles of a running cluster, as of one moment, into a directory
+    /// Copy all databases and roles of a running cluster, as of one moment, into a directory or a bucket
     ///
     /// It needs a superuser. If it is interrupted, run it again.
     Create(CreateArgs),
-    /// Check every checksum of the backups in a directory, and list them
+    /// Check every checksum of the backups in a store, and list them
     Verify(VerifyArgs),
     /// Fill a new cluster of any shape from a backup
     ///
     /// Create the cluster with `dbos cluster up` first, and run `dbos up` afterwards. It needs a
     /// superuser. If it is interrupted, run it again.
     Restore(RestoreArgs),
+    /// Remove old backups, and the chunks that no other backup uses
+    Prune(PruneArgs),
+    /// Write a new key for encrypted backups to a file
+    Key {
+        /// It must not exist yet
+        file: PathBuf,
+        /// Print one line of JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Stop reporting failed and old backups of a store, which `create --max-age` has started
+    Unwatch(UnwatchArgs),
+}
+
+#[derive(Args)]
+pub struct RetentionArgs {
+    /// Keep this many of the newest backups, and remove the others
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
+    /// Keep the backups from this long before the newest, such as 30d; with --keep, keep both sets
+    #[arg(long, value_name = "DURATION", value_parser = dbos_text::times::span)]
+    keep_for: Option<Duration>,
+}
+
+impl RetentionArgs {
+    fn given(&self) -> Option<Retention> {
+        (self.keep.is_some() || self.keep_for.is_some()).then(|| Retention {
+            count: self.keep.unwrap_or(1),
+            period: self.keep_for,
+        })
+    }
+}
+
+#[derive(Args)]
+pub struct PruneArgs {
+    /// A directory, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    #[command(flatten)]
+    pub access: StoreArgs,
+    #[command(flatten)]
+    pub retention: RetentionArgs,
+    /// Print one line of JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Args)]
+pub struct UnwatchArgs {
+    /// A directory, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    /// Print one line of JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
 }
 
 #[derive(Args)]
 pub struct CreateArgs {
-    /// A new or empty directory; only its owner will be able to read it
-    pub directory: PathBuf,
-    /// Add a backup to the directory's earlier ones, and store only the parts that have changed
+    /// A new or empty directory, which only its owner will be able to read, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    #[command(flatten)]
+    pub access: StoreArgs,
+    /// Add a backup to the store's earlier ones, and store only the parts that have changed
     #[arg(long)]
     pub incremental: bool,
     /// Work for this percentage of the time and pause for the rest; 100 is full speed
     #[arg(long, value_name = "PERCENT", default_value_t = 20,
           value_parser = clap::value_parser!(u32).range(1..=100))]
     pub pace: u32,
+    #[command(flatten)]
+    pub retention: RetentionArgs,
+    /// From now on, report a problem if a backup to this store fails, or its newest is older than this
+    #[arg(long, value_name = "DURATION", value_parser = dbos_text::times::span)]
+    pub max_age: Option<Duration>,
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
@@ -45,8 +111,10 @@ pub struct CreateArgs {
 
 #[derive(Args)]
 pub struct VerifyArgs {
-    /// The directory of `dbos backup create`
-    pub directory: PathBuf,
+    /// A directory, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    #[command(flatten)]
+    pub access: StoreArgs,
     /// Check only the backup with this number [default: all]
     #[arg(long)]
     pub number: Option<u32>,
@@ -57,8 +125,10 @@ pub struct VerifyArgs {
 
 #[derive(Args)]
 pub struct RestoreArgs {
-    /// The directory of `dbos backup create`
-    pub directory: PathBuf,
+    /// A directory, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    #[command(flatten)]
+    pub access: StoreArgs,
     /// Restore the backup with this number [default: the newest]
     #[arg(long)]
     pub number: Option<u32>,
@@ -74,6 +144,17 @@ pub async fn run(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<
         BackupCommand::Create(args) => create(&args, catalogues).await,
         BackupCommand::Verify(args) => verify(&args, catalogues),
         BackupCommand::Restore(args) => restore(&args, catalogues).await,
+        BackupCommand::Prune(args) => prune(&args),
+        BackupCommand::Unwatch(args) => unwatch(&args).await,
+        BackupCommand::Key { file, json } => {
+            dbos_backup::generate_key(&file)?;
+            let text = format!(
+                "wrote {}; keep a copy elsewhere, because a restore needs it",
+                escape::path(&file)
+            );
+            report(json, json!({"key_file": file.to_string_lossy()}), text);
+            Ok(())
+        }
     }
 }
 
@@ -81,16 +162,27 @@ async fn create(args: &CreateArgs, catalogues: &dyn Catalogues) -> Result<()> {
     let options = CreateOptions {
         incremental: args.incremental,
         pace: args.pace,
+        retention: args.retention.given(),
+        age_max: args.max_age,
     };
-    let created = dbos_backup::create(&args.target, &args.directory, options, catalogues);
+    let (path, access) = (&args.store, &args.access.access());
+    let created = dbos_backup::create(&args.target, Location { path, access }, options, catalogues);
     let Created {
         summary,
         written_bytes,
+        compressed_bytes,
+        pruned,
     } = created.await?;
     let mut json = summary.json();
     json["written_bytes"] = written_bytes.into();
-    let (written, path) = (HumanBytes(written_bytes), escape::path(&args.directory));
-    let text = format!("created {summary}; wrote {written} to {path}");
+    json["compressed_bytes"] = compressed_bytes.into();
+    let (written, path) = (HumanBytes(compressed_bytes), escape::path(path));
+    let mut text = format!("created {summary}; wrote {written} to {path}");
+    if let Some(pruned) = pruned {
+        json["removed_backups"] = json!(pruned.removed_backups);
+        json["removed_chunks"] = pruned.removed_chunks.into();
+        text += &format!("\n{}", describe(&pruned));
+    }
     report(args.json, json, text);
     Ok(())
 }
@@ -99,11 +191,23 @@ fn verify(args: &VerifyArgs, catalogues: &dyn Catalogues) -> Result<()> {
     let mut print = |summary: Summary| {
         report(args.json, summary.json(), format!("{summary} is intact"));
     };
-    dbos_backup::verify(&args.directory, args.number, catalogues, &mut print)
+    let (path, access) = (&args.store, &args.access.access());
+    dbos_backup::verify(
+        Location { path, access },
+        args.number,
+        catalogues,
+        &mut print,
+    )
 }
 
 async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> {
-    let restored = dbos_backup::restore(&args.target, &args.directory, args.number, catalogues);
+    let (path, access) = (&args.store, &args.access.access());
+    let restored = dbos_backup::restore(
+        &args.target,
+        Location { path, access },
+        args.number,
+        catalogues,
+    );
     let Restored {
         summary,
         is_new,
@@ -122,5 +226,32 @@ async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> 
     } else {
         println!("{summary} was restored into this cluster earlier; nothing was changed");
     }
+    Ok(())
+}
+
+fn prune(args: &PruneArgs) -> Result<()> {
+    let (path, access) = (&args.store, &args.access.access());
+    let retention = args
+        .retention
+        .given()
+        .ok_or_else(|| Failure::usage("pass --keep, --keep-for or both"))?;
+    let pruned = dbos_backup::prune(Location { path, access }, retention)?;
+    report(args.json, json!(pruned), describe(&pruned));
+    Ok(())
+}
+
+fn describe(pruned: &Pruned) -> String {
+    format!(
+        "removed backups: {}; removed chunks: {}",
+        pruned.removed_backups.len(),
+        pruned.removed_chunks
+    )
+}
+
+async fn unwatch(args: &UnwatchArgs) -> Result<()> {
+    let (path, access) = (&args.store, &Access::default());
+    let store = dbos_backup::unwatch(&args.target, Location { path, access }).await?;
+    let text = format!("{} is no longer watched", escape::line(&store));
+    report(args.json, json!({"store": store}), text);
     Ok(())
 }

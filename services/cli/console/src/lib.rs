@@ -4,6 +4,7 @@ pub mod exit;
 mod grants;
 pub mod output;
 pub mod query;
+mod store;
 pub mod table;
 mod target;
 
@@ -11,6 +12,7 @@ use dbos_operation::{Result, cannot};
 use futures::future::LocalBoxFuture;
 
 pub use grants::GrantArgs;
+pub use store::StoreArgs;
 pub use target::TargetArgs;
 
 /// Runs a command on one thread, which is enough because commands mostly wait.

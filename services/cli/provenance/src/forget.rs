@@ -1,15 +1,17 @@
 //! `dbos forget`.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::io::IsTerminal;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
-use cli_console::TargetArgs;
 use cli_console::exit::tell;
 use cli_console::output::confirmed;
-use dbos_backup::erasures;
+use cli_console::{StoreArgs, TargetArgs};
+use dbos_backup::{Access, Location, erasures};
 use dbos_cluster::{Target, history};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -34,6 +36,8 @@ pub struct ForgetArgs {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    access: StoreArgs,
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -43,12 +47,17 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
             "an erasure cannot be undone: pass --yes to confirm",
         ));
     }
+    let copies = LocalCopies {
+        target: &args.target,
+        access: args.access.access(),
+        unreached: RefCell::default(),
+    };
     let request = Request {
         subjects: &args.subjects,
         keep_uncertain: args.keep_uncertain,
         timeout: args.timeout,
         spelling: crate::spelling,
-        copies: &LocalCopies(&args.target),
+        copies: &copies,
     };
     let mut session = Session::open(&args.target).await?;
     let found = preview(&mut session, &request).await?;
@@ -63,39 +72,65 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
         }
     }
     let report = forget(&mut session, &request).await?;
-    print(&report, args.json);
+    print(&report, &copies.unreached.borrow(), args.json);
     report.outcome()
 }
 
 /// The archives and backups that this machine can reach.
-struct LocalCopies<'a>(&'a Target);
+struct LocalCopies<'a> {
+    target: &'a Target,
+    access: Access,
+    /// Why a bucket or an encrypted directory was not updated.
+    unreached: RefCell<HashMap<PathBuf, Failure>>,
+}
 
 impl Copies for LocalCopies<'_> {
     fn history(&self) -> Result<Command> {
-        history::command(self.0)
+        history::command(self.target)
     }
 
     fn has_local_archive(&self) -> Result<bool> {
-        let archives = self.0.cluster()?.map(|spec| spec.archives()).transpose()?;
+        let archives = self
+            .target
+            .cluster()?
+            .map(|spec| spec.archives())
+            .transpose()?;
         Ok(archives.is_some_and(|all| !all.is_empty()))
     }
 
-    fn update_backup(&self, directory: &Path, stamps: &[i64], all: &[String]) -> Result<bool> {
-        let is_here = erasures::holds_backup(directory, stamps)?;
-        if is_here {
-            erasures::store(directory, all)?;
+    fn update_backup(&self, path: &Path, stamps: &[i64], all: &[String]) -> Result<bool> {
+        let location = Location {
+            path,
+            access: &self.access,
+        };
+        if !location.needs_access() {
+            let access = &Access::default();
+            let exists = path
+                .try_exists()
+                .map_err(|error| Failure::of_file(path, &error))?;
+            return Ok(exists && erasures::store_if_own(Location { path, access }, stamps, all)?);
         }
-        Ok(is_here)
+        // Stores may have different keys, or be gone for good. Neither may block an erasure.
+        erasures::store_if_own(location, stamps, all).or_else(|failure| {
+            self.unreached.borrow_mut().insert(path.into(), failure);
+            Ok(false)
+        })
     }
 }
 
-fn print(report: &Report, as_json: bool) {
+fn print(report: &Report, unreached: &HashMap<PathBuf, Failure>, as_json: bool) {
     for backup in report.backups.iter().filter(|own| !own.updated) {
         tell(format!(
             "warning: the backups in {} were not reached; if they still exist, run \
                  `dbos governance update-backup` on them",
             backup.directory
         ));
+        if let Some(cause) = unreached.get(Path::new(&backup.directory)) {
+            tell(format!(
+                "warning: {cause}; a restore brings the values back until that command or the next \
+                 backup has run with the store's --key-file and S3 options"
+            ));
+        }
     }
     for row in &report.uncertain {
         tell(format!(

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use cli_console::output::{Rows, report};
-use cli_console::{TargetArgs, query};
-use dbos_backup::erasures;
+use cli_console::{StoreArgs, TargetArgs, query};
+use dbos_backup::{Location, erasures};
 use dbos_operation::Result;
 use provenance::governance as sql;
 use provenance::governance::{Session, subject};
@@ -63,10 +63,12 @@ enum GovernanceCommand {
     OptIn(Choice),
     /// Show the marked tables, the purposes and the erasures
     Status,
-    /// Record this database's erasures in a backup directory that `dbos forget` did not reach
+    /// Record this database's erasures in a store of backups that `dbos forget` did not reach
     UpdateBackup {
-        /// A directory with backups of this cluster
-        directory: PathBuf,
+        /// A directory or s3://BUCKET/PREFIX with backups of this cluster
+        store: PathBuf,
+        #[command(flatten)]
+        access: StoreArgs,
     },
 }
 
@@ -121,10 +123,11 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
         }
         GovernanceCommand::OptOut(choice) => choose(&mut session, choice, true).await?,
         GovernanceCommand::OptIn(choice) => choose(&mut session, choice, false).await?,
-        GovernanceCommand::UpdateBackup { directory } => {
+        GovernanceCommand::UpdateBackup { store, access } => {
             let all = session.erasures().await?;
-            erasures::store(&directory, &all)?;
-            let text = format!("recorded {} erasures in {}", all.len(), directory.display());
+            let (path, access) = (&store, &access.access());
+            erasures::store(Location { path, access }, &all)?;
+            let text = format!("recorded {} erasures in {}", all.len(), store.display());
             (text, json!({"erasures": all.len()}))
         }
     };

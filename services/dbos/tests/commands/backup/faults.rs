@@ -10,10 +10,10 @@ use testkit::wait_until;
 use super::{DIGEST, Site, fill};
 
 /// A command that is killed when the test ends.
-struct Running(Child);
+pub struct Running(pub Child);
 
 impl Running {
-    fn start(site: &Site, line: &str) -> Self {
+    pub fn start(site: &Site, line: &str) -> Self {
         let log = fs::File::create(site.path("stderr")).unwrap();
         let mut command = site.command(line);
         Self(command.stdout(Stdio::null()).stderr(log).spawn().unwrap())
@@ -22,7 +22,7 @@ impl Running {
     /// A backup that is suspended after it has taken its snapshot.
     fn suspended_backup(site: &Site) -> Self {
         let running = Self::start(site, "backup create b --pace 5");
-        wait_until("the snapshot", || site.path("b/manifest.partial").exists());
+        wait_until("the snapshot", || site.path("b/chunks").exists());
         running.signal(Signal::STOP);
         assert!(!site.path("b/000001.manifest").exists());
         running
@@ -36,7 +36,7 @@ impl Running {
         running
     }
 
-    fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
     }
 

@@ -1,9 +1,11 @@
 //! `dbos backup`. Each test backs up the cluster `default`, and restores into other clusters.
 
+mod bucket;
 mod contents;
 mod directories;
 mod faults;
 mod refusals;
+mod stores;
 
 use crate::site::{Site, tree};
 

@@ -38,8 +38,8 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
     for file in [chunk(&site, "catalogue"), chunk(&site, "records")] {
         let mut bytes = fs::read(&file).unwrap();
         assert_refused(&site, &file, None, "is missing");
-        assert_refused(&site, &file, Some(&bytes[1..]), "wrong size");
-        assert_refused(&site, &file, Some(&bytes.repeat(2)), "wrong size");
+        assert_refused(&site, &file, Some(&bytes[1..]), "checksum");
+        assert_refused(&site, &file, Some(&bytes.repeat(100)), "wrong size");
         bytes[20] ^= 1;
         assert_refused(&site, &file, Some(&bytes), "checksum");
     }
@@ -54,8 +54,8 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
         (format!("{text}more"), "checksum"),
         (text.replace("records ", "records ../"), "malformed"),
         ("x".repeat(10_000), "malformed"),
-        (text.replace("dbos backup 1", "tar"), "not a manifest"),
-        (text.replace("backup 1", "backup 2"), "backup format 2"),
+        (text.replace("dbos backup 2", "tar"), "not a manifest"),
+        (text.replace("backup 2", "backup 3"), "backup format 3"),
         (text.replace("format\":", "format\":9"), "store format 9"),
     ] {
         assert_refused(&site, &file, Some(content.as_bytes()), cause);
@@ -97,6 +97,7 @@ async fn an_unfinished_restore_is_marked_until_the_same_backup_finishes_it() {
     site.run("backup create other");
     site.run("cluster up --name copy --nodes 1 --partitions 1");
     let catalogue = fs::read(chunk(&site, "catalogue")).unwrap();
+    let catalogue = zstd::decode_all(&catalogue[..]).unwrap();
     let catalogue: serde_json::Value = serde_json::from_slice(&catalogue).unwrap();
     let (id, next_id) = (backup["id"].as_str(), catalogue["next_id"].as_i64());
     let client = connect(&site.url("copy", 1, "dbos", "dbos")).await;

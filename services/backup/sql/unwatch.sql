@@ -1,0 +1,1 @@
+DELETE FROM dbos_backup.watched WHERE store = $1
