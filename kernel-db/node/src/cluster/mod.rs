@@ -114,9 +114,8 @@ impl Cluster {
 
     /// Surroundings of work that runs in no partition.
     pub fn txn_env(&self, context: Option<Arc<Context>>) -> TxnEnv {
-        let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         TxnEnv {
-            wall_us: wall.map_or(0, |d| d.as_micros() as i64),
+            wall_us: crate::clock::wall_us(),
             seed: rand::random(),
             partition: 0,
             partitions: self.placement.partitions(),
