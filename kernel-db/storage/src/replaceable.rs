@@ -24,6 +24,7 @@ use super::state::{
     Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
+use crate::rocks::{RowsDigest, ScrubStep};
 use kernel_base::column_cache::TableCache;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 use kernel_base::pushdown::RowBatch;
@@ -144,6 +145,24 @@ impl ReplaceableState {
     /// Why some of it cannot be read, once that is known.
     pub fn damage(&self) -> Option<Error> {
         self.held().damage.get().cloned()
+    }
+
+    /// Records damage that no read here can see.
+    pub fn note_damage(&self, damage: Error) {
+        let _ = self.held().damage.set(damage);
+    }
+
+    /// Verifies the checksums of about `bytes_max` that were written up to `ts`. `from` is empty, or where
+    /// the last step has ended. It blocks.
+    pub fn scrub(&self, from: &[u8], ts: u64, bytes_max: usize) -> Result<ScrubStep> {
+        let held = self.held();
+        held.noted(held.state.scrub(from, ts, bytes_max))
+    }
+
+    /// Digests about the first `bytes_max` of a range, whose end may be empty for none. It blocks.
+    pub fn digest(&self, range: (&[u8], &[u8]), ts: u64, bytes_max: usize) -> Result<RowsDigest> {
+        let held = self.held();
+        held.noted(held.state.digest(range, ts, bytes_max))
     }
 
     /// The replica's directory, for `transfer`.

@@ -11,6 +11,7 @@ pub(crate) mod membership;
 pub(crate) mod purge;
 pub(crate) mod repartition;
 mod rollback;
+pub(crate) mod scrub;
 mod snapshots;
 mod statement;
 pub(crate) mod steps;
@@ -33,6 +34,7 @@ use check::Checks;
 use journals::Journals;
 pub use kernel_api::admin::*;
 use kernel_base::error::{Error, Result};
+use kernel_base::topology::SYSTEM;
 use kernel_replication::txn_manager::TxnManager;
 use membership::Membership;
 use purge::Purges;
@@ -78,6 +80,10 @@ impl Jobs {
         spawn_local(Rc::clone(&repartitioning).run());
         spawn_local(Rc::clone(&journals).record_reads(Arc::clone(&status.view.reads)));
         spawn_local(Rc::clone(&journals).trim_all());
+        spawn_local(scrub::run(Rc::clone(cluster)));
+        if cluster.event_loop.owns(SYSTEM) {
+            spawn_local(Rc::clone(&membership).heal());
+        }
         if cluster.event_loop.index() == FIRST {
             spawn_local(Rc::clone(&journals).follow_indexes());
             spawn_local(Upgrade::new(cluster, &membership, status).run());

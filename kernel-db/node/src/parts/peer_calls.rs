@@ -13,8 +13,10 @@ use tokio::time::Instant;
 use super::Parts;
 use crate::admin::membership::{ReadTopology, WriteTopology};
 use crate::admin::purge::PurgeWork;
+use crate::admin::scrub::digests;
 use crate::cluster::{CATCH_UP, failed, reply};
 use crate::peers::server::Calls;
+use crate::protocol::Scrub;
 use crate::protocol::call::Body;
 use crate::protocol::{Maintain, Transact, answer, maintain};
 use kernel_base::error::{Error, Result};
@@ -90,6 +92,7 @@ impl Calls for Parts {
                 empty_reply()
             }
             Body::Purge(request) => self.admin.purges.answer(request),
+            Body::Scrub(request) => self.digest(request),
             Body::Ping(_) => self.pong(),
             Body::FetchPiece(_) | Body::SnapshotDone(_) | Body::Cancel(_) => {
                 failed(Error::internal("this is the peer server's to answer"))
@@ -102,6 +105,11 @@ impl Parts {
     fn pong(&self) -> Response {
         let disk = self.cluster.event_loop.disk_watch().state();
         respond(std::future::ready(Ok(self.cluster.peers.pong(disk))))
+    }
+
+    fn digest(&self, request: Scrub) -> Response {
+        let cluster = Rc::clone(&self.cluster);
+        respond(async move { Ok(digests::serve(&cluster, request).await?.encode_to_vec()) })
     }
 
     fn adopt(&self, topology: &[u8]) -> Result<()> {

@@ -31,6 +31,7 @@ mod reclaim_tests;
 pub(crate) mod reference;
 mod rows;
 mod runs;
+mod scrub;
 mod sessions;
 mod shared;
 pub(crate) mod sizes;
@@ -56,6 +57,7 @@ use self::keys::{
 use self::reclaim::Reclaim;
 use self::reference::{is_reference, value_len};
 use self::rows::{Merged, scan};
+pub use self::scrub::{RowsDigest, ScrubStep};
 use self::sessions::{complete_newest, note, read_newest};
 pub use self::shared::RocksShared;
 use self::sweep::Sweeps;

@@ -6,6 +6,7 @@
 //! told and by asking; it drops a replica only after a read of the row that began when the replica was there already, so that
 //! one which is just being filled is safe.
 
+mod healing;
 mod rebuild;
 mod restart;
 
@@ -41,6 +42,14 @@ const STEP_PAUSE: Duration = Duration::from_millis(100);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// For telling the other nodes; one that is down finds out by itself.
 const TELL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A group's name in events and problems.
+pub fn group_name(group: u32) -> String {
+    match group {
+        SYSTEM => "the system group".to_owned(),
+        group => format!("partition {}", group - 1),
+    }
+}
 
 /// Reads the row through the system group's leader, so that it is the newest.
 #[derive(Debug)]
@@ -135,6 +144,7 @@ impl Membership {
             .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
             .await?;
         self.record_membership(&known, &next);
+        self.record_absences(&known, &next);
         let bytes = Bytes::from(next.to_bytes()?);
         self.adopt_topology(next);
         let told = self.cluster.peers.nodes().into_iter().map(|node| {
@@ -214,6 +224,7 @@ impl Membership {
             let member = |group: &u32| Some((*group, self.cluster.event_loop.member(*group)?));
             let here = groups.iter().filter_map(member).collect::<Vec<_>>();
             let quarantined = self.cluster.event_loop.quarantined_groups();
+            self.report_damage(&quarantined);
             match self.read_topology().await {
                 Ok(topology) => {
                     self.adopt_topology(topology.clone());
@@ -293,6 +304,9 @@ impl Membership {
                 }
                 return Ok(false);
             };
+            if healing::full_target(&topology).is_some() {
+                return Ok(false);
+            }
             tracing::info!(group = next.group, to = ?next.voters, "moving");
             topology = topology.begin(next);
             self.write_topology(topology.clone()).await?;

@@ -3,22 +3,27 @@
 //! The node marks a quarantined replica in the topology. The ordinary moves then take it out of its
 //! group. The node deletes it and removes the mark, and another move restores the number of
 //! replicas. Each step follows from the topology and the disk, so it continues after a crash.
+//!
+//! A damaged follower is marked without a quarantine, so it votes until the move has removed it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Membership;
-use super::ReadTopology;
+use super::{ReadTopology, group_name};
+use crate::admin::scrub::digests;
 use crate::cluster::MaintenanceWork;
 use crate::monitor::EventKind;
-use crate::protocol::maintain;
-use kernel_base::error::Result;
-use kernel_base::topology::{SYSTEM, Topology};
+use crate::protocol::{Scrub, maintain};
+use kernel_base::error::{Error, Result};
+use kernel_base::topology::Topology;
 
 /// How long a group may take to show that it works without this node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBLEM: &str = "replica_damaged";
 
 impl Membership {
     /// Takes the next step for each replica. `quarantined` must have been listed before `topology`
@@ -30,6 +35,17 @@ impl Membership {
                 self.cluster.event_loop.discard(group)?;
             } else if let Some(marked) = topology.mark_damaged(group, node)
                 && self.has_quorum(group).await
+            {
+                self.write_topology(marked).await?;
+                self.record_rebuild(group, "is damaged and leaves its group");
+                return Ok(());
+            }
+        }
+        for group in self.cluster.placement.groups() {
+            if self.damage(group).is_some()
+                && !self.cluster.event_loop.leads(group)
+                && let Some(marked) = topology.mark_damaged(group, node)
+                && self.others_can_rebuild(topology, group).await
             {
                 self.write_topology(marked).await?;
                 self.record_rebuild(group, "is damaged and leaves its group");
@@ -49,6 +65,59 @@ impl Membership {
         Ok(())
     }
 
+    fn damage(&self, group: u32) -> Option<Error> {
+        self.cluster.event_loop.group(group)?.store.damage()
+    }
+
+    /// True if the other voters that run are a majority, and one of them knows of no damage.
+    async fn others_can_rebuild(&self, topology: &Topology, group: u32) -> bool {
+        let voters = topology.voters(group);
+        let others = voters
+            .iter()
+            .filter(|node| **node != self.cluster.config.node_id);
+        let probes = others.map(|node| {
+            digests::ask(
+                &self.cluster,
+                *node,
+                Scrub {
+                    group,
+                    ..Scrub::default()
+                },
+            )
+        });
+        let running: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
+        running.len() * 2 > voters.len() && running.iter().any(|other| !other.is_damaged)
+    }
+
+    /// Each damaged replica of this loop is a problem until it is deleted.
+    pub(super) fn report_damage(&self, quarantined: &[u32]) {
+        let (event_loop, topology) = (&self.cluster.event_loop, self.cluster.placement.topology());
+        let problems = &event_loop.loops().problems;
+        for group in self
+            .cluster
+            .placement
+            .groups()
+            .filter(|group| event_loop.owns(*group))
+        {
+            let cause = match self.damage(group) {
+                Some(damage) => format!("the replica is damaged: {}", damage.message()),
+                None if quarantined.contains(&group) => {
+                    "the replica is damaged, and was stopped".to_owned()
+                }
+                None => {
+                    problems.clear(PROBLEM, &group_name(group));
+                    continue;
+                }
+            };
+            let fix = if topology.voters(group).len() > 1 {
+                "it is rebuilt once the other replicas run: `dbos up` starts stopped nodes"
+            } else {
+                "it has no other copy: restore a backup with `dbos restore`"
+            };
+            problems.raise(PROBLEM, &group_name(group), &cause, fix);
+        }
+    }
+
     /// A leader responds to a read only while a majority follows it.
     async fn has_quorum(&self, group: u32) -> bool {
         let read = MaintenanceWork {
@@ -61,10 +130,7 @@ impl Membership {
 
     fn record_rebuild(&self, group: u32, change: &str) {
         let node = self.cluster.config.node_id;
-        let of = match group {
-            SYSTEM => "the system group".to_owned(),
-            group => format!("partition {}", group - 1),
-        };
+        let of = group_name(group);
         let detail = format!("the replica of {of} on node {node} {change}");
         self.cluster
             .record_event(EventKind::Membership, node, &detail);

@@ -56,6 +56,7 @@ impl ClusterStatus {
                 statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
             }
             "node_health" => self.health_rows().await,
+            "zones" => self.zone_rows(),
             LAST_NODE => vec![self.last_node_row().await],
             other => gather(other).await,
         }
@@ -76,6 +77,18 @@ impl ClusterStatus {
         }
         let has_all = partitions >= self.cluster.placement.partitions() as usize;
         (stored, has_all && branches.is_ok())
+    }
+
+    fn zone_rows(&self) -> Rows {
+        let topology = self.cluster.placement.topology();
+        let row = |node: u64| {
+            let zone = topology
+                .zones
+                .get(&node)
+                .map(|zone| Value::Text(zone.as_str().into()));
+            vec![Value::Int4(node as i32), zone.unwrap_or(Value::Null)]
+        };
+        topology.nodes.iter().map(|node| row(node.id)).collect()
     }
 
     /// This node's row of `dbos.versions`.
