@@ -6,6 +6,7 @@ import { printable } from "../format.js";
 import { drawNow, query } from "../store.js";
 import { html } from "../vendor/lit-html.min.js";
 import { session } from "./session.js";
+import { catalogue } from "./sidebar.js";
 import { completions, names, tokens } from "./syntax.js";
 
 /** A longer text is neither coloured nor completed, so that typing stays fast. */
@@ -22,7 +23,7 @@ function area() {
 
 /** @returns {ReturnType<completions>} */
 function choices() {
-  const options = { database: session.database, presentOnly: true, every: 30_000 };
+  const options = catalogue();
   const tables = query("console/tables", [""], options).rows ?? [];
   const written = new Set(names(session.sql));
   const used = tables.map((row) => row.table_name).filter((name) => written.has(name));

@@ -35,7 +35,7 @@ function showRows(quotedName) {
 }
 
 /** @returns {QueryOptions} */
-function catalogue() {
+export function catalogue() {
   return { presentOnly: true, every: 10_000, database: session.database };
 }
 

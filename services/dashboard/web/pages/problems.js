@@ -1,6 +1,7 @@
 // What needs attention, from `dbos.problems`.
 
 import { printable } from "../format.js";
+import { server } from "../store.js";
 import { listPanel, timeColumn } from "../ui/table.js";
 import { badge, code, nodeLink, withCode } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
@@ -27,6 +28,9 @@ export function problemsPanel() {
     query: "cluster/problems",
     params: (offset) => [offset],
     options: { presentOnly: true, every: 5000 },
+    tools: server.flags
+      ? html`<span class="muted">Add <code>${server.flags.trim()}</code> to each command.</span>`
+      : nothing,
     columns: [
       { title: "Problem", cell: (row) => badge(row.kind, "bad") },
       { title: "Cause and fix", kind: "text", cell: explanation },

@@ -99,7 +99,7 @@ fn a_lock_wait_is_shown_and_ended() {
     row(
         dashboard,
         "statements/show",
-        json!([inserts["queryid"], "dbos", "dbos"]),
+        json!([inserts["queryid"], inserts["user_name"], "dbos"]),
         "plan",
         "stock",
     );
