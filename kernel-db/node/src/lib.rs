@@ -82,7 +82,7 @@ mod steady_time;
 mod system_tables;
 mod timer;
 
-pub use disk::threads;
+pub use disk::{recover, threads};
 pub use huge_pages::do_without_huge_pages;
 pub use kernel_api::{Durability, NodeAddress, NodeConfig, WhenFull, protocol};
 pub use resources::CountingAllocator;

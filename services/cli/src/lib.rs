@@ -30,6 +30,7 @@ pub struct Kernel {
     /// `dbos node --check`.
     pub check_node: fn(&Path) -> Result<()>,
     pub catalogues: &'static dyn Catalogues,
+    pub replicas: &'static dyn dbos_cluster::recover::Replicas,
 }
 
 /// Runs the command in this process's arguments.
@@ -70,7 +71,7 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
         Command::Debug { command } => cli_cluster::debug(command),
         Command::Install(args) => cli_cluster::install(args),
         Command::Dashboard(args) => cli_cluster::dashboard(args),
-        Command::Cluster { command } => cli_cluster::cluster(command),
+        Command::Cluster { command } => cli_cluster::cluster(command, kernel.replicas),
         Command::Backup { command } => cli_cluster::backup(command, kernel.catalogues),
         Command::Snapshot(args) => cli_cluster::snapshot(args),
         Command::History(args) => cli_cluster::history(args),

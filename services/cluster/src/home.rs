@@ -494,11 +494,13 @@ impl ClusterSpec {
         if self.machine.is_some() {
             return !nodes.is_empty();
         }
+        // A recovered cluster has fewer replicas until it has grown again.
+        let replicas = (self.replicas as usize).min(self.ids().len().saturating_sub(1) | 1);
         // Partition 0 is the system's own.
         (0..=self.current_partitions()).all(|partition| {
             let replica = format!("state/{partition}");
             let has = |node: &&u16| self.data_dir(**node).join(&replica).exists();
-            nodes.iter().filter(has).count() > self.replicas as usize / 2
+            nodes.iter().filter(has).count() > replicas / 2
         })
     }
 

@@ -11,6 +11,7 @@
 //! | add, remove or restart nodes | [`members`], [`restart`]; on several machines, [`machines`] |
 //! | kill or pause a node | [`process`] |
 //! | change the data | [`install`], [`repartition`], [`rollback`] |
+//! | continue after a lost majority | [`recover`] |
 //! | keep a moment | [`snapshots`] |
 //! | issue or rotate certificates | [`security`] |
 //! | remove a cluster | [`system::destroy`] |
@@ -37,6 +38,7 @@ pub mod members;
 mod mounts;
 mod ports;
 pub mod process;
+pub mod recover;
 pub mod repartition;
 pub mod restart;
 mod restored_shares;

@@ -179,7 +179,8 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
             Err(failure) if spec.machine.is_some() => {
                 return Err(failure.hint(format!(
                     "if its disk is not mounted, mount it. If the data is lost, run `dbos cluster \
-                     destroy{}` here, join again on another port, and remove node {node}",
+                     destroy{}` here, join again on another port, and remove node {node}. If most machines \
+                     are lost, or a recovery was interrupted, run `dbos cluster recover` on the survivor",
                     spec.name_flag()
                 )));
             }
@@ -207,7 +208,12 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
 
 fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failure {
     let folder = |node: &u16| spec.data_dir(*node).display().to_string();
-    let remains = if survivors.is_empty() {
+    let remains = if crate::recover::is_interrupted(spec) {
+        format!(
+            "A recovery was interrupted: `dbos cluster recover{}` finishes it",
+            spec.name_flag()
+        )
+    } else if survivors.is_empty() {
         format!(
             "No node has data left, and `dbos cluster destroy --name {}` removes the rest",
             spec.name
@@ -215,16 +221,18 @@ fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failur
     } else {
         let kept: Vec<String> = survivors.iter().map(folder).collect();
         format!(
-            "Keep {}: it may hold the only copy of what was written since the last backup",
-            kept.join(", ")
+            "Keep {}: it may hold the only copy of what was written since the last backup. \
+             `dbos cluster recover{}` makes a working cluster from it, without a backup",
+            kept.join(", "),
+            spec.name_flag()
         )
     };
     Failure::new(format!(
         "no node was started: the data in {folders} is missing, and it held the majority of a partition's replicas"
     ))
     .hint(format!(
-        "if a disk is not mounted, mount it and repeat this command. If the data is lost, this \
-         cluster cannot start again: restore a backup into a new one with `dbos cluster up --name \
+        "if a disk is not mounted, mount it and repeat this command. If the data is lost, \
+         restore a backup into a new one with `dbos cluster up --name \
          NEW` and `dbos backup restore DIRECTORY --name NEW`. {remains}"
     ))
 }
@@ -262,7 +270,10 @@ pub(crate) async fn wait_for_machines(spec: &ClusterSpec) -> Result<()> {
     wait_listening(spec, spec.first_node()).await?;
     match tokio::time::timeout(QUORUM_TIMEOUT, wait_ready(spec, nodes)).await {
         Ok(ready) => ready?,
-        Err(_) => notify("the node is running, and waits for a majority of the cluster's machines"),
+        Err(_) => notify(
+            "the node is running, and waits for a majority of the cluster's machines. \
+             If they are lost for good, see `dbos cluster recover --help`",
+        ),
     }
     machines::refresh(spec).await;
     Ok(())

@@ -2,6 +2,7 @@
 
 mod kernel;
 mod node;
+mod recover;
 
 use std::process::ExitCode;
 
@@ -18,5 +19,6 @@ fn main() -> ExitCode {
         run_node: node::run,
         check_node: node::check,
         catalogues: &kernel::Engine,
+        replicas: &recover::StoredReplicas,
     })
 }

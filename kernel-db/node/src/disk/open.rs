@@ -185,7 +185,7 @@ impl PlannedLoop {
 }
 
 /// Memory that the state stores of a node share.
-fn shared(config: &NodeConfig) -> RocksShared {
+pub(super) fn shared(config: &NodeConfig) -> RocksShared {
     RocksShared::new(
         (config.block_cache_bytes + config.write_buffer_bytes) as usize,
         config.write_buffer_bytes as usize,
@@ -297,7 +297,7 @@ const LOG_BYTES_MIN: u64 = 128 << 20;
 const LOG_BYTES_MAX: u64 = 1 << 30;
 
 /// Adds the segments, which a program before protocol 14 could not read.
-fn with_segments(
+pub(super) fn with_segments(
     log: Arc<dyn LogStore>,
     dir: &DataDir,
     versions: &StoredVersions,
@@ -314,7 +314,7 @@ fn with_segments(
 }
 
 /// Adds the overflow file, which a program before protocol 14 would not replay.
-fn with_overflow(
+pub(super) fn with_overflow(
     log: Arc<dyn LogStore>,
     dir: &DataDir,
     versions: &StoredVersions,

@@ -14,6 +14,7 @@ mod snapshot;
 use cli_console::block_on;
 use dbos_backup::Catalogues;
 use dbos_cluster::ClusterSpec;
+use dbos_cluster::recover::Replicas;
 use dbos_operation::Result;
 use futures::future::LocalBoxFuture;
 
@@ -35,8 +36,8 @@ pub fn down(args: &DownArgs) -> Result<()> {
     block_on(cluster::up::down(args))
 }
 
-pub fn cluster(command: ClusterCommand) -> Result<()> {
-    block_on(cluster::run(command))
+pub fn cluster(command: ClusterCommand, replicas: &dyn Replicas) -> Result<()> {
+    block_on(cluster::run(command, replicas))
 }
 
 pub fn status(args: StatusArgs) -> Result<()> {

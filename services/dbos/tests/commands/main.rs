@@ -26,6 +26,7 @@ mod output;
 mod package;
 mod problems;
 mod provenance;
+mod recover;
 mod repartition;
 mod replay;
 mod revoked_shares;

@@ -166,6 +166,11 @@ pub enum ClusterCommand {
     /// It prints each row that breaks one, and then exits with 1. It needs a superuser, takes no
     /// locks and changes nothing, so it can run while the cluster is in use.
     Check(super::check::CheckArgs),
+    /// Make a cluster of one node from the surviving replicas, after a majority is lost for good
+    ///
+    /// Run `dbos down` first. It shows what each partition may lose, and asks. It keeps the original
+    /// directories. If it is interrupted, run it again.
+    Recover(super::recover::RecoverArgs),
     /// Roll back the tables and the schema of the cluster to an earlier time, in one transaction
     Rollback {
         /// A time ('2026-01-31 12:00', UTC unless it has an offset), an age (90s or -90s), or a

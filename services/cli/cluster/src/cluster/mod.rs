@@ -5,6 +5,7 @@ mod cert;
 mod check;
 mod confirm;
 mod machines;
+mod recover;
 mod repartition;
 mod restart;
 pub mod rollback;
@@ -23,7 +24,10 @@ use dbos_text::escape;
 use args::{ClusterCommand, LogSource, Name};
 use confirm::Confirmation;
 
-pub async fn run(command: ClusterCommand) -> Result<()> {
+pub async fn run(
+    command: ClusterCommand,
+    replicas: &dyn dbos_cluster::recover::Replicas,
+) -> Result<()> {
     match command {
         ClusterCommand::Up(args) => up::nodes(&args).await,
         ClusterCommand::Init(args) => machines::init(args).await,
@@ -39,6 +43,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Add { node, name } => add(&name, node).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
         ClusterCommand::Repartition(args) => repartition::run(&args).await,
+        ClusterCommand::Recover(args) => recover::run(&args, replicas).await,
         ClusterCommand::Check(args) => check::run(&args).await,
         ClusterCommand::Rollback {
             to,

@@ -1,0 +1,36 @@
+//! What `dbos cluster recover` needs of the node.
+
+use std::path::Path;
+
+use dbos_cluster::recover::{Assumption, Partition, Replicas};
+use kernel_db::Result;
+use kernel_db::node::{NodeAddress, NodeConfig, recover};
+
+pub struct StoredReplicas;
+
+impl Replicas for StoredReplicas {
+    fn check(&self, survivors: &[NodeConfig]) -> Result<Vec<NodeAddress>> {
+        recover::check(survivors)
+    }
+
+    fn build(
+        &self,
+        survivors: &[NodeConfig],
+        scratch: &Path,
+        output: &Path,
+        assumption: Option<Assumption>,
+    ) -> Result<Vec<Partition>> {
+        let assumption = assumption.map(|assumption| match assumption {
+            Assumption::Idle => recover::Assumption::Idle,
+            Assumption::Behind => recover::Assumption::Behind,
+        });
+        let partition = |group: recover::Recovered| Partition {
+            partition: group.group.checked_sub(1),
+            from_node: group.node,
+            kept_until: group.kept_until,
+            undone_keys: group.undone_keys,
+        };
+        let groups = recover::build(survivors, scratch, output, assumption)?;
+        Ok(groups.into_iter().map(partition).collect())
+    }
+}

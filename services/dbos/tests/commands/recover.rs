@@ -1,0 +1,274 @@
+//! `dbos cluster recover`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use kernel_db::node::NodeConfig;
+use kernel_db::storage::engine::{EngineLog, EngineLogOptions};
+use kernel_db::storage::format::Identity;
+use kernel_db::storage::{LogStore, LogWrite};
+use serde_json::Value;
+use testkit::manual::Example;
+use testkit::{Home, wait_until};
+
+const BALANCES: &str = "SELECT sum(balance), max(balance) FROM account";
+
+fn run(home: &Home, line: &str) -> String {
+    home.dbos(&line.split(' ').collect::<Vec<_>>())
+}
+
+fn refused(home: &Home, line: &str, cause: &str) {
+    let ended = home
+        .command(&line.split(' ').collect::<Vec<_>>())
+        .output()
+        .unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(!ended.status.success() && said.contains(cause), "{said}");
+}
+
+fn sql(home: &Home, text: &str) -> String {
+    let printed = home.dbos(&["sql", "--csv", "-c", text]);
+    printed.lines().last().unwrap_or_default().to_owned()
+}
+
+fn node_dir(home: &Home, node: u16) -> PathBuf {
+    let listed: Value = serde_json::from_str(&run(home, "cluster list --json")).unwrap();
+    Path::new(listed["data"].as_str().unwrap()).join(format!("node-{node}"))
+}
+
+/// The accounts are in the groups 1 and 2. Group 3 stays idle.
+fn bank() -> Home {
+    let home = Home::new();
+    run(&home, "cluster up --nodes 3 --partitions 3");
+    sql(
+        &home,
+        "CREATE TABLE account (id int PRIMARY KEY, balance int)",
+    );
+    sql(&home, "INSERT INTO account VALUES (0, 100), (1, 100)");
+    transfer(&home, 5);
+    home
+}
+
+fn transfer(home: &Home, times: usize) {
+    for _ in 0..times {
+        sql(
+            home,
+            "BEGIN; UPDATE account SET balance = balance - 1 WHERE id = 0; \
+                   UPDATE account SET balance = balance + 1 WHERE id = 1; COMMIT",
+        );
+    }
+}
+
+fn catch_up(home: &Home) {
+    let lagging = "SELECT count(*) FROM (SELECT 1 FROM dbos.replicas GROUP BY partition_id \
+                   HAVING min(last_index) < max(last_index) OR count(last_index) < 3) AS lagging";
+    wait_until("all replicas have the whole log", || {
+        sql(home, lagging) == "0"
+    });
+}
+
+fn lose_majority(home: &Home) {
+    catch_up(home);
+    for node in 1..=3 {
+        run(home, &format!("cluster kill {node}"));
+    }
+    for node in [2, 3] {
+        let dir = node_dir(home, node);
+        fs::rename(&dir, dir.with_extension("lost")).unwrap();
+    }
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let (name, path) = (PathBuf::from(entry.file_name()), entry.path());
+        if path.is_dir() {
+            found.extend(
+                files(&path)
+                    .into_iter()
+                    .map(|(file, bytes)| (name.join(file), bytes)),
+            );
+        } else {
+            found.insert(name, fs::read(path).unwrap());
+        }
+    }
+    found
+}
+
+fn log_of_survivor(home: &Home) -> EngineLog {
+    let config = NodeConfig::load(&node_dir(home, 1).join("config.toml")).unwrap();
+    let identity = Identity {
+        cluster: config.cluster_number(),
+        number: 1,
+    };
+    EngineLog::open(
+        &config.data_dir.join("log"),
+        &EngineLogOptions::default(),
+        identity,
+    )
+    .unwrap()
+}
+
+/// Loses the majority after `missed`, of which the survivor's replica of `group` receives nothing.
+fn lag(home: &Home, group: u32, missed: impl FnOnce()) {
+    catch_up(home);
+    run(home, "cluster kill 1");
+    let state = node_dir(home, 1).join(format!("data/state/{group}"));
+    let (stored, log) = (files(&state), log_of_survivor(home));
+    let (first, last, hard_state) = log.load(group).unwrap();
+    let entries = log.entries(group, first, last + 1, 1 << 30).unwrap();
+    drop(log);
+    run(home, "cluster up");
+    missed();
+    lose_majority(home);
+    let write = LogWrite {
+        group,
+        entries,
+        hard_state: Some(hard_state),
+        reset: true,
+        member: None,
+    };
+    log_of_survivor(home).append(vec![write], true).unwrap();
+    fs::remove_dir_all(&state).unwrap();
+    for (file, bytes) in stored {
+        fs::create_dir_all(state.join(&file).parent().unwrap()).unwrap();
+        fs::write(state.join(file), bytes).unwrap();
+    }
+}
+
+#[test]
+fn the_drill_of_the_manual_prints_what_it_shows() {
+    let directory = tempfile::tempdir().unwrap();
+    Example::opening("docs/operating/recovery.md").run(&Home::new(), directory.path());
+}
+
+#[test]
+fn transfers_that_a_coordinator_or_a_participant_missed_are_undone() {
+    for group in [1, 2] {
+        let home = bank();
+        lag(&home, group, || transfer(&home, 7));
+        run(&home, "cluster recover --yes");
+        assert_eq!(sql(&home, BALANCES), "200,105", "I12, group {group}");
+        transfer(&home, 1);
+        assert_eq!(sql(&home, BALANCES), "200,106");
+    }
+}
+
+#[test]
+fn a_schema_change_that_one_group_missed_is_undone() {
+    for group in [0, 3] {
+        let home = bank();
+        lag(&home, group, || {
+            transfer(&home, 2);
+            sql(&home, "ALTER TABLE account ADD COLUMN note text");
+            transfer(&home, 3);
+        });
+        run(&home, "cluster recover --yes");
+        assert_eq!(sql(&home, "SELECT * FROM account WHERE id = 1"), "1,107");
+        sql(&home, "ALTER TABLE account ADD COLUMN note text");
+        assert_eq!(sql(&home, BALANCES), "200,107");
+        run(&home, "cluster check");
+    }
+}
+
+#[test]
+fn a_gap_that_no_log_explains_needs_an_assumption() {
+    let home = bank();
+    lag(&home, 2, || transfer(&home, 7));
+    // A clean stop flushes the states, after which the logs may be truncated.
+    run(&home, "cluster restart 1");
+    run(&home, "down");
+    let log = log_of_survivor(&home);
+    let (_, _, hard_state) = log.load(1).unwrap();
+    log.truncate(1, hard_state.commit).unwrap();
+    log.sync().unwrap();
+    drop(log);
+    refused(&home, "cluster recover --yes", "--assume behind");
+    run(&home, "cluster recover --yes --assume behind");
+    assert_eq!(
+        sql(&home, "SELECT coalesce(sum(balance - 100), 0) FROM account"),
+        "0"
+    );
+}
+
+#[test]
+fn it_survives_kills_keeps_the_original_and_refuses_lost_nodes() {
+    let home = bank();
+    refused(&home, "cluster recover --yes", "still has a majority");
+    lose_majority(&home);
+    refused(&home, "cluster up", "dbos cluster recover");
+    let dir = node_dir(&home, 1);
+    fs::rename(dir.join("data/state/2"), dir.join("aside")).unwrap();
+    refused(
+        &home,
+        "cluster recover --yes",
+        "partition 1 has no surviving replica",
+    );
+    fs::rename(dir.join("aside"), dir.join("data/state/2")).unwrap();
+    let original = files(&dir.join("data"));
+    refused(
+        &home,
+        "cluster recover",
+        "partition 2: loses any commit after",
+    );
+    let kept = dir.join("before-recovery-1/data");
+    for step in ["copies", "new", "data"] {
+        let mut command = home
+            .command(&["cluster", "recover", "--yes"])
+            .spawn()
+            .unwrap();
+        while !dir.join("recovering").join(step).exists() && command.try_wait().unwrap().is_none() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        command.kill().unwrap();
+        command.wait().unwrap();
+    }
+    if !kept.exists() {
+        run(&home, "cluster recover --yes");
+    }
+    assert!(files(&kept) == original);
+    let lost = dir.with_file_name("node-2.lost").join("config.toml");
+    refused(
+        &home,
+        &format!("node --config {}", lost.display()),
+        "cannot rejoin",
+    );
+    assert_eq!(sql(&home, BALANCES), "200,105");
+}
+
+#[test]
+fn the_surviving_machine_recovers_and_takes_new_machines() {
+    let [first, second, third, fourth] = [(); 4].map(|()| Home::new());
+    let join = |home: &Home, member: &Home, listen: &str| {
+        let invite: Value = serde_json::from_str(&run(member, "cluster token --json")).unwrap();
+        let [address, token] = ["address", "token"].map(|field| invite[field].as_str().unwrap());
+        run(
+            home,
+            &format!("cluster join {address} --listen {listen} --token {token}"),
+        );
+    };
+    run(&first, "cluster init --listen 127.0.0.2 --partitions 2");
+    join(&second, &first, "127.0.0.3");
+    join(&third, &first, "127.0.0.4");
+    sql(
+        &first,
+        "CREATE TABLE account (id int PRIMARY KEY, balance int)",
+    );
+    sql(&first, "INSERT INTO account VALUES (0, 100), (1, 100)");
+    catch_up(&first);
+    run(&first, "cluster kill 1");
+    refused(&second, "cluster recover --yes", "node 3 is alive");
+    run(&third, "cluster kill 3");
+    refused(&second, "cluster recover --yes", "node 2 is running");
+    run(&second, "down");
+    run(&second, "cluster recover --yes");
+    join(&fourth, &second, "127.0.0.5");
+    transfer(&fourth, 1);
+    assert_eq!(sql(&fourth, BALANCES), "200,101");
+    assert_eq!(
+        sql(&fourth, "SELECT min(node_id), max(node_id) FROM dbos.nodes"),
+        "2,4"
+    );
+}
