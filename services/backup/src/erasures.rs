@@ -40,7 +40,7 @@ pub fn store(location: Location<'_>, erasures: &[String]) -> Result<()> {
 
 /// Adds the erasures of all databases that the store lacks.
 pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<()> {
-    let mut session = Session::open(target).await?;
+    let mut session = Session::of_cluster(target).await?;
     let mut databases = async || -> Result<Vec<String>> {
         Ok(session
             .query(DATABASES, &[])
@@ -51,7 +51,7 @@ pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<()> 
     };
     for database in databases().await? {
         let urls = db::in_database(target.urls()?, &database);
-        let read = async { Session::open(&urls).await?.erasures().await };
+        let read = async { Session::of_cluster(&urls).await?.erasures().await };
         match read.await {
             Ok(erasures) => add(store, &erasures)?,
             Err(failure) if databases().await?.contains(&database) => return Err(failure),

@@ -181,7 +181,7 @@ async fn create(args: &CreateArgs, catalogues: &dyn Catalogues) -> Result<()> {
     if let Some(pruned) = pruned {
         json["removed_backups"] = json!(pruned.removed_backups);
         json["removed_chunks"] = pruned.removed_chunks.into();
-        text += &format!("\n{}", describe(&pruned));
+        text += &format!("; {}", describe(&pruned));
     }
     report(args.json, json, text);
     Ok(())

@@ -48,9 +48,14 @@ async fn connect(target: &dyn Servers) -> Result<Client> {
 }
 
 impl<'a> Session<'a> {
-    pub async fn open(target: &'a dyn Servers) -> Result<Self> {
+    /// For a caller that knows the server to be a DBOS cluster.
+    pub async fn of_cluster(target: &'a dyn Servers) -> Result<Self> {
         let client = connect(target).await?;
-        let mut session = Self { target, client };
+        Ok(Self { target, client })
+    }
+
+    pub async fn open(target: &'a dyn Servers) -> Result<Self> {
+        let mut session = Self::of_cluster(target).await?;
         match session.has_relation("dbos.personal_tables").await? {
             true => Ok(session),
             false => Err(Failure::new(

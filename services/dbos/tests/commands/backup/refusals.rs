@@ -40,7 +40,8 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
         assert_refused(&site, &file, None, "is missing");
         assert_refused(&site, &file, Some(&bytes[1..]), "checksum");
         assert_refused(&site, &file, Some(&bytes.repeat(100)), "wrong size");
-        bytes[20] ^= 1;
+        // A zstd frame has bits that do not affect its content.
+        bytes[20..60].reverse();
         assert_refused(&site, &file, Some(&bytes), "checksum");
     }
     let file = site.path("b/000001.manifest");
