@@ -18,6 +18,8 @@ use crate::machines::TOKEN_PREFIX;
 /// From then on a command says for whom it waits.
 const TOLD_AFTER: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(20);
+/// Room for the files that a command writes.
+const COMMAND_BYTES: u64 = 1 << 20;
 /// Stands for no cluster, but for the choice of a new one's ports.
 pub const PORTS: &str = ".ports";
 
@@ -26,6 +28,21 @@ pub const PORTS: &str = ".ports";
 pub struct Lock {
     path: PathBuf,
     _file: File,
+}
+
+/// Makes room on a full disk, from the files that the cluster's nodes have set aside for their start.
+fn shorten_ballast(name: &str) {
+    let Ok(Some(spec)) = ClusterSpec::load(name) else {
+        return;
+    };
+    for node in spec.ids() {
+        let ballast = File::options()
+            .write(true)
+            .open(spec.data_dir(node).join("BALLAST"));
+        // Without a ballast, the command's next write reports the full disk.
+        let _ = ballast
+            .and_then(|file| file.set_len(file.metadata()?.len().saturating_sub(COMMAND_BYTES)));
+    }
 }
 
 impl Lock {
@@ -55,6 +72,11 @@ impl Lock {
             Failure::new(format!("cannot lock {}: {error}", path.display()))
                 .hint("make this folder writable, or set XDG_DATA_HOME to one that is")
         };
+        if rustix::fs::statvfs(&home)
+            .is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < COMMAND_BYTES)
+        {
+            shorten_ballast(name);
+        }
         loop {
             fs::create_dir_all(&home).map_err(failed)?;
             let mut options = File::options();

@@ -3,6 +3,7 @@
 //! For a restart on request, the process replaces itself with the program that is installed now. It
 //! keeps its pid and its arguments, so a supervisor notices nothing and none is needed.
 
+mod early_clock;
 mod preflight;
 
 use std::cell::RefCell;

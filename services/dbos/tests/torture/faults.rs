@@ -38,11 +38,14 @@ pub enum Fault {
     Freeze,
     /// Every connection between nodes breaks at once.
     Reset,
+    /// A restart, after which the system clock jumps by five hours. It stays wrong until the next start.
+    ClockJump,
     /// kill -9 of all nodes.
     KillAll,
 }
 
-pub const FAULTS: [Fault; 10] = [
+pub const FAULTS: [Fault; 11] = [
+    Fault::ClockJump,
     Fault::CutLink,
     Fault::Freeze,
     Fault::Kill,
@@ -116,7 +119,9 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
         Fault::CutLink => cluster.network.close_between(victim, victim % 3 + 1),
         Fault::Freeze => frozen = Some(cluster.disks[victim as usize - 1].freeze()),
         Fault::Kill => cluster.kill(victim),
-        Fault::Restart => assert_eq!(cluster.stop(victim).await, Some(0), "exit code"),
+        Fault::ClockJump | Fault::Restart => {
+            assert_eq!(cluster.stop(victim).await, Some(0), "exit code")
+        }
         Fault::Pause => cluster.signal(victim, Signal::STOP),
         Fault::Isolate => {
             cluster.network.close_to(victim);
@@ -144,6 +149,7 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
         Fault::Freeze => drop(frozen),
         Fault::Kill | Fault::Restart => cluster.spawn(victim),
         Fault::Pause => cluster.signal(victim, Signal::CONT),
+        Fault::ClockJump => spawn_and_jump(cluster, victim, random).await,
         Fault::Isolate | Fault::Deaf | Fault::Mute | Fault::CutLink => cluster.network.open_all(),
         Fault::Reset | Fault::KillAll => {}
     }
@@ -188,6 +194,24 @@ async fn until_health(cluster: &Cluster, node: u64, condition: &str) {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+/// Returns when the node has reported the jump.
+async fn spawn_and_jump(cluster: &mut Cluster, node: u64, random: u64) {
+    let words = [
+        "env",
+        "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1",
+        "FAKETIME_DONT_FAKE_MONOTONIC=1",
+        "FAKETIME_START_AFTER_SECONDS=3",
+        ["FAKETIME=+5h", "FAKETIME=-5h"][(random / 11 % 2) as usize],
+    ];
+    cluster.run_by(words.map(String::from).to_vec());
+    cluster.spawn(node);
+    cluster.run_by(Vec::new());
+    let sql = format!(
+        "SELECT count(*) FROM dbos.problems WHERE kind = 'clock_jump' AND node_id = {node}"
+    );
+    testkit::sql::eventually(&cluster.connect(node).await, &sql, |count| count == "1").await;
 }
 
 /// The node that leads `partition`, once there is one.

@@ -10,7 +10,7 @@
 //! `machines` runs the same clients against a cluster in three network namespaces.
 //!
 //! A lease that runs too long shows only where no write waits at the deposed leader, which this load always makes sure of:
-//! `alone` is that case. Left out: full disks and failed fsyncs (kernel-db/tests/node_cluster), clocks (the simulator).
+//! `alone` is that case. Left out: full disks and failed fsyncs (kernel-db/tests/node_cluster).
 
 mod alone;
 mod blocks;
