@@ -50,6 +50,7 @@ pub mod supervisor;
 pub mod system;
 mod target;
 pub mod up;
+mod zones;
 
 use dbos_operation::{Failure, code_of};
 

@@ -11,6 +11,7 @@ use kernel_api::admin::{self, Administration};
 
 use crate::home::ClusterSpec;
 use crate::restart::{Report, Restarted};
+use crate::zones;
 use crate::{environment, node_failure, ports, process, up};
 
 /// Without any progress for this long a command gives up; the cluster goes on by itself.
@@ -24,12 +25,14 @@ const CATCH_UP: Duration = Duration::from_secs(120);
 const LAG_MAX: i64 = 64;
 
 /// Adds a node: a new process, then its share of the replicas. Goes on with an addition that was not brought to its end.
-pub async fn add(spec: &mut ClusterSpec, node: u16) -> Result<()> {
+pub async fn add(spec: &mut ClusterSpec, node: u16, zone: Option<String>) -> Result<()> {
+    zones::check(zone.as_slice(), 1)?;
     if spec.ids().contains(&node) {
-        return match spec.added.contains(&node) {
-            true => add_again(spec, node).await,
-            false => Err(is_there(spec, node)),
-        };
+        if !spec.added.contains(&node) {
+            return Err(is_there(spec, node));
+        }
+        zones::set(spec, &[node], zone.as_slice())?;
+        return add_again(spec, node).await;
     }
     if node < spec.next_id() {
         return Err(Failure::new(format!(
@@ -58,6 +61,7 @@ pub async fn add(spec: &mut ClusterSpec, node: u16) -> Result<()> {
     spec.added.push(node);
     ports::check_ports(spec, &[node])?;
     spec.save_node(node, &environment::apply(spec.added_node_config(node))?)?;
+    zones::set(spec, &[node], zone.as_slice())?;
     spec.save_description()?;
     process::start(spec, node)?;
     if let Err(failure) = ask_to_add(spec, asked, node).await {

@@ -10,7 +10,7 @@ use kernel_api::{Durability, NodeConfig};
 use crate::home::{ClusterSpec, FORMAT, check_name, home};
 use crate::lock::{Lock, PORTS};
 use crate::ports::{self, check_ports, free_base_port};
-use crate::{background, cores, local_users, machines, node_failure, process, security};
+use crate::{background, cores, local_users, machines, node_failure, process, security, zones};
 
 /// How long a cluster may take until every partition has a leader,
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,6 +36,8 @@ pub struct UpOptions {
     pub durability: Option<Durability>,
     /// The event loops of each node. With 0, the default, the nodes share the machine's cores.
     pub cores: Option<u32>,
+    /// The nodes take these zones in turn.
+    pub zones: Vec<String>,
     /// The directory for data and logs. The default is below [`home`].
     pub data: Option<PathBuf>,
     /// The SQL port of node 1. The default is the first free range from 5440.
@@ -108,6 +110,7 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     stopping.retain(|node| process::daemon(&spec, *node).is_stopping());
     process::stop(&spec, stopping.into_iter())?;
     refuse_differences(&spec, options)?;
+    zones::check(&options.zones, spec.ids().len())?;
     if options.secure && !(spec.secure && spec.check_agreement().is_ok()) {
         spec = security::enable(&spec)?;
     }
@@ -119,6 +122,7 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     spec.check_agreement()?;
     security::renew_if_due(&spec)?;
     options.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
+    zones::set(&spec, &spec.ids(), &options.zones)?;
     (options.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
@@ -156,6 +160,7 @@ fn move_ports(spec: &ClusterSpec, port: u16) -> Result<ClusterSpec> {
 async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     let _lock = Lock::take(PORTS).await?;
     let spec = new_spec(options)?;
+    zones::check(&options.zones, spec.ids().len())?;
     check_ports(&spec, &spec.ids())?;
     let set_cores = |()| options.cores.map_or(Ok(()), |n| cores::set(&spec, n));
     let set_users = |()| {
@@ -164,6 +169,7 @@ async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     };
     spec.save()
         .and_then(set_cores)
+        .and_then(|()| zones::set(&spec, &spec.ids(), &options.zones))
         .and_then(set_users)
         .inspect_err(|_| drop(spec.remove()))?;
     Ok(spec)

@@ -19,6 +19,7 @@ use crate::lock::{Lock, PORTS};
 use crate::ports;
 use crate::security::{self, ADMINISTRATOR, Authority, Credentials, write_private};
 use crate::up::{self, UpOptions};
+use crate::zones;
 
 /// For taking a node id while other machines take theirs.
 const ATTEMPTS_MAX: usize = 20;
@@ -32,12 +33,15 @@ pub struct JoinOptions {
     pub listen: Option<Address>,
     /// The directory for data and logs.
     pub data: Option<PathBuf>,
+    /// The zone of this machine's node.
+    pub zone: Option<String>,
 }
 
 /// Returns when this machine's node has its share of the replicas.
 pub async fn join(options: &JoinOptions, token: &Token) -> Result<ClusterSpec> {
     let name = &options.name;
     check_name(name)?;
+    zones::check(options.zone.as_slice(), 1)?;
     let _lock = Lock::take(name).await?;
     let up = UpOptions {
         name: name.clone(),
@@ -49,6 +53,7 @@ pub async fn join(options: &JoinOptions, token: &Token) -> Result<ClusterSpec> {
         Some(spec) => check_same_place(check_same_cluster(spec, token)?, options, &up)?,
         None => prepare(options, &up, token).await?,
     };
+    zones::set(&spec, &spec.ids(), options.zone.as_slice())?;
     members::add_own_node(&spec).await?;
     Ok(spec)
 }

@@ -39,3 +39,4 @@ mod sql_scripts;
 mod sql_watch;
 mod top;
 mod workflows;
+mod zones;

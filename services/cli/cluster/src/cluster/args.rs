@@ -143,6 +143,9 @@ pub enum ClusterCommand {
         /// Node id; repeat the id of an interrupted addition to finish it [default: the next unused id]
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         node: Option<u16>,
+        /// The rack or data centre of the new node; replicas spread over zones
+        #[arg(long)]
+        zone: Option<String>,
         #[command(flatten)]
         name: Name,
     },
@@ -266,6 +269,11 @@ pub struct UpArgs {
     /// new value.
     #[arg(long, value_parser = clap::value_parser!(u32).range(..=i64::from(kernel_api::NodeConfig::CORES_MAX)))]
     pub cores: Option<u32>,
+    /// Zones that the nodes take in turn, such as a,b,c; replicas spread over zones
+    ///
+    /// An existing cluster that is stopped takes the new values.
+    #[arg(long = "zone", value_name = "ZONE", value_delimiter = ',')]
+    pub zones: Vec<String>,
     /// Directory for data and logs [default: $XDG_DATA_HOME/dbos/NAME]
     #[arg(long)]
     pub data: Option<PathBuf>,
@@ -302,6 +310,7 @@ impl UpArgs {
             replicas: self.replicas,
             durability: self.durability.map(Into::into),
             cores: self.cores,
+            zones: self.zones.clone(),
             data: self.data.clone(),
             port: self.port,
             secure: self.secure,

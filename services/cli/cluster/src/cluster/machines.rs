@@ -29,6 +29,9 @@ pub struct InitArgs {
     /// address with a port in square brackets.
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Address,
+    /// The rack or data centre of this machine; replicas spread over zones
+    #[arg(long)]
+    pub zone: Option<String>,
     /// Number of partitions [default: 4]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub partitions: Option<u32>,
@@ -71,6 +74,9 @@ pub struct JoinArgs {
     /// This machine's address, as for `init` [default: the one that it uses to reach ADDRESS]
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<Address>,
+    /// The rack or data centre of this machine; replicas spread over zones
+    #[arg(long)]
+    pub zone: Option<String>,
     /// Directory for data and logs [default: $XDG_DATA_HOME/dbos/NAME]
     #[arg(long)]
     pub data: Option<PathBuf>,
@@ -86,6 +92,7 @@ pub async fn init(args: InitArgs) -> Result<()> {
         name: args.token.name.name,
         partitions: args.partitions,
         replicas: args.replicas,
+        zones: args.zone.into_iter().collect(),
         durability: args.durability.map(Into::into),
         data: args.data,
         ..UpOptions::default()
@@ -151,6 +158,7 @@ pub async fn join(args: JoinArgs) -> Result<()> {
         name: args.name.name,
         address: args.address,
         listen: args.listen,
+        zone: args.zone,
         data: args.data,
     };
     let spec = machines::join(&options, &token).await?;

@@ -40,7 +40,7 @@ pub async fn run(
         ClusterCommand::Restart(args) => restart::run(args).await,
         ClusterCommand::Pause { node, name } => pause(&name.cluster()?, node, true),
         ClusterCommand::Resume { node, name } => pause(&name.cluster()?, node, false),
-        ClusterCommand::Add { node, name } => add(&name, node).await,
+        ClusterCommand::Add { node, zone, name } => add(&name, node, zone).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
         ClusterCommand::Repartition(args) => repartition::run(&args).await,
         ClusterCommand::Recover(args) => recover::run(&args, replicas).await,
@@ -68,15 +68,18 @@ pub async fn run(
     }
 }
 
-async fn add(name: &Name, node: Option<u16>) -> Result<()> {
+async fn add(name: &Name, node: Option<u16>, zone: Option<String>) -> Result<()> {
     let (mut spec, _lock) = ClusterSpec::locked(&name.name).await?;
     match (&spec.machine, node) {
         (None, _) => {
             let node = node.unwrap_or_else(|| spec.next_id());
-            members::add(&mut spec, node).await?;
+            members::add(&mut spec, node, zone).await?;
             println!("node {node} is added: {}", spec.short_url(node));
             Ok(())
         }
+        (Some(_), _) if zone.is_some() => Err(Failure::usage(
+            "a machine names its zone when it joins: pass --zone to `dbos cluster join`",
+        )),
         (Some(_), None) => machines::invite(&spec, machines::TOKEN_LIFETIME, false).await,
         (Some(_), Some(_)) => Err(Failure::usage(
             "a machine gets its node id when it joins: omit the id",
