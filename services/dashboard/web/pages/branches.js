@@ -106,11 +106,17 @@ function filePanels(name) {
   if (path === null) return [files];
   const line = (/** @type {Row} */ { line }) =>
     html`<div data-sign=${line[0]}>${format.printable(line)}</div>`;
+  const slash = path.lastIndexOf("/");
+  const trunk = query("console/databases", [], OPTIONS).rows?.find((row) => row.is_default);
+  const statement = {
+    params: [param("user"), path.slice(0, slash) || "/", path.slice(slash + 1), String(2 ** 20)],
+    options: { database: `${trunk?.name ?? "dbos"}@${name}` },
+  };
   const diff = panel(
     `Changes of ${format.printable(path)}`,
     query("branches/file_diff", [name, param("user"), param("from") ?? path, path], OPTIONS),
     (rows) => html`<pre class="diff">${rows.map(line)}</pre>`,
-    { empty: empty("The content is the same, is not text, or has more than 1 MiB.") },
+    { statement, empty: empty("The content is the same, is not text, or has more than 1 MiB.") },
   );
   return [files, diff];
 }

@@ -16,6 +16,7 @@ const NOT_INSTALLED = ["42P01", "3F000", "42883"];
  * @property {View} [empty] What to show if there are no rows.
  * @property {View} [tools] Controls beside the title.
  * @property {boolean} [half] Takes half of a wide window.
+ * @property {Partial<Query>} [statement] How the SQL runs, if that differs from the panel's request.
  */
 
 /** The console runs a query from its address at once only after a click on a panel's link. */
@@ -42,7 +43,7 @@ export function panel(title, source, body, options = {}) {
     </header>
     <div class="content">${content(source, body, options)}</div>
     ${source.more ? html`<p class="note">The result is too large, and only its start is shown.</p>` : nothing}
-    ${footer(source)}
+    ${footer({ ...source, ...options.statement })}
   </section>`;
 }
 
