@@ -54,6 +54,7 @@ mod secure;
 mod short_path;
 mod snapshots;
 mod space;
+mod stalled_disk;
 mod standing;
 mod stored_text;
 mod strangers;

@@ -1,0 +1,102 @@
+//! Syncs of the log that do not return. The torture test freezes a real file system.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use kernel_db::node::Durability;
+use tokio_postgres::Client;
+
+use crate::cluster::{Cluster, PATIENCE, SYNC_HANGS, query};
+
+const STALLED: &str = "SELECT count(*) FROM dbos.node_health WHERE problem = 'has a stalled disk'";
+const LED_BY_2: &str = "SELECT count(*) FROM dbos.partitions WHERE leader = 2";
+const PROBLEMS: &str =
+    "SELECT count(*) FROM dbos.problems WHERE kind = 'disk_stalled' AND node_id = 2";
+
+async fn until_count(client: &Client, sql: &str, wanted: i64) {
+    let started = Instant::now();
+    while !client
+        .query_one(sql, &[])
+        .await
+        .is_ok_and(|row| row.get::<_, i64>(0) == wanted)
+    {
+        assert!(started.elapsed() < PATIENCE, "{sql} is not {wanted}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn until_done(client: &Client, sql: &str) {
+    let started = Instant::now();
+    while let Err(error) = client.simple_query(sql).await {
+        assert!(started.elapsed() < PATIENCE, "{sql}: {error:?}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn with_rows(cluster: &Cluster) -> Client {
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    until_done(
+        &client,
+        "CREATE TABLE IF NOT EXISTS t (k int PRIMARY KEY, v int)",
+    )
+    .await;
+    until_done(
+        &client,
+        "INSERT INTO t VALUES (0, 0), (1, 0), (2, 0) ON CONFLICT DO NOTHING",
+    )
+    .await;
+    until_count(
+        &client,
+        "SELECT count(DISTINCT leader) FROM dbos.partitions",
+        3,
+    )
+    .await;
+    client
+}
+
+#[tokio::test]
+async fn a_node_leads_nothing_while_its_disk_is_stalled() {
+    let cluster = Cluster::start(3, 3, 3, Durability::Fsync);
+    let client = with_rows(&cluster).await;
+    let hangs = cluster.dir().join(format!("2.{SYNC_HANGS}"));
+    fs::write(&hangs, "").unwrap();
+    let stalled = Instant::now();
+    until_done(&client, "UPDATE t SET v = 1").await;
+    until_count(&client, "SELECT count(*) FROM t WHERE v = 1", 3).await;
+    assert!(stalled.elapsed() < Duration::from_secs(10));
+    until_count(&client, STALLED, 1).await;
+    until_count(&client, PROBLEMS, 1).await;
+    assert!(cluster.logs().contains("disk_stalled"));
+
+    // The node still serves its clients, and gets nothing back when the handback is due.
+    let at_stalled = cluster.connect(2).await;
+    until_done(&at_stalled, "UPDATE t SET v = 2").await;
+    until_count(&at_stalled, "SELECT count(*) FROM t WHERE v = 2", 3).await;
+    for _ in 0..8 {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert_eq!(query(&client, LED_BY_2).await, "0");
+    }
+
+    fs::remove_file(hangs).unwrap();
+    until_count(&client, PROBLEMS, 0).await;
+    until_count(&client, LED_BY_2, 1).await;
+}
+
+#[tokio::test]
+async fn leaders_stay_if_all_disks_stall() {
+    let cluster = Cluster::prepare(3, 3, 3, Durability::Memory);
+    let cluster = cluster
+        .configured(|config| config.election_ticks = 40)
+        .started();
+    let client = with_rows(&cluster).await;
+    let hangs = cluster.dir().join(SYNC_HANGS);
+    fs::write(&hangs, "").unwrap();
+    query(&client, "UPDATE t SET v = 1").await;
+    until_count(&client, STALLED, 3).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    // No election could end now, because votes are synced.
+    query(&client, "UPDATE t SET v = 2").await;
+    assert_eq!(query(&client, "SELECT sum(v) FROM t").await, "6");
+    fs::remove_file(hangs).unwrap();
+}
