@@ -26,7 +26,7 @@ pub struct Available {
     missing: &'static str,
 }
 
-pub static AVAILABLE: [Available; 5] = [
+pub static AVAILABLE: [Available; 6] = [
     Available {
         name: CITEXT,
         versions: &["1.6", "1.5", "1.4"],
@@ -34,6 +34,13 @@ pub static AVAILABLE: [Available; 5] = [
         functions: &[],
         missing: "citext_cmp citext_eq citext_ge citext_gt citext_hash citext_larger citext_le \
             citext_lt citext_ne citext_smaller",
+    },
+    Available {
+        name: "pg_stat_statements",
+        versions: &["1.10"],
+        comment: "track planning and execution statistics of all SQL statements executed",
+        functions: &[],
+        missing: "pg_stat_statements pg_stat_statements_info pg_stat_statements_reset",
     },
     Available {
         name: TRIGRAM,

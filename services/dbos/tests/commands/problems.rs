@@ -136,10 +136,15 @@ fn statements_count_by_fingerprint_and_retain_no_value() {
         sql(&home, text);
     }
     let own = "WHERE query = 'SELECT k FROM t WHERE v = $1'";
-    let counted =
-        format!("SELECT calls, plan LIKE '%by_v%' AS indexed FROM dbos.statement_statistics {own}");
-    assert_eq!(sql(&home, &counted), "calls,indexed\n3,t\n");
+    let counted = format!(
+        "SELECT user_name, database_name, calls, plan LIKE '%by_v%' AS indexed FROM dbos.statement_statistics {own}"
+    );
+    assert_eq!(
+        sql(&home, &counted),
+        "user_name,database_name,calls,indexed\ndbos,dbos,3,t\n"
+    );
     assert!(!sql(&home, "TABLE dbos.statement_statistics").contains("MARKER"));
+    sql(&home, "CREATE EXTENSION pg_stat_statements");
     let listed = format!("SELECT count(*) FROM pg_stat_statements {own}");
     assert!(sql(&home, &listed).ends_with("count\n1\n"));
     assert!(sql(&home, &format!("SET ROLE ann; {listed}")).ends_with("count\n0\n"));

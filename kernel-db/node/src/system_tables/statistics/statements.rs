@@ -30,6 +30,13 @@ pub(super) fn parts(counter: &StatementCounter) -> Rows {
 
 /// Sums the parts. Each statement shows its newest plan.
 pub(super) fn rows(mut parts: Rows, catalog: &Catalog) -> Rows {
+    let role_name = |oid| {
+        Value::from(
+            catalog
+                .role_by_oid(unsigned(oid) as u32)
+                .map(|own| own.name.clone()),
+        )
+    };
     let name = |oid| {
         catalog
             .object(unsigned(oid) as u32)
@@ -45,7 +52,7 @@ pub(super) fn rows(mut parts: Rows, catalog: &Catalog) -> Rows {
             .or_default();
         *head = vec![
             id.clone(),
-            name(role),
+            role_name(role),
             name(database),
             query.clone(),
             plan.clone(),
