@@ -99,7 +99,7 @@ pub(super) fn check(
     };
     for PolicyCheck { name, condition } in checks {
         if !holds(condition, row, ctx)? {
-            super::write::check_domains(rules, row, ctx)?;
+            super::violations::check_domains(rules, row, ctx)?;
             let name = name.as_ref().map_or(String::new(), |n| format!(" \"{n}\""));
             let table = &rules.table.name;
             return Err(denied(format!(

@@ -1,9 +1,12 @@
 //! The errors of violated constraints, worded as PostgreSQL words them.
 
+use super::truth::truth;
+use super::{ExecCtx, Frame};
 use crate::catalog::{Index, IndexColumn, Table};
+use crate::plan::RowRules;
 use crate::plan::{Link, Side};
 use crate::{Value, text};
-use kernel_base::error::{Error, Subject};
+use kernel_base::error::{Error, Result, Subject};
 
 fn subject(table: &Table, column: Option<&str>, constraint: Option<&str>) -> Subject {
     Subject {
@@ -147,4 +150,11 @@ pub(super) fn still_referenced(link: &Link, key: &[Value]) -> Error {
             child.name
         ))
         .about(subject(child, None, Some(name)))
+}
+
+/// PostgreSQL reports the violation of a domain before that of a policy or of NOT NULL.
+#[cold]
+pub(super) fn check_domains(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let mut unnamed = rules.checks.iter().filter(|(name, _)| name.is_empty());
+    unnamed.try_for_each(|(_, check)| truth(check, &Frame::new(&[]).with_row(row), ctx).map(drop))
 }

@@ -97,13 +97,6 @@ pub(super) fn generate(rules: &RowRules, row: &mut [Value], ctx: &mut ExecCtx<'_
     Ok(())
 }
 
-/// PostgreSQL reports the violation of a domain before that of a policy or of NOT NULL.
-#[cold]
-pub(super) fn check_domains(rules: &RowRules, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let mut unnamed = rules.checks.iter().filter(|(name, _)| name.is_empty());
-    unnamed.try_for_each(|(_, check)| truth(check, &Frame::new(&[]).with_row(row), ctx).map(drop))
-}
-
 /// NOT NULL and CHECK.
 pub(super) fn check_row(
     rules: &RowRules,
@@ -114,7 +107,7 @@ pub(super) fn check_row(
     let table = &rules.table;
     for (column, value) in table.columns.iter().zip(row) {
         if column.not_null && value.is_null() {
-            check_domains(rules, row, ctx)?;
+            violations::check_domains(rules, row, ctx)?;
             return Err(violations::null_written(table, &column.name, row));
         }
     }
