@@ -47,7 +47,7 @@ pub const LIFETIME_MAX: Duration = Duration::from_secs(90 * 86_400);
 /// For a session that merges. A merge takes as long as its changes need.
 pub const MERGE_SETTINGS: &str =
     "SET statement_timeout = 0; SET default_transaction_isolation = 'read committed'";
-const HAS_BRANCHES: &str = "SELECT to_regclass('dbos.branches') IS NOT NULL";
+const HAS_BRANCHES: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch')";
 
 /// Installs [`SERVICE`] if the server has branches. Returns true if it has changed something.
 pub async fn install(client: &dbos_client::Client) -> dbos_client::Result<bool> {

@@ -364,12 +364,7 @@ impl Metrics {
                 resident_bytes(),
             ),
         ] {
-            let Some(value) = value else {
-                continue;
-            };
-            let gauge = IntGauge::with_opts(options(name, help)).map_err(broken)?;
-            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-            register(registry, gauge)?;
+            value.map_or(Ok(()), |value| gauge(registry, name, help, value))?;
         }
         Ok(())
     }
@@ -423,6 +418,12 @@ pub fn resident_bytes() -> Option<u64> {
 
 fn options(name: &str, help: &str) -> Opts {
     Opts::new(format!("dbos_{name}"), help)
+}
+
+fn gauge(registry: &Registry, name: &str, help: &str, value: u64) -> Result<()> {
+    let gauge = IntGauge::with_opts(options(name, help)).map_err(broken)?;
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+    register(registry, gauge)
 }
 
 fn register(registry: &Registry, collector: impl Collector + 'static) -> Result<()> {

@@ -10,7 +10,8 @@ use tokio_postgres::Client;
 use crate::PoolArgs;
 
 /// Whether the server has the kernel's quotas, those of jobs, and owners of jobs.
-const PARTS: &str = "SELECT to_regclass('dbos.quotas') IS NOT NULL, \
+// The setting came with the same release as `dbos.quotas`, which `to_regclass` does not always find.
+const PARTS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch'), \
     to_regclass('sched.quota') IS NOT NULL, to_regclass('sched.caller') IS NOT NULL";
 const OF_KERNEL: &str = "SELECT role_name, quota, NULL::int4, limit_value, used FROM dbos.quotas";
 const OF_JOBS: &str = "SELECT role_name, quota, pool, limit_value, used FROM sched.quotas";

@@ -15,7 +15,7 @@ const DEFAULTS: Service = Service {
     replaceable: &[],
 };
 
-const CAPTURES: &str = "SELECT to_regclass('dbos.provenance_tables') IS NOT NULL";
+const CAPTURES: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.job')";
 
 /// What an installation did about provenance.
 #[derive(Clone, Copy)]

@@ -16,7 +16,8 @@ const CHECKS: Service = Service {
     procedures: &[],
     replaceable: &[],
 };
-const HAS_PROBLEMS: &str = "SELECT to_regclass('dbos.problems') IS NOT NULL";
+/// The setting came with the same release as the view, which `to_regclass` does not always find.
+const HAS_PROBLEMS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch')";
 
 /// Does nothing on PostgreSQL, or on a node of an earlier version.
 pub async fn install(client: &Client) -> Result<()> {

@@ -14,6 +14,7 @@ const SUBJECT_BYTES_MAX: usize = 512;
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
+const IS_CLUSTER: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.purpose')";
 const ERASURES: &str = "SELECT erasure::text FROM governance.forgotten WHERE erasure IS NOT NULL";
 
 /// Checks the length of a subject.
@@ -56,7 +57,7 @@ impl<'a> Session<'a> {
 
     pub async fn open(target: &'a dyn Servers) -> Result<Self> {
         let mut session = Self::of_cluster(target).await?;
-        match session.has_relation("dbos.personal_tables").await? {
+        match session.value::<bool>(IS_CLUSTER, &[]).await? {
             true => Ok(session),
             false => Err(Failure::new(
                 "governance needs a DBOS cluster, but this server is PostgreSQL",
