@@ -1,4 +1,5 @@
-//! Syncs of the log that do not return. The torture test freezes a real file system.
+//! Syncs of the log that do not return, and unreachable peers.
+//! The torture test freezes a real file system.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -99,4 +100,22 @@ async fn leaders_stay_if_all_disks_stall() {
     query(&client, "UPDATE t SET v = 2").await;
     assert_eq!(query(&client, "SELECT sum(v) FROM t").await, "6");
     fs::remove_file(hangs).unwrap();
+}
+
+#[tokio::test]
+async fn an_error_names_the_unreachable_nodes() {
+    let cluster = Cluster::start(3, 3, 3, Durability::Fsync);
+    let client = with_rows(&cluster).await;
+    cluster.signal(2, "STOP");
+    cluster.signal(3, "STOP");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let error = client
+        .simple_query("SELECT v FROM t WHERE k = 1")
+        .await
+        .unwrap_err();
+    let message = error.as_db_error().unwrap().message();
+    assert!(
+        message.ends_with("node 1 cannot reach node 2 or node 3"),
+        "{message}"
+    );
 }

@@ -1,7 +1,8 @@
 //! Detects a disk that has stopped completing writes.
 //!
-//! Threads register their operations, and the first event loop samples the oldest one. Ages count
-//! samples, not time, so a process that was paused does not blame its disk.
+//! Threads register their operations, and every event loop samples the oldest one, because any
+//! loop may itself be blocked. A sample adds at most one interval to an age, so a process that was
+//! paused does not blame its disk.
 //!
 //! An apply or a flush may take long on a healthy disk. A long one therefore only starts a probe,
 //! which writes and syncs one byte, and the probe's age counts.
@@ -10,7 +11,7 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const SLOW_AFTER: Duration = Duration::from_secs(1);
@@ -63,9 +64,15 @@ pub struct DiskWatch {
     /// Applies and flushes.
     pub state_work: Operations,
     state: Mutex<DiskState>,
+    sampler: Mutex<Sampler>,
 }
 
 impl DiskWatch {
+    /// One loop at a time samples and reports.
+    pub fn sampler(&self) -> MutexGuard<'_, Sampler> {
+        lock(&self.sampler)
+    }
+
     pub fn state(&self) -> DiskState {
         *lock(&self.state)
     }
@@ -90,10 +97,10 @@ struct Oldest {
 }
 
 impl Oldest {
-    fn sample(&mut self, operations: &Operations) -> Duration {
+    fn sample(&mut self, operations: &Operations, step: Duration) -> Duration {
         let id = lock(&operations.running).first().copied();
         if id.is_some() && id == self.id {
-            self.age += SAMPLE_INTERVAL;
+            self.age += step;
         } else {
             (self.id, self.age) = (id, Duration::ZERO);
         }
@@ -107,14 +114,18 @@ pub struct Sampler {
     write: Oldest,
     state_work: Oldest,
     without_slow_write: Duration,
+    sampled_at: Option<Instant>,
 }
 
 impl Sampler {
-    /// Call it once per [`SAMPLE_INTERVAL`]. Returns true if a probe is due.
+    /// Call it at least once per [`SAMPLE_INTERVAL`]. Returns true if a probe is due.
     pub fn sample(&mut self, disk: &DiskWatch, stalled_after: Duration) -> bool {
-        let age = self.write.sample(&disk.writes);
+        let now = Instant::now();
+        let previous = self.sampled_at.replace(now).unwrap_or(now);
+        let step = SAMPLE_INTERVAL.min(now - previous);
+        let age = self.write.sample(&disk.writes, step);
         let mut state = lock(&disk.state);
-        self.without_slow_write += SAMPLE_INTERVAL;
+        self.without_slow_write += step;
         if age >= SLOW_AFTER {
             self.without_slow_write = Duration::ZERO;
             *state = DiskState::Slow.max(*state);
@@ -124,7 +135,7 @@ impl Sampler {
         } else if self.without_slow_write >= HEALTHY_AFTER {
             *state = DiskState::Healthy;
         }
-        let is_due = self.state_work.sample(&disk.state_work) >= SLOW_AFTER;
+        let is_due = self.state_work.sample(&disk.state_work, step) >= SLOW_AFTER;
         if is_due {
             self.state_work.age = Duration::ZERO;
         }

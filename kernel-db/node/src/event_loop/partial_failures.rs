@@ -15,7 +15,7 @@ use super::loops::FIRST;
 use super::{EventLoop, pause};
 use crate::NodeConfig;
 use crate::disk::datadir;
-use crate::disk::stalls::{DiskState, DiskWatch, SAMPLE_INTERVAL, Sampler};
+use crate::disk::stalls::{DiskState, DiskWatch, SAMPLE_INTERVAL};
 use crate::peers::Peers;
 
 /// A disk has stalled when one write takes this long, and at least two election timeouts.
@@ -38,7 +38,6 @@ struct Watcher<'a> {
     config: &'a NodeConfig,
     event_loop: &'a EventLoop,
     disk: Arc<DiskWatch>,
-    sampler: Sampler,
     probe: Option<JoinHandle<()>>,
     /// Groups whose replicas here stand aside.
     aside: BTreeSet<u32>,
@@ -52,15 +51,14 @@ pub(super) async fn watch(config: Rc<NodeConfig>, event_loop: Rc<EventLoop>) {
         config: &config,
         event_loop: &event_loop,
         disk: event_loop.disk_watch(),
-        sampler: Sampler::default(),
         probe: None,
         aside: BTreeSet::new(),
         relayed: Vec::new(),
     };
     loop {
         pause(SAMPLE_INTERVAL).await;
+        watcher.sample_disk();
         if event_loop.index() == FIRST {
-            watcher.sample_disk();
             watcher.report_links();
         }
         watcher.stand_aside();
@@ -69,10 +67,11 @@ pub(super) async fn watch(config: Rc<NodeConfig>, event_loop: Rc<EventLoop>) {
 
 impl Watcher<'_> {
     fn sample_disk(&mut self) {
+        let mut sampler = self.disk.sampler();
         let (config, was_stalled) = (self.config, self.disk.is_stalled());
         let election = Duration::from_millis(config.tick_ms * config.election_ticks);
         let limit = STALLED_AFTER.max(2 * election);
-        if self.sampler.sample(&self.disk, limit)
+        if sampler.sample(&self.disk, limit)
             && self.probe.as_ref().is_none_or(JoinHandle::is_finished)
         {
             let (disk, states) = (Arc::clone(&self.disk), datadir::states(&config.data_dir));

@@ -212,6 +212,7 @@ impl Threads {
         }
         let taken = jobs.iter_mut().map(|job| std::mem::take(&mut job.write));
         let mut writes: Vec<LogWrite> = taken.collect();
+        let _write = self.state.disk.writes.begin();
         let append = || self.log.try_append(&mut writes);
         let appended = std::panic::catch_unwind(AssertUnwindSafe(append))
             .unwrap_or_else(|panic| Err(panicked("core", &*panic)));

@@ -63,10 +63,4 @@ async fn cut_and_mend(network: &Network) {
         task.await.unwrap();
     }
     assert_eq!(load::check(&client, &history).await, [""; 0]);
-
-    network.set_links(1, false);
-    eventually(|| match network.try_sql(1, "SELECT count(*) FROM spread") {
-        Err(error) if error.contains("node 1 cannot reach node 2 or node 3") => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
 }
