@@ -50,7 +50,8 @@ impl NodeConfig {
             )));
         }
         // A secure cluster may start on one machine, and gain its replicas as others join.
-        if self.replicas as usize > self.nodes.len() && !self.is_secure() {
+        // A recovered cluster grows in the same way.
+        if self.replicas as usize > self.nodes.len() && !self.is_secure() && !self.join {
             return Err(invalid(format!(
                 "replicas = {} needs at least as many nodes, and there are {}",
                 self.replicas,
