@@ -113,6 +113,12 @@ BEGIN
     ALTER FUNCTION sched.stop_job SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.report_duty SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.deploy SET dbos_provenance.essential = 'on';
+    -- A nearly full disk would also refuse these.
+    ALTER FUNCTION sched.join SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.renew SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.append_output SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.record_inputs SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched.commit_attempt SET dbos_provenance.essential = 'on';
 EXCEPTION WHEN insufficient_privilege THEN
     NULL;
 END
