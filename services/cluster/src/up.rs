@@ -238,7 +238,7 @@ fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failur
     ))
     .hint(format!(
         "if a disk is not mounted, mount it and repeat this command. If the data is lost, \
-         restore a backup into a new one with `dbos cluster up --name \
+         restore a backup into a new cluster with `dbos cluster up --name \
          NEW` and `dbos backup restore DIRECTORY --name NEW`. {remains}"
     ))
 }
