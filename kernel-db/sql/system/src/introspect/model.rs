@@ -220,6 +220,10 @@ impl<'a> Class<'a> {
 
     /// True if the unqualified name means this relation.
     pub fn is_visible(self, catalog: &Catalog) -> bool {
+        // `pg_stat_statements` needs no schema, but tools must not list it among the user's views.
+        if self.schema == KERNEL_SCHEMA && !catalog.search(None).contains(&KERNEL_SCHEMA) {
+            return false;
+        }
         let found = catalog.readable_relation(None, self.name);
         found.is_some_and(|found| Class::of(catalog, found).schema == self.schema)
     }
