@@ -74,6 +74,7 @@ async fn numbers_move_with_the_work() {
 
     // What the manual says to look at is there, and dbos.nodes agrees with it.
     let manual = include_str!("../../../docs/operating/monitoring.md");
+    let (_, manual) = manual.split_once("## Metrics").unwrap();
     let named: Vec<&str> = manual
         .split('`')
         .filter(|word| word.starts_with("dbos_"))

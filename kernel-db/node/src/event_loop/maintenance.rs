@@ -94,9 +94,11 @@ impl Maintenance {
     /// Everything else, for ever.
     pub async fn run(self: Rc<Self>) {
         let (config, event_loop) = (Rc::clone(&self.config), Rc::clone(&self.event_loop));
-        tokio::task::spawn_local(super::partial_failures::watch(config, event_loop));
-        self.bootstrap().await;
-        futures::future::join3(self.look(), self.flush(), self.recover()).await;
+        let periodic = async {
+            self.bootstrap().await;
+            futures::future::join3(self.look(), self.flush(), self.recover()).await
+        };
+        futures::future::join(super::partial_failures::watch(config, event_loop), periodic).await;
     }
 
     /// Once leaders among the others have sent what went with the operating system, a later start is not to miss it again.

@@ -266,6 +266,8 @@ impl Metrics {
         let help = "Rows of dbos.problems, as this node last saw them";
         let problems =
             prometheus::IntGaugeVec::new(options("problems", help), &["kind"]).map_err(broken)?;
+        // One series always exists, so that the sum is 0 on a healthy cluster.
+        problems.with_label_values(&["node_silent"]).set(0);
         for kind in self.loops.problems.surveyed_kinds() {
             problems.with_label_values(&[&kind]).inc();
         }
