@@ -58,7 +58,7 @@ done
 [[ $goal != @(check|long) ]] || command -v rsync >/dev/null || missing+=(rsync)
 if [ "$goal" = long ]; then
   # MPI programs, and what Debian's Slurm needs as an oracle.
-  for pair in mpichversion:mpich mariadbd:mariadb-server-core mariadb:mariadb-client-core ip:iproute2; do
+  for pair in mpichversion:mpich mariadbd:mariadb-server-core mariadb:mariadb-client-core ip:iproute2 mkfs.ext4:e2fsprogs; do
     PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
   done
   compgen -G '/usr/include/*/mpich/mpi.h' >/dev/null || missing+=(libmpich-dev)
@@ -73,6 +73,7 @@ if [ "$goal" = long ]; then
   [ -n "${CLASSPATH:-}" ] || [ -e /usr/share/java/postgresql.jar ] || missing+=(libpostgresql-jdbc-java)
 fi
 [[ $goal != @(test|long|bench-mount) ]] || command -v fusermount3 >/dev/null || missing+=(fuse3)
+[[ $goal != @(test|long) ]] || command -v faketime >/dev/null || missing+=(faketime)
 [ "$goal" != bench-mount ] || command -v ss >/dev/null || missing+=(iproute2)
 # dist.sh, which the tests run too, derives the dependencies of the .deb with dpkg-shlibdeps.
 [[ $goal == @(build|check|applications|budgets|bench-mount|image|boot) ]] || ! command -v dpkg-deb >/dev/null || command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)

@@ -30,6 +30,7 @@ pub struct Kernel {
     /// `dbos node --check`.
     pub check_node: fn(&Path) -> Result<()>,
     pub catalogues: &'static dyn Catalogues,
+    pub replicas: &'static dyn dbos_cluster::recover::Replicas,
 }
 
 /// Runs the command in this process's arguments.
@@ -66,9 +67,11 @@ fn run(command: Command, kernel: &Kernel) -> Result<()> {
     match command {
         Command::Up { args, no_dashboard } => cli_cluster::up(&args, !no_dashboard),
         Command::Down(args) => cli_cluster::down(&args),
+        Command::Status(args) => cli_cluster::status(args),
+        Command::Debug { command } => cli_cluster::debug(command),
         Command::Install(args) => cli_cluster::install(args),
         Command::Dashboard(args) => cli_cluster::dashboard(args),
-        Command::Cluster { command } => cli_cluster::cluster(command),
+        Command::Cluster { command } => cli_cluster::cluster(command, kernel.replicas),
         Command::Backup { command } => cli_cluster::backup(command, kernel.catalogues),
         Command::Snapshot(args) => cli_cluster::snapshot(args),
         Command::History(args) => cli_cluster::history(args),

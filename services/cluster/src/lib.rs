@@ -11,6 +11,7 @@
 //! | add, remove or restart nodes | [`members`], [`restart`]; on several machines, [`machines`] |
 //! | kill or pause a node | [`process`] |
 //! | change the data | [`install`], [`repartition`], [`rollback`] |
+//! | continue after a lost majority | [`recover`] |
 //! | keep a moment | [`snapshots`] |
 //! | issue or rotate certificates | [`security`] |
 //! | remove a cluster | [`system::destroy`] |
@@ -19,6 +20,7 @@
 
 mod addresses;
 pub mod background;
+pub mod bundle;
 pub mod cgroups;
 mod cores;
 pub mod daemon;
@@ -30,11 +32,13 @@ mod home;
 pub mod install;
 mod local_users;
 mod lock;
+mod logs;
 pub mod machines;
 pub mod members;
 mod mounts;
 mod ports;
 pub mod process;
+pub mod recover;
 pub mod repartition;
 pub mod restart;
 mod restored_shares;
@@ -46,6 +50,7 @@ pub mod supervisor;
 pub mod system;
 mod target;
 pub mod up;
+mod zones;
 
 use dbos_operation::{Failure, code_of};
 

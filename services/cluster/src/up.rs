@@ -10,7 +10,7 @@ use kernel_api::{Durability, NodeConfig};
 use crate::home::{ClusterSpec, FORMAT, check_name, home};
 use crate::lock::{Lock, PORTS};
 use crate::ports::{self, check_ports, free_base_port};
-use crate::{background, cores, local_users, machines, node_failure, process, security};
+use crate::{background, cores, local_users, machines, node_failure, process, security, zones};
 
 /// How long a cluster may take until every partition has a leader,
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,6 +36,8 @@ pub struct UpOptions {
     pub durability: Option<Durability>,
     /// The event loops of each node. With 0, the default, the nodes share the machine's cores.
     pub cores: Option<u32>,
+    /// The nodes take these zones in turn.
+    pub zones: Vec<String>,
     /// The directory for data and logs. The default is below [`home`].
     pub data: Option<PathBuf>,
     /// The SQL port of node 1. The default is the first free range from 5440.
@@ -108,6 +110,7 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     stopping.retain(|node| process::daemon(&spec, *node).is_stopping());
     process::stop(&spec, stopping.into_iter())?;
     refuse_differences(&spec, options)?;
+    zones::check(&options.zones, spec.ids().len())?;
     if options.secure && !(spec.secure && spec.check_agreement().is_ok()) {
         spec = security::enable(&spec)?;
     }
@@ -119,6 +122,7 @@ fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
     spec.check_agreement()?;
     security::renew_if_due(&spec)?;
     options.cores.map_or(Ok(()), |n| cores::set(&spec, n))?;
+    zones::set(&spec, &spec.ids(), &options.zones)?;
     (options.allow_local_users).map_or(Ok(()), |allow| local_users::set(&spec, allow))?;
     if spec.demo {
         // Whoever goes on with what a demo left wants to keep it.
@@ -156,6 +160,7 @@ fn move_ports(spec: &ClusterSpec, port: u16) -> Result<ClusterSpec> {
 async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     let _lock = Lock::take(PORTS).await?;
     let spec = new_spec(options)?;
+    zones::check(&options.zones, spec.ids().len())?;
     check_ports(&spec, &spec.ids())?;
     let set_cores = |()| options.cores.map_or(Ok(()), |n| cores::set(&spec, n));
     let set_users = |()| {
@@ -164,6 +169,7 @@ async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     };
     spec.save()
         .and_then(set_cores)
+        .and_then(|()| zones::set(&spec, &spec.ids(), &options.zones))
         .and_then(set_users)
         .inspect_err(|_| drop(spec.remove()))?;
     Ok(spec)
@@ -179,7 +185,8 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
             Err(failure) if spec.machine.is_some() => {
                 return Err(failure.hint(format!(
                     "if its disk is not mounted, mount it. If the data is lost, run `dbos cluster \
-                     destroy{}` here, join again on another port, and remove node {node}",
+                     destroy{}` here, join again on another port, and remove node {node}. If most machines \
+                     are lost, or a recovery was interrupted, run `dbos cluster recover` on the survivor",
                     spec.name_flag()
                 )));
             }
@@ -207,7 +214,12 @@ fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
 
 fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failure {
     let folder = |node: &u16| spec.data_dir(*node).display().to_string();
-    let remains = if survivors.is_empty() {
+    let remains = if crate::recover::is_interrupted(spec) {
+        format!(
+            "A recovery was interrupted: `dbos cluster recover{}` finishes it",
+            spec.name_flag()
+        )
+    } else if survivors.is_empty() {
         format!(
             "No node has data left, and `dbos cluster destroy --name {}` removes the rest",
             spec.name
@@ -215,16 +227,18 @@ fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failur
     } else {
         let kept: Vec<String> = survivors.iter().map(folder).collect();
         format!(
-            "Keep {}: it may hold the only copy of what was written since the last backup",
-            kept.join(", ")
+            "Keep {}: it may hold the only copy of what was written since the last backup. \
+             `dbos cluster recover{}` makes a working cluster from it, without a backup",
+            kept.join(", "),
+            spec.name_flag()
         )
     };
     Failure::new(format!(
         "no node was started: the data in {folders} is missing, and it held the majority of a partition's replicas"
     ))
     .hint(format!(
-        "if a disk is not mounted, mount it and repeat this command. If the data is lost, this \
-         cluster cannot start again: restore a backup into a new one with `dbos cluster up --name \
+        "if a disk is not mounted, mount it and repeat this command. If the data is lost, \
+         restore a backup into a new cluster with `dbos cluster up --name \
          NEW` and `dbos backup restore DIRECTORY --name NEW`. {remains}"
     ))
 }
@@ -262,7 +276,10 @@ pub(crate) async fn wait_for_machines(spec: &ClusterSpec) -> Result<()> {
     wait_listening(spec, spec.first_node()).await?;
     match tokio::time::timeout(QUORUM_TIMEOUT, wait_ready(spec, nodes)).await {
         Ok(ready) => ready?,
-        Err(_) => notify("the node is running, and waits for a majority of the cluster's machines"),
+        Err(_) => notify(
+            "the node is running, and waits for a majority of the cluster's machines. \
+             If they are lost for good, see `dbos cluster recover --help`",
+        ),
     }
     machines::refresh(spec).await;
     Ok(())

@@ -93,8 +93,12 @@ impl Maintenance {
 
     /// Everything else, for ever.
     pub async fn run(self: Rc<Self>) {
-        self.bootstrap().await;
-        futures::future::join3(self.look(), self.flush(), self.recover()).await;
+        let (config, event_loop) = (Rc::clone(&self.config), Rc::clone(&self.event_loop));
+        let periodic = async {
+            self.bootstrap().await;
+            futures::future::join3(self.look(), self.flush(), self.recover()).await
+        };
+        futures::future::join(super::partial_failures::watch(config, event_loop), periodic).await;
     }
 
     /// Once leaders among the others have sent what went with the operating system, a later start is not to miss it again.
@@ -184,7 +188,10 @@ impl Maintenance {
                 continue;
             }
             let since = *leading.entry(group).or_insert_with(Instant::now);
-            if preferred == self.config.node_id || since.elapsed() < handback.wait() || !connected {
+            if preferred == self.config.node_id
+                || since.elapsed() < handback.wait()
+                || !self.peers.may_lead(preferred)
+            {
                 continue;
             }
             // A rollback locks every table in every partition: it would fail with one of its leaders.
@@ -243,7 +250,12 @@ impl Maintenance {
         group.unflushed_bytes.set(0);
         // A replica that is dropped meanwhile is to go.
         drop(group);
-        match tokio::task::spawn_blocking(move || work.flush()).await {
+        let disk = self.event_loop.disk_watch();
+        let flush = move || {
+            let _work = disk.state_work.begin();
+            work.flush()
+        };
+        match tokio::task::spawn_blocking(flush).await {
             Ok(Ok(())) => self
                 .event_loop
                 .send(number, Input::Applied(flush_report(&*store))),
@@ -431,7 +443,7 @@ pub fn give_away(
         let next = status
             .followers
             .iter()
-            .filter(|f| f.active && peers.connected(f.node) && status.voters.contains(&f.node))
+            .filter(|f| f.active && peers.may_lead(f.node) && status.voters.contains(&f.node))
             .min_by_key(|f| f.lag);
         if let Some(next) = next {
             possible += 1;

@@ -263,6 +263,15 @@ impl Metrics {
         self.sizes(&registry, &samples)?;
         Self::groups(&registry, &samples)?;
         Self::links(&registry, &samples)?;
+        let help = "Rows of dbos.problems, as this node last saw them";
+        let problems =
+            prometheus::IntGaugeVec::new(options("problems", help), &["kind"]).map_err(broken)?;
+        // One series always exists, so that the sum is 0 on a healthy cluster.
+        problems.with_label_values(&["node_silent"]).set(0);
+        for kind in self.loops.problems.surveyed_kinds() {
+            problems.with_label_values(&[&kind]).inc();
+        }
+        register(&registry, problems)?;
         let mut families = registry.gather();
         // The log store's, which counts for the whole process.
         families.extend(prometheus::gather());
@@ -332,6 +341,11 @@ impl Metrics {
                 Some(self.shared.recent_bytes() as u64),
             ),
             (
+                "disk_free_bytes",
+                "Free bytes on the disk of the data directory",
+                self.loops.history.own_space().map(|space| space.free_bytes),
+            ),
+            (
                 "log_disk_bytes",
                 "Bytes of the log on disk",
                 samples.first().map(|s| s.log_disk_bytes),
@@ -352,12 +366,7 @@ impl Metrics {
                 resident_bytes(),
             ),
         ] {
-            let Some(value) = value else {
-                continue;
-            };
-            let gauge = IntGauge::with_opts(options(name, help)).map_err(broken)?;
-            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-            register(registry, gauge)?;
+            value.map_or(Ok(()), |value| gauge(registry, name, help, value))?;
         }
         Ok(())
     }
@@ -411,6 +420,12 @@ pub fn resident_bytes() -> Option<u64> {
 
 fn options(name: &str, help: &str) -> Opts {
     Opts::new(format!("dbos_{name}"), help)
+}
+
+fn gauge(registry: &Registry, name: &str, help: &str, value: u64) -> Result<()> {
+    let gauge = IntGauge::with_opts(options(name, help)).map_err(broken)?;
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+    register(registry, gauge)
 }
 
 fn register(registry: &Registry, collector: impl Collector + 'static) -> Result<()> {
