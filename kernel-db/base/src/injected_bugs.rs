@@ -68,6 +68,8 @@ pub enum InjectedBug {
     TurnedBackDropped,
     /// A move that is turned back goes to where the group was, though a disk may be lost there. Was a bug once.
     BackToLostDisk,
+    /// A move to a node that is marked as away is not turned back, and blocks all healing.
+    MoveAwaitsAbsentNode,
     /// Who only reads does not look whether its locks are still there.
     LocksNotLookedAt,
     /// Committed entries are applied before they are written here (I9).
@@ -133,7 +135,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 47] = [
+    pub const ALL: [(&'static str, InjectedBug); 48] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -164,6 +166,7 @@ impl InjectedBug {
         ("late-ack-counts", Self::LateAckCounts),
         ("turned-back-dropped", Self::TurnedBackDropped),
         ("back-to-lost-disk", Self::BackToLostDisk),
+        ("move-awaits-absent-node", Self::MoveAwaitsAbsentNode),
         ("locks-not-looked-at", Self::LocksNotLookedAt),
         ("applied-unwritten", Self::AppliedUnwritten),
         ("vote-inside-lease", Self::VoteInsideLease),

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::Topology;
+use crate::injected_bugs::InjectedBug;
 
 impl Topology {
     /// The next version, in which exactly these nodes are away, and no move waits for one of them
@@ -13,8 +14,8 @@ impl Topology {
     pub fn with_away(&self, away: &BTreeSet<u64>) -> Option<Self> {
         let mut next = self.next();
         next.away.clone_from(away);
-        for node in away {
-            next.turn_back(*node);
+        if !self.injected.is(InjectedBug::MoveAwaitsAbsentNode) {
+            away.iter().for_each(|node| next.turn_back(*node));
         }
         (next.away != self.away || next.moving != self.moving).then_some(next)
     }
