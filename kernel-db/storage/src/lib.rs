@@ -18,6 +18,7 @@ mod log_tests;
 pub mod memory;
 mod memory_image;
 mod memory_log;
+mod observer;
 pub mod overflow;
 #[cfg(test)]
 mod overflow_tests;
@@ -49,9 +50,10 @@ pub mod transfer;
 
 pub use files::{disk_bytes, free_bytes};
 pub use log::{Appended, LogStore, LogWrite};
+pub use observer::ApplyObserver;
 pub use patch::Patch;
 pub use pins::{ALL_PINS, Amendment, PINS_KEY, Pins, is_pinnable};
-pub use sorted_run::{RowOffsets, SortedRun};
+pub use sorted_run::{RowOffsets, RunRow, SortedRun};
 pub use state::{
     AppliedEntry, Checkpoint, Ended, Op, Order, PURGE_KEY, Reading, SESSION_RING, Section,
     SessionRecord, StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,

@@ -46,6 +46,7 @@ const OFFERS_MAX: usize = 2;
 /// See the module's description.
 pub struct ReplaceableState {
     dir: PathBuf,
+    group: u32,
     shared: RocksShared,
     now: RwLock<Arc<Held>>,
     /// Directories of the checkpoints that are offered, oldest first. One is made, or removed, at a time.
@@ -124,6 +125,7 @@ impl ReplaceableState {
         }
         Ok(Self {
             dir: dir.to_path_buf(),
+            group: identity.number,
             shared: shared.clone(),
             now: RwLock::new(Arc::new(Held {
                 state,
@@ -464,7 +466,11 @@ impl StateSnapshot for ReplaceableState {
 
 impl StateStore for ReplaceableState {
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()> {
-        self.held().state.apply(entries)
+        self.held().state.apply(entries)?;
+        if !entries.is_empty() {
+            self.shared.observe(self.group, entries, self);
+        }
+        Ok(())
     }
 
     fn meta(&self) -> StateMeta {
@@ -577,6 +583,7 @@ impl StateStore for ReplaceableState {
         };
         // Reads that began on the old state may finish on it.
         let _ = old.garbage.0.set(old.state.path().to_path_buf());
+        self.shared.observe(self.group, &[], self);
         Ok(())
     }
 

@@ -32,7 +32,7 @@ pub struct RowOffsets {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct RunRow<'r> {
+pub struct RunRow<'r> {
     pub key: &'r [u8],
     pub value: &'r [u8],
     pub ts: u64,
@@ -69,7 +69,7 @@ impl SortedRun {
         }
     }
 
-    pub(crate) fn rows(&self) -> impl Iterator<Item = RunRow<'_>> {
+    pub fn rows(&self) -> impl Iterator<Item = RunRow<'_>> {
         self.rows.iter().map(|offsets| self.row(offsets))
     }
 

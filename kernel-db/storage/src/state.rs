@@ -177,7 +177,7 @@ impl AppliedEntry {
     }
 
     /// All changes outside the runs, with their timestamps.
-    pub(super) fn changes(&self) -> impl Iterator<Item = (u64, &Op)> {
+    pub fn changes(&self) -> impl Iterator<Item = (u64, &Op)> {
         let own = self.ops.iter().map(|op| (self.ts, op));
         own.chain(
             self.sections

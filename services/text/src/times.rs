@@ -214,6 +214,22 @@ pub fn past_utc(text: &str) -> String {
     moment.map_or_else(|| text.into(), |at| at.format("%F %T%.6f+00").to_string())
 }
 
+/// A time, an age or a commit stamp, as a commit stamp. A time without an offset is UTC.
+pub fn past_stamp(text: &str) -> Result<i64, String> {
+    let (text, now) = (text.trim(), Utc::now());
+    let stamp = text.parse::<i64>().ok().filter(|stamp| *stamp >= 0);
+    let ago = || {
+        now.timestamp_micros()
+            .checked_sub(age(text)?.as_micros().try_into().ok()?)
+    };
+    let stamp = stamp
+        .or_else(ago)
+        .or_else(|| Some(moment_before(text, &now)?.timestamp_micros()));
+    let example =
+        "expected a time such as '2026-01-31 14:00', an age such as 10m, or a commit stamp";
+    Ok(stamp.ok_or(example)?.max(0))
+}
+
 pub fn sql_interval(duration: Duration) -> String {
     match duration.subsec_micros() {
         0 => format!("{} seconds", duration.as_secs()),

@@ -296,6 +296,9 @@ settings! {
     scrub_bytes_per_s: u64 = 1 << 20;
     /// Seconds before the first pass of the background check, and between its passes.
     scrub_pause_s: u64 = 600;
+    /// Bytes of memory for the changes that a continuous backup has not stored yet. A backup that falls
+    /// further behind starts over.
+    backup_buffer_bytes: u64 = 512 << 20;
     /// Rows that one multi-partition read may visit. A larger read fails with SQLSTATE 54000.
     read_rows_max: u64 = 100_000_000;
     /// Bytes of one statement's result, of its memory for each sort, grouping or join before that

@@ -153,6 +153,12 @@ impl NodeConfig {
         }
         within("tip_bytes_max", self.tip_bytes_max, 1 << 20, 1 << 40)?;
         within("column_cache_bytes", self.column_cache_bytes, 0, 1 << 40)?;
+        within(
+            "backup_buffer_bytes",
+            self.backup_buffer_bytes,
+            1 << 20,
+            1 << 40,
+        )?;
         let bytes = self.block_cache_bytes;
         within("block_cache_bytes", bytes, 1 << 20, 1 << 40)?;
         within(

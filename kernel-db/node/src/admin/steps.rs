@@ -65,7 +65,7 @@ impl Jobs {
         }
         if matches!(
             step,
-            Step::Snapshot | Step::Hold | Step::Release | Step::Register
+            Step::Snapshot | Step::Hold | Step::Release | Step::Register | Step::Subscribe
         ) {
             require_side_effects(info.context().setting(SIDE_EFFECTS), "take a backup")?;
         }
@@ -84,7 +84,11 @@ impl Jobs {
     ) -> Result<Vec<Value>> {
         use Value::{Bytea, Int8, Text};
         // A purge must be able to report that the system group has no leader.
-        if step != Step::PurgeStatus {
+        // A continuous backup must keep draining the nodes meanwhile.
+        if !matches!(
+            step,
+            Step::PurgeStatus | Step::Subscribe | Step::Cut | Step::Changes
+        ) {
             self.schema.refresh(deadline).await?;
         }
         self.authorize(info, step)?;
@@ -124,6 +128,9 @@ impl Jobs {
             (Step::Register, [Int8(ts), Text(directory)]) => {
                 backups.register_backup(info, *ts, directory).await?;
             }
+            (Step::Subscribe, [Text(request)]) => return backups.subscribe(request).await,
+            (Step::Cut, []) => return backups.cut().await,
+            (Step::Changes, [Text(request)]) => return backups.changes(request).await,
             (Step::ListTables, []) => return checks.list_tables().await,
             (Step::VerifyTable, [Int8(table), Bytea(cursor)]) => {
                 return checks.verify_table(*table, cursor.clone(), deadline).await;

@@ -6,6 +6,7 @@
 //! * `recover` builds a data directory from the survivors of a lost majority.
 //! * `scratch` provides temporary files. `stalls` detects a disk that has stopped responding.
 
+pub mod change_buffer;
 pub mod datadir;
 mod group_commit;
 pub mod holds;

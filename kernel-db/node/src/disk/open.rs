@@ -101,7 +101,7 @@ pub fn open(
     let storage = Arc::new(Storage {
         config: config.clone(),
         log,
-        rocks,
+        rocks: rocks.with_observer(loops.changes.clone()),
         loops,
         placement,
         states: dir.states(),

@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::tasks::RunningLoop;
 use crate::NodeConfig;
+use crate::disk::change_buffer::ChangeBuffer;
 use crate::monitor::History;
 use crate::peers::versions::StoredVersions;
 use kernel_replication::partition::{Input, SLOTS, Unsent};
@@ -51,6 +52,7 @@ pub struct Loops {
     pub certificates: Option<Arc<Certificates>>,
     pub versions: Arc<StoredVersions>,
     pub holds: crate::disk::holds::HistoryHolds,
+    pub changes: Arc<ChangeBuffer>,
     pub journal_indexes: Arc<kernel_base::journal::TermIndexes>,
     pub restart: crate::restart::Restart,
     pub problems: Arc<crate::monitor::Problems>,
@@ -102,6 +104,7 @@ impl Loops {
             certificates,
             versions: Arc::new(versions),
             holds: Default::default(),
+            changes: Arc::new(ChangeBuffer::new(config.backup_buffer_bytes as usize)),
             journal_indexes: Arc::default(),
             problems: Arc::default(),
             restart: Default::default(),

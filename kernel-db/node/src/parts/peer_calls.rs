@@ -83,6 +83,7 @@ impl Calls for Parts {
                 respond(std::future::ready(Ok(page)))
             }
             Body::BackupScan(request) => self.admin.backups.backup_scan(request),
+            Body::BackupChanges(request) => self.admin.backups.serve_changes(&request),
             Body::HoldHistory(ts) => {
                 loops.holds.renew(ts, std::time::Instant::now());
                 empty_reply()

@@ -12,6 +12,7 @@ use rocksdb::{
 use super::keys::rocks_error;
 use crate::column_cache::RowGroups;
 use crate::segments::Placed;
+use crate::{AppliedEntry, ApplyObserver, StateStore};
 use kernel_base::error::Result;
 
 /// Spills of less go through the memtable: a file is not worth its fsync.
@@ -55,6 +56,7 @@ pub struct RocksShared {
     /// The active protocol version.
     protocol: Arc<AtomicU32>,
     pub(super) row_groups: Arc<RowGroups>,
+    observer: Option<Arc<dyn ApplyObserver>>,
 }
 
 impl RocksShared {
@@ -79,6 +81,7 @@ impl RocksShared {
             placed: Arc::default(),
             protocol: Arc::default(),
             row_groups: Arc::new(RowGroups::new(0)),
+            observer: None,
         }
     }
 
@@ -99,6 +102,18 @@ impl RocksShared {
     #[must_use]
     pub fn with_protocol(self, protocol: Arc<AtomicU32>) -> Self {
         Self { protocol, ..self }
+    }
+
+    #[must_use]
+    pub fn with_observer(self, observer: Arc<dyn ApplyObserver>) -> Self {
+        let observer = Some(observer);
+        Self { observer, ..self }
+    }
+
+    pub(crate) fn observe(&self, group: u32, entries: &[AppliedEntry], store: &dyn StateStore) {
+        if let Some(observer) = &self.observer {
+            observer.applied(group, entries, store);
+        }
     }
 
     pub(crate) fn has_new_formats(&self) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! The node keeps no state between two steps, so the command may continue on any node.
 
+mod changes;
 mod restore;
 mod rows;
 mod snapshot;

@@ -19,7 +19,7 @@ use kernel_base::pushdown::RowBatch;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
-use kernel_sql::catalog::FIRST_TABLE_ID;
+use kernel_sql::backup::may_be_restored;
 use kernel_storage::{Ended, Order, StateSnapshot};
 
 /// Keys or versions that one step visits.
@@ -41,7 +41,7 @@ impl Backups {
         mut cursor: Bytes,
         deadline: Instant,
     ) -> Result<Vec<Value>> {
-        let mut groups = self.cluster.placement.partition_groups();
+        let mut groups = self.cluster.placement.groups();
         let group = groups.find(|group| i64::from(*group) - 1 == partition);
         let group = group.ok_or_else(|| invalid("partition"))?;
         // A promise for a time in the future would move the partition's clock.
@@ -119,7 +119,7 @@ impl Backups {
 }
 
 fn append(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
-    if key >= &FIRST_TABLE_ID.to_be_bytes()[..] {
+    if may_be_restored(key) {
         let slot = 0;
         Record { slot, key, value }.append_to(out);
     }

@@ -17,7 +17,7 @@ use kernel_base::error::{Error, Result};
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::audit::{AuditEvent, AuditRecord};
-use kernel_sql::backup::{self, CATALOGUE_BYTES_MAX, OBJECTS_MAX};
+use kernel_sql::backup;
 use kernel_sql::catalog::Catalog;
 
 /// A node that misses a hold gets the next one.
@@ -45,7 +45,7 @@ impl Backups {
             }
             let exported = backup::exported(&catalog, next_id);
             let sequences = backup::sequence_records(&catalog, &exported, &mut store, &mut env)?;
-            Ok((encoded(&exported)?, sequences))
+            Ok((backup::encoded(&exported)?, sequences))
         })
         .await?;
         self.audit.add(&AuditRecord {
@@ -102,18 +102,4 @@ impl Backups {
         on_thread(move || backup::check_intact(&Catalog::from_bytes(&catalogue)?, &now, wall_us()))
             .await
     }
-}
-
-/// Refuses a catalogue that could not be restored.
-fn encoded(exported: &Catalog) -> Result<Vec<u8>> {
-    let (bytes, objects) = (exported.to_bytes()?, exported.objects().count());
-    if bytes.len() <= CATALOGUE_BYTES_MAX && objects <= OBJECTS_MAX {
-        return Ok(bytes);
-    }
-    let message = format!(
-        "the catalogue has {objects} objects in {} bytes, but a backup holds at most \
-         {OBJECTS_MAX} in {CATALOGUE_BYTES_MAX}",
-        bytes.len()
-    );
-    Err(Error::limit_exceeded(message).hint("stop the cluster and copy its directory instead"))
 }

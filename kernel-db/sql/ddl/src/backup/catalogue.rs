@@ -12,8 +12,8 @@ use kernel_sql_engine::exec::sequences::{SEQUENCE_SLOT, position, sequence_key};
 use kernel_sql_types::admin::{Record, SNAPSHOT_LOST};
 
 /// A restore commits the catalogue in one transaction, which bounds its size.
-pub const CATALOGUE_BYTES_MAX: usize = 12 << 20;
-pub const OBJECTS_MAX: usize = 10_000;
+const CATALOGUE_BYTES_MAX: usize = 12 << 20;
+const OBJECTS_MAX: usize = 10_000;
 
 /// The objects that a backup holds, without what is valid only in their present cluster.
 /// `next_id` is the first id that no node has reserved.
@@ -102,4 +102,18 @@ pub fn check_intact(exported: &Catalog, now: &Catalog, wall_us: i64) -> Result<(
             Err(Error::new(SNAPSHOT_LOST, message))
         }
     }
+}
+
+/// Refuses a catalogue that could not be restored.
+pub fn encoded(exported: &Catalog) -> Result<Vec<u8>> {
+    let (bytes, objects) = (exported.to_bytes()?, exported.objects().count());
+    if bytes.len() <= CATALOGUE_BYTES_MAX && objects <= OBJECTS_MAX {
+        return Ok(bytes);
+    }
+    let message = format!(
+        "the catalogue has {objects} objects in {} bytes, but a backup holds at most \
+         {OBJECTS_MAX} in {CATALOGUE_BYTES_MAX}",
+        bytes.len()
+    );
+    Err(Error::limit_exceeded(message).hint("stop the cluster and copy its directory instead"))
 }

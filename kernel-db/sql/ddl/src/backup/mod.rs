@@ -11,7 +11,7 @@ mod load;
 mod selection;
 
 pub use crate::restore::{begin_restore, finish_restore};
-pub use catalogue::{CATALOGUE_BYTES_MAX, OBJECTS_MAX, check_intact, exported, sequence_records};
+pub use catalogue::{check_intact, encoded, exported, sequence_records};
 pub use joins::drop_join_object;
 pub use load::Load;
-pub use selection::Selection;
+pub use selection::{Selection, may_be_restored};

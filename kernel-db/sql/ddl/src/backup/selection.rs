@@ -3,13 +3,14 @@
 //! A partition also holds the rows of temporary, truncated and dropped tables. Only the catalogue
 //! of the snapshot tells them apart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{SLOTS, Slot};
-use kernel_sql_engine::catalog::{AUDIT, Catalog, Table};
+use kernel_sql_engine::catalog::{AUDIT, COUNTER_TABLE_ID, Catalog, FIRST_TABLE_ID, Object, Table};
 use kernel_sql_engine::exec::keys::{self, PREFIX};
+use kernel_sql_engine::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql_types::admin::{EVERY_PARTITION, Record};
 use kernel_sql_types::codec::{self, key};
 use kernel_sql_types::{DataType, Value};
@@ -26,6 +27,8 @@ pub struct Selection {
     ranges: BTreeMap<Vec<u8>, (Arc<Table>, Stored)>,
     /// For each storage id, the highest count within the hidden row ids that were selected.
     row_counts: BTreeMap<u32, u64>,
+    /// The keys of the selected sequences.
+    sequences: BTreeSet<Vec<u8>>,
 }
 
 impl Selection {
@@ -48,6 +51,18 @@ impl Selection {
         Self {
             ranges,
             row_counts: BTreeMap::new(),
+            sequences: BTreeSet::new(),
+        }
+    }
+
+    /// As [`Self::of`], but it selects the stored rows of sequences too.
+    pub fn with_sequences(catalog: &Catalog) -> Self {
+        let sequences = catalog.objects().filter_map(Object::as_sequence);
+        Self {
+            sequences: sequences
+                .map(|sequence| sequence_key(sequence.id).into())
+                .collect(),
+            ..Self::of(catalog)
         }
     }
 
@@ -62,7 +77,11 @@ impl Selection {
     pub fn select<'a>(&mut self, record: Record<'a>) -> Result<Option<Record<'a>>> {
         let range = record.key.get(..PREFIX).and_then(|p| self.ranges.get(p));
         let Some((table, stored)) = range else {
-            return Ok(None);
+            let slot = SEQUENCE_SLOT;
+            return Ok(self
+                .sequences
+                .contains(record.key)
+                .then_some(Record { slot, ..record }));
         };
         if matches!(stored, Stored::Rows) && table.hidden_row_id {
             let id = key::decode_value(&mut &record.key[PREFIX..], DataType::Int8, false)?;
@@ -91,6 +110,18 @@ impl Selection {
             record.append_to(&mut out);
         }
         out
+    }
+}
+
+/// True if a restore may need this key under some catalogue: as a row, an index entry, a sequence or
+/// an object.
+#[inline]
+pub fn may_be_restored(key: &[u8]) -> bool {
+    match key.first_chunk().copied().map(u32::from_be_bytes) {
+        Some(id @ FIRST_TABLE_ID..) => id <= AUDIT.id,
+        Some(COUNTER_TABLE_ID) => matches!(key.get(PREFIX..), Some([_, _, _, _, b's'])),
+        Some(0) => crate::schema::is_catalog_key(key),
+        _ => false,
     }
 }
 

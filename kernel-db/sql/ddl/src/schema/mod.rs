@@ -1,6 +1,7 @@
 //! The catalogue in the system group: the rows that a schema change commits, how nodes fetch them,
 //! and the changes that a rollback or a repartitioning makes.
 
+mod copied;
 mod fetch;
 mod repartition;
 mod rollback;
@@ -11,6 +12,7 @@ mod work;
 pub use crate::backfill_end::end_backfill;
 pub use crate::branch::commit_in_branch;
 pub use crate::erase_snapshot::{Erased, erase_in_snapshot};
+pub use copied::{copied_catalog, is_catalog_key};
 pub use fetch::Refresh;
 pub use kernel_sql_engine::exec::keys::counter_key;
 pub use kernel_sql_engine::schema::{Lock, Mode, RESTART, SchemaAccess, Uncommitted};

@@ -161,7 +161,7 @@ pub(super) fn rows_between(
     Ok(rows)
 }
 
-fn next_id_key() -> Bytes {
+pub(super) fn next_id_key() -> Bytes {
     meta_key(b"next id")
 }
 

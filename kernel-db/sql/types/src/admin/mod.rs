@@ -2,6 +2,7 @@
 //!
 //! The engine and the command line both use these types, so they are below both.
 
+pub mod changes;
 mod check;
 mod erasure;
 mod records;

@@ -13,7 +13,7 @@ pub enum Step {
     /// Ends the hold of a stamp.
     Release,
     /// Takes a stamp, a partition and a key. Returns rows that have not changed since the stamp,
-    /// and the key to resume at.
+    /// and the key to resume at. Partition -1 is the system group.
     UnchangedRows,
     /// Takes a stamp, a partition and a cursor, which is empty at first. Returns rows that were
     /// changed or deleted since the stamp, and the next cursor. It must follow the last
@@ -21,6 +21,13 @@ pub enum Step {
     ReplacedRows,
     /// Takes the snapshot's catalogue. Fails if DDL has removed some of its rows since.
     Check,
+    /// Takes a `Subscription`, and returns `Buffers`. These steps pass the types of `changes` as JSON.
+    Subscribe,
+    /// Returns a `Cut` at the present time, or NULL if a partition cannot give one promptly.
+    Cut,
+    /// Takes a `ChangeRequest`. Returns changes and the position after them, which is NULL within a
+    /// large entry. Both are NULL if the node cannot serve the request.
+    Changes,
     /// Takes the backup's id and its first unused object id, and marks a new cluster as being
     /// restored. Returns true if that backup is restored already.
     BeginRestore,
@@ -58,13 +65,16 @@ pub enum Step {
 }
 
 impl Step {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 23] = [
         Self::Snapshot,
         Self::Hold,
         Self::Release,
         Self::UnchangedRows,
         Self::ReplacedRows,
         Self::Check,
+        Self::Subscribe,
+        Self::Cut,
+        Self::Changes,
         Self::BeginRestore,
         Self::RestoreRows,
         Self::FinishRestore,
@@ -89,6 +99,9 @@ impl Step {
             Self::UnchangedRows => "BACKUP UNCHANGED ROWS $1, $2, $3",
             Self::ReplacedRows => "BACKUP REPLACED ROWS $1, $2, $3",
             Self::Check => "BACKUP CHECK $1",
+            Self::Subscribe => "BACKUP SUBSCRIBE $1",
+            Self::Cut => "BACKUP CUT",
+            Self::Changes => "BACKUP CHANGES $1",
             Self::BeginRestore => "RESTORE BEGIN $1, $2",
             Self::RestoreRows => "RESTORE ROWS $1, $2",
             Self::FinishRestore => "RESTORE FINISH $1, $2, $3",
@@ -108,7 +121,7 @@ impl Step {
 
     pub fn params(self) -> &'static [DataType] {
         match self {
-            Self::Snapshot | Self::BeginPurge | Self::ListTables => &[],
+            Self::Snapshot | Self::BeginPurge | Self::Cut | Self::ListTables => &[],
             Self::VerifyTable => &[Int8, Bytea],
             Self::Hold | Self::Release | Self::PurgeStatus | Self::ReleaseMoment => &[Int8],
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
@@ -117,7 +130,7 @@ impl Step {
             | Self::CreateSnapshot
             | Self::HoldMoment
             | Self::EraseInSnapshot => &[Text, Int8],
-            Self::RemoveSnapshot => &[Text],
+            Self::Subscribe | Self::Changes | Self::RemoveSnapshot => &[Text],
             Self::ScheduleSnapshots => &[Int8, Int8, Int8],
             Self::RestoreRows => &[Text, Bytea],
             Self::FinishRestore => &[Text, Bytea, Text],
@@ -137,7 +150,8 @@ impl Step {
             Self::UnchangedRows | Self::ReplacedRows => &[("records", Bytea), ("resume", Bytea)],
             Self::BeginRestore => &[("finished", Bool)],
             Self::BeginPurge => &[("id", Int8)],
-            Self::PurgeStatus => &[("report", Text)],
+            Self::Subscribe | Self::Cut | Self::PurgeStatus => &[("report", Text)],
+            Self::Changes => &[("changes", Bytea), ("position", Text)],
             Self::ListTables => &[("tables", Text)],
             Self::VerifyTable => &[("report", Text), ("resume", Bytea)],
             Self::CreateSnapshot | Self::EraseInSnapshot => &[("stamp", Int8)],
