@@ -33,15 +33,7 @@ pub trait Replicas {
         survivors: &[NodeConfig],
         scratch: &Path,
         output: &Path,
-        assumption: Option<Assumption>,
     ) -> kernel_api::Result<Vec<Partition>>;
-}
-
-/// Why a replica has no recent writes, where the logs do not show it.
-#[derive(Clone, Copy, Debug)]
-pub enum Assumption {
-    Idle,
-    Behind,
 }
 
 /// What remains of a partition.
@@ -70,7 +62,7 @@ pub struct Plan {
 pub async fn recover(
     name: &str,
     replicas: &dyn Replicas,
-    assumption: Option<Assumption>,
+
     confirm: impl FnOnce(&Plan) -> Result<bool>,
 ) -> Result<Option<Plan>> {
     let (mut spec, _lock) = ClusterSpec::locked(name).await?;
@@ -79,7 +71,7 @@ pub async fn recover(
         None => {
             let (node, survivors) = survivors(&spec, replicas)?;
             let work = spec.node_dir(node).join(WORK);
-            let built = build(&spec, node, &survivors, replicas, assumption);
+            let built = build(&spec, node, &survivors, replicas);
             match built.and_then(|plan| Ok(confirm(&plan)?.then_some(plan))) {
                 Ok(Some(plan)) => {
                     replace_file(
@@ -194,7 +186,6 @@ fn build(
     node: u16,
     survivors: &[NodeConfig],
     replicas: &dyn Replicas,
-    assumption: Option<Assumption>,
 ) -> Result<Plan> {
     let _progress = Progress::start("copying and comparing the surviving replicas");
     let work = spec.node_dir(node).join(WORK);
@@ -207,7 +198,7 @@ fn build(
         .map_err(cannot(format!("create {}", work.display())))?;
     let scratch = work.join("copies");
     let partitions = replicas
-        .build(survivors, &scratch, &work.join(NEW_DATA), assumption)
+        .build(survivors, &scratch, &work.join(NEW_DATA))
         .map_err(node_failure)?;
     fs::remove_dir_all(&scratch)?;
     let numbered = |number: u32| work.with_file_name(format!("before-recovery-{number}"));

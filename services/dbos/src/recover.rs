@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dbos_cluster::recover::{Assumption, Partition, Replicas};
+use dbos_cluster::recover::{Partition, Replicas};
 use kernel_db::Result;
 use kernel_db::node::{NodeAddress, NodeConfig, recover};
 
@@ -18,19 +18,14 @@ impl Replicas for StoredReplicas {
         survivors: &[NodeConfig],
         scratch: &Path,
         output: &Path,
-        assumption: Option<Assumption>,
     ) -> Result<Vec<Partition>> {
-        let assumption = assumption.map(|assumption| match assumption {
-            Assumption::Idle => recover::Assumption::Idle,
-            Assumption::Behind => recover::Assumption::Behind,
-        });
         let partition = |group: recover::Recovered| Partition {
             partition: group.group.checked_sub(1),
             from_node: group.node,
             kept_until: group.kept_until,
             undone_keys: group.undone_keys,
         };
-        let groups = recover::build(survivors, scratch, output, assumption)?;
+        let groups = recover::build(survivors, scratch, output)?;
         Ok(groups.into_iter().map(partition).collect())
     }
 }

@@ -374,6 +374,10 @@ impl Maintenance {
         let window_us = self.config.history_kept().as_micros() as u64;
         let held = self.oldest_hold().unwrap_or(u64::MAX);
         for group in self.event_loop.groups().values() {
+            // Its history cannot grow, and the recovery from a lost majority may need it.
+            if group.role.get().leader.is_none() {
+                continue;
+            }
             let store = Arc::clone(&group.store);
             tokio::task::spawn_blocking(move || {
                 let last_ts = store.meta().last_ts;

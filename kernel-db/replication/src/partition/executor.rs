@@ -38,6 +38,7 @@ use super::leases::Leases;
 use super::locks::Locks;
 use super::overlay::table::SLOT_OVERHEAD;
 use super::overlay::{Overlay, OverlayLimits, OverlayStats};
+use super::partners::Partners;
 use super::pipelines::{Pipelines, out_of_turn};
 use super::queues::Queues;
 use super::reads::{Answer, Reads};
@@ -79,6 +80,7 @@ pub struct Executor<S: StateStore> {
     waits: Waits,
     pipelines: Pipelines,
     doubt: InDoubt,
+    partners: Partners,
     changes: Changes,
     change_log: ChangeLog,
     /// The open batch must be closed before the next request is executed.
@@ -164,6 +166,7 @@ impl<S: StateStore> Executor<S> {
             doubt,
             // Every change above it will be this executor's.
             changes: Changes::new(meta.last_ts, config.changes_bytes_max),
+            partners: Partners::load(&**store)?,
             change_log: ChangeLog::load(&**store, config.injected)?,
             close_first: false,
             committed_index: meta.applied_index,
@@ -485,6 +488,7 @@ impl<S: StateStore> Executor<S> {
         self.changes.runs(ts, &self.batch.runs);
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
+        self.partners.seal(ts, cold_ts.is_some(), &mut ops);
         (self.close_first, self.deferred) = (false, 0);
         let mut batch = self.batch.take();
         batch.stamp(ts);

@@ -25,6 +25,7 @@ mod lines;
 mod locks;
 mod named;
 mod overlay;
+pub mod partners;
 mod patches;
 mod pipelines;
 mod queues;

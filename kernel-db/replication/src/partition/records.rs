@@ -22,6 +22,9 @@ const RECALL: u8 = 5;
 const MEMBERS: u8 = 6;
 const HEARD: u8 = 7;
 const COPY_CURSOR: u8 = 8;
+const PARTNERS: u8 = 9;
+/// Begins the keys of [`super::partners`].
+pub(super) const PARTNERS_PREFIX: &[u8] = &[0, 0, 0, RECORDS_TABLE_ID as u8, PARTNERS];
 
 /// Table, kind and transaction.
 const PREFIX: usize = 29;

@@ -8,7 +8,9 @@ use std::time::Duration;
 use kernel_db::node::NodeConfig;
 use kernel_db::storage::engine::{EngineLog, EngineLogOptions};
 use kernel_db::storage::format::Identity;
-use kernel_db::storage::{LogStore, LogWrite};
+use kernel_db::storage::replaceable::ReplaceableState;
+use kernel_db::storage::rocks::RocksShared;
+use kernel_db::storage::{LogStore, LogWrite, StateStore};
 use serde_json::Value;
 use testkit::manual::Example;
 use testkit::{Home, wait_until};
@@ -173,24 +175,199 @@ fn a_schema_change_that_one_group_missed_is_undone() {
     }
 }
 
+/// Leaves the survivor's logs as short as those of a cluster that has run for long.
+fn truncate_logs(home: &Home) {
+    // A clean stop flushes the states, after which the logs may be truncated.
+    run(home, "cluster restart 1");
+    run(home, "down");
+    let log = log_of_survivor(home);
+    for group in 0..=3 {
+        let (_, _, hard_state) = log.load(group).unwrap();
+        log.truncate(group, hard_state.commit).unwrap();
+    }
+    log.sync().unwrap();
+}
+
+/// Pushes the transfers out of the last entries of their groups, which no truncation removes.
+fn open_empty_accounts(home: &Home) {
+    for id in [3, 4, 6, 7, 9, 10] {
+        sql(home, &format!("INSERT INTO account VALUES ({id}, 0)"));
+        catch_up(home);
+    }
+}
+
 #[test]
-fn a_gap_that_no_log_explains_needs_an_assumption() {
+fn an_idle_partition_costs_no_commit_when_the_logs_are_truncated() {
+    let home = bank();
+    open_empty_accounts(&home);
+    lose_majority(&home);
+    truncate_logs(&home);
+    run(&home, "cluster recover --yes");
+    assert_eq!(sql(&home, BALANCES), "200,105");
+    assert_eq!(sql(&home, "SELECT count(*) FROM account"), "8");
+}
+
+#[test]
+fn missed_transfers_are_undone_when_no_log_shows_them() {
+    for group in [1, 2] {
+        let home = bank();
+        open_empty_accounts(&home);
+        lag(&home, group, || {
+            transfer(&home, 7);
+            for id in [3, 4, 6, 7] {
+                sql(&home, &format!("DELETE FROM account WHERE id = {id}"));
+            }
+        });
+        truncate_logs(&home);
+        run(&home, "cluster recover --yes");
+        assert_eq!(sql(&home, BALANCES), "200,105", "I12, group {group}");
+    }
+}
+
+#[test]
+fn sequences_continue_after_the_surviving_rows() {
+    let home = bank();
+    sql(
+        &home,
+        "CREATE SEQUENCE \"Down\" INCREMENT -5; CREATE TABLE item (k int PRIMARY KEY, a serial, \
+         b int8 GENERATED ALWAYS AS IDENTITY, c int DEFAULT nextval('\"Down\"'))",
+    );
+    let insert = |k: i32| sql(&home, &format!("INSERT INTO item VALUES ({k})"));
+    lag(&home, 1, || {
+        insert(1);
+        insert(2);
+        sql(&home, "INSERT INTO item VALUES (4, 2147483647)");
+    });
+    run(&home, "cluster recover --yes");
+    insert(5);
+    let follows = "SELECT count(*) FROM item old, item new WHERE new.k = 5 \
+                   AND (old.a < new.a OR old.k = 4) AND old.b < new.b AND old.c > new.c";
+    assert_eq!(sql(&home, follows), "3");
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_large_transaction_survives_whole_or_not_at_all() {
+    for group in [1, 2] {
+        let home = bank();
+        let fill = |first: u32| {
+            let last = first + 59_999;
+            sql(
+                &home,
+                &format!("INSERT INTO account SELECT generate_series({first}, {last}), 1"),
+            );
+        };
+        fill(100_000);
+        open_empty_accounts(&home);
+        lag(&home, group, || fill(200_000));
+        if group == 2 {
+            truncate_logs(&home);
+        }
+        run(&home, "cluster recover --yes");
+        assert_eq!(sql(&home, BALANCES), "60200,105", "I12, group {group}");
+        run(&home, "cluster check");
+    }
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_a_repartitioned_cluster_recovers() {
+    let home = bank();
+    sql(
+        &home,
+        "INSERT INTO account SELECT generate_series(20, 119), 1",
+    );
+    run(&home, "cluster repartition 4");
+    transfer(&home, 1);
+    lag(&home, 4, || {
+        drop(sql(&home, "UPDATE account SET balance = 0"))
+    });
+    run(&home, "cluster recover --yes");
+    assert_eq!(sql(&home, BALANCES), "300,106");
+    run(&home, "cluster check");
+}
+
+#[test]
+fn the_newest_replica_among_several_survivors_is_used() {
+    let home = Home::new();
+    run(&home, "cluster up --nodes 5 --replicas 5 --partitions 2");
+    sql(
+        &home,
+        "CREATE TABLE account (id int PRIMARY KEY, balance int)",
+    );
+    // Every later commit needs node 2.
+    for node in [1, 5] {
+        run(&home, &format!("cluster kill {node}"));
+    }
+    sql(&home, "INSERT INTO account VALUES (0, 100), (1, 100)");
+    transfer(&home, 3);
+    assert_eq!(sql(&home, BALANCES), "200,103");
+    for node in 2..=4 {
+        run(&home, &format!("cluster kill {node}"));
+    }
+    for node in 3..=5 {
+        fs::remove_dir_all(node_dir(&home, node)).unwrap();
+    }
+    let plan: Value = serde_json::from_str(&run(&home, "cluster recover --yes --json")).unwrap();
+    assert!(
+        plan["node"] == 1 && plan["partitions"][1]["from_node"] == 2,
+        "{plan}"
+    );
+    assert_eq!(sql(&home, BALANCES), "200,103");
+}
+
+#[test]
+fn it_refuses_to_go_back_across_a_named_snapshot() {
+    let home = bank();
+    lag(&home, 2, || {
+        transfer(&home, 1);
+        run(&home, "snapshot create later");
+    });
+    refused(&home, "cluster recover --yes", "has a later snapshot");
+    assert!(!node_dir(&home, 1).join("recovering").exists());
+}
+
+/// Takes effect at the survivor's next start.
+fn set_history_window(home: &Home, seconds: u32) {
+    let path = node_dir(home, 1).join("config.toml");
+    let text = fs::read_to_string(&path).unwrap();
+    let short = text.replace(
+        "history_window_s = 300\n",
+        &format!("history_window_s = {seconds}\n"),
+    );
+    assert_ne!(short, text);
+    fs::write(path, short).unwrap();
+}
+
+#[test]
+fn it_refuses_to_go_back_beyond_the_history() {
     let home = bank();
     lag(&home, 2, || transfer(&home, 7));
-    // A clean stop flushes the states, after which the logs may be truncated.
+    truncate_logs(&home);
+    let config = NodeConfig::load(&node_dir(&home, 1).join("config.toml")).unwrap();
+    let identity = Identity {
+        cluster: config.cluster_number(),
+        number: 1,
+    };
+    let rocks = RocksShared::new(16 << 20, 8 << 20);
+    let store = ReplaceableState::open(&config.data_dir.join("state/1"), &rocks, identity).unwrap();
+    store.drop_history(store.meta().last_ts).unwrap();
+    store.flush().unwrap();
+    drop(store);
+    refused(&home, "cluster recover --yes", "no longer has that history");
+}
+
+#[test]
+fn a_survivor_without_a_leader_keeps_its_history() {
+    let home = bank();
+    lag(&home, 2, || transfer(&home, 7));
+    set_history_window(&home, 1);
     run(&home, "cluster restart 1");
+    // Nothing may happen in this time, so there is no condition to wait for.
+    std::thread::sleep(Duration::from_secs(4));
     run(&home, "down");
-    let log = log_of_survivor(&home);
-    let (_, _, hard_state) = log.load(1).unwrap();
-    log.truncate(1, hard_state.commit).unwrap();
-    log.sync().unwrap();
-    drop(log);
-    refused(&home, "cluster recover --yes", "--assume behind");
-    run(&home, "cluster recover --yes --assume behind");
-    assert_eq!(
-        sql(&home, "SELECT coalesce(sum(balance - 100), 0) FROM account"),
-        "0"
-    );
+    run(&home, "cluster recover --yes");
+    assert_eq!(sql(&home, BALANCES), "200,105");
 }
 
 #[test]

@@ -3,55 +3,55 @@
 
 use kernel_base::error::Result;
 use kernel_base::topology::SYSTEM;
+use kernel_replication::partition::partners::Partner;
 use kernel_sql::transaction::schema_version_key;
 use kernel_storage::{PINS_KEY, StateSnapshot};
 
 use super::evidence::Evidence;
+use super::no_replica;
 use super::survivor::Replica;
-use super::{name, refusal};
 
 /// The cut that undoes nothing.
 pub const NO_CUT: u64 = u64::MAX;
 
-/// Why a replica ends before the logs of the others begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Assumption {
-    /// Its group had no writes.
-    Idle,
-    /// It missed writes.
-    Behind,
+/// A decision that a participant has applied is committed, whatever the stored commit index says.
+pub fn confirm_decisions(replicas: &mut [Replica]) {
+    for index in 0..replicas.len() {
+        let coordinator = Partner::Coordinator(replicas[index].group);
+        let applied: Vec<u64> = replicas
+            .iter()
+            .map(|other| other.evidence.mark(coordinator).newest)
+            .collect();
+        let own = &mut replicas[index].evidence;
+        let stamps = own.commits.values().map(|commit| commit.ts);
+        let confirmed = stamps.filter(|ts| applied.contains(ts)).max().unwrap_or(0);
+        own.covered_ts = own.covered_ts.max(confirmed);
+        for commit in own.commits.values_mut() {
+            commit.is_certain |= commit.ts <= confirmed;
+        }
+    }
 }
 
 /// `replicas` has one replica of each group, in order.
-pub fn choose(replicas: &[Replica], assumption: Option<Assumption>) -> Result<u64> {
+pub fn choose(replicas: &[Replica]) -> Result<u64> {
     let groups: Vec<&Evidence> = replicas.iter().map(|replica| &replica.evidence).collect();
     let mut cut = before_first_incomplete(&groups);
-    let unexplained: Vec<u64> = groups
-        .iter()
-        .map(|own| unexplained_until(own, &groups))
-        .collect();
-    let mut oldest_first: Vec<&Replica> = replicas.iter().collect();
-    oldest_first.sort_by_key(|replica| replica.evidence.covered_ts);
-    for quiet in oldest_first {
-        let end = quiet.evidence.covered_ts;
-        for (other, &until) in replicas.iter().zip(&unexplained) {
-            if end >= cut.min(until) || other.group == quiet.group {
-                continue;
+    for other in replicas {
+        let unexplained = unexplained_until(&other.evidence, &groups);
+        // A repartitioning may have added groups of which the survivors know nothing else.
+        for &(Partner::Coordinator(group) | Partner::Participant(group)) in
+            other.evidence.marks.keys()
+        {
+            if group as usize >= groups.len()
+                && shared_until(&other.evidence, group, unexplained) > 0
+            {
+                return Err(no_replica(group));
             }
-            match cause_of_gap(quiet, other, until)?.or(assumption) {
-                Some(Assumption::Idle) => {}
-                Some(Assumption::Behind) => cut = end,
-                None => {
-                    let (quiet, other) = (name(quiet.group), name(other.group));
-                    return Err(refusal(&format!(
-                        "{quiet} ends at stamp {end}, and the log of {other} no longer shows \
-                         whether they shared a later transaction"
-                    ))
-                    .hint(
-                        "if the surviving node was healthy until the loss, pass `--assume idle`. \
-                         Otherwise `--assume behind` takes all partitions back to that stamp",
-                    ));
-                }
+        }
+        for quiet in replicas.iter().filter(|quiet| quiet.group != other.group) {
+            let end = quiet.evidence.covered_ts;
+            if end < cut && may_have_missed(quiet, other, unexplained)? {
+                cut = end;
             }
         }
     }
@@ -80,11 +80,14 @@ fn before_first_incomplete(groups: &[&Evidence]) -> u64 {
             if coordinator.commits.contains_key(txn) {
                 continue;
             }
+            // The entry of an abort can hold the stamps of other coordinators' commits.
+            let marked = own.mark(Partner::Coordinator(part.coordinator)).newest;
             let undecided = coordinator.covered_ts.max(part.ts) + 1..;
             if let Some(ts) = own
                 .resolved
                 .get(txn)
                 .and_then(|stamps| stamps.range(undecided).next())
+                && (*ts <= marked || !coordinator.has_marks())
             {
                 cut = cut.min(ts - 1);
             }
@@ -101,7 +104,7 @@ fn before_first_incomplete(groups: &[&Evidence]) -> u64 {
     cut
 }
 
-/// Up to this timestamp, the group may have committed with groups that no log names.
+/// Up to this timestamp, the log has resolutions whose coordinator no log names.
 fn unexplained_until(own: &Evidence, groups: &[&Evidence]) -> u64 {
     let unknown = own.resolved.iter().filter(|(txn, _)| {
         !own.parts.contains_key(*txn)
@@ -109,12 +112,30 @@ fn unexplained_until(own: &Evidence, groups: &[&Evidence]) -> u64 {
     });
     unknown
         .filter_map(|(_, stamps)| stamps.last().copied())
-        .fold(own.truncated_ts, u64::max)
+        .fold(0, u64::max)
 }
 
-/// Whether `quiet` missed a commit that `other` made up to `until`, if their states prove it.
-fn cause_of_gap(quiet: &Replica, other: &Replica, until: u64) -> Result<Option<Assumption>> {
+/// The newest commit that `own` has shared with `group`, among those that its log does not explain.
+fn shared_until(own: &Evidence, group: u32, unexplained: u64) -> u64 {
+    let [resolved, decided] =
+        [Partner::Coordinator(group), Partner::Participant(group)].map(|partner| own.mark(partner));
+    resolved
+        .newest
+        .min(unexplained)
+        .max(resolved.previous)
+        .max(decided.previous)
+}
+
+/// False if `quiet` certainly covers all commits with `other` that no log shows.
+fn may_have_missed(quiet: &Replica, other: &Replica, unexplained: u64) -> Result<bool> {
     let end = quiet.evidence.covered_ts;
+    if quiet.evidence.has_marks() {
+        return Ok(end < shared_until(&other.evidence, quiet.group, unexplained));
+    }
+    let until = unexplained.max(other.evidence.truncated_ts);
+    if end >= until {
+        return Ok(false);
+    }
     // A transaction that writes to the system group and a partition writes one of these everywhere.
     for key in [&schema_version_key()[..], PINS_KEY] {
         let own = quiet.store.get(key)?.map(|row| row.value);
@@ -122,15 +143,15 @@ fn cause_of_gap(quiet: &Replica, other: &Replica, until: u64) -> Result<Option<A
             && row.ts > end
             && own.as_ref() != Some(&row.value)
         {
-            return Ok((row.ts <= until).then_some(Assumption::Behind));
+            return Ok(true);
         }
     }
     if quiet.group == SYSTEM || other.group == SYSTEM {
-        return Ok(Some(Assumption::Idle));
+        return Ok(false);
     }
     match other.changed_after(end) {
-        Ok(keys) => Ok(keys.is_empty().then_some(Assumption::Idle)),
-        Err(error) if error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD => Ok(None),
+        Ok(keys) => Ok(!keys.is_empty()),
+        Err(error) if error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD => Ok(true),
         Err(error) => Err(error),
     }
 }

@@ -1,10 +1,11 @@
 //! What a replica's log and state show of two-phase commits.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::{Buf, Bytes};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::apply::payload::{LogPayload, op::Kind};
+use kernel_replication::partition::partners::{self, Partner};
 use kernel_replication::partition::records::{self, DecisionRecord, PreparedRecord, Record};
 use kernel_replication::txn::messages::TxnId;
 use kernel_storage::{StateMeta, StateStore};
@@ -42,6 +43,8 @@ pub struct Evidence {
     /// The commit timestamps in the entries that resolved a part. One is its own, if it wrote.
     pub resolved: HashMap<TxnId, BTreeSet<u64>>,
     pub commits: HashMap<TxnId, Commit>,
+    /// For each partner, the newest shared commit, and as `previous` the newest that has left the log.
+    pub marks: BTreeMap<Partner, partners::Mark>,
 }
 
 impl Evidence {
@@ -78,6 +81,9 @@ impl Evidence {
                 Some(Kind::DeleteRange(range)) => (&range.from, None),
                 _ => continue,
             };
+            if let Some((partner, mark)) = value.and_then(|value| partners::decode(key, value)) {
+                self.marks.entry(partner).or_insert(mark);
+            }
             let Some(txn) = txn_of(key) else { continue };
             let is_prepare = records::is_prepared_key(key);
             match value {
@@ -105,12 +111,29 @@ impl Evidence {
     /// Call it after the log is applied.
     pub fn finish(&mut self, store: &State) -> Result<()> {
         self.covered_ts = self.covered_ts.min(store.meta().last_ts);
+        for (partner, newest) in partners::load(store)? {
+            let previous = self
+                .marks
+                .get(&partner)
+                .map_or(newest, |first| first.previous);
+            self.marks
+                .insert(partner, partners::Mark { newest, previous });
+        }
         for (txn, _, record) in records::load(store)? {
             if matches!(record, Record::Prepared(_)) {
                 self.pending.insert(txn);
             }
         }
         Ok(())
+    }
+
+    pub fn mark(&self, partner: Partner) -> partners::Mark {
+        self.marks.get(&partner).copied().unwrap_or_default()
+    }
+
+    /// True if the replica ends under protocol 14, so that its partners have marked what it lacks.
+    pub fn has_marks(&self) -> bool {
+        !self.marks.is_empty()
     }
 
     fn note(&mut self, txn: TxnId, ts: u64, record: Record, is_certain: bool) {

@@ -1,12 +1,13 @@
 //! Builds the data directory of a one-node cluster from the stopped survivors of a lost majority.
 //!
 //! It only reads the survivors' directories. `survivor` copies and replays them, `evidence` collects
-//! their two-phase commits, `cut` chooses what to undo, and `rewrite` writes the result.
-//! `docs/internals/recovery.md` has the reasoning.
+//! their two-phase commits, `cut` chooses what to undo, `sequences` finds those that are behind,
+//! and `rewrite` writes the result. `docs/internals/recovery.md` has the reasoning.
 
 mod cut;
 mod evidence;
 mod rewrite;
+mod sequences;
 mod survivor;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use kernel_storage::StateStore;
 
 use super::datadir::{self, io_error};
 use crate::{NodeAddress, NodeConfig};
-pub use cut::Assumption;
+
 use survivor::Replica;
 
 /// What remains of one group.
@@ -57,12 +58,7 @@ pub fn check(survivors: &[NodeConfig]) -> Result<Vec<NodeAddress>> {
 
 /// Creates `output` as the data directory of the first survivor, which then is the only node.
 /// `scratch` gets the copies, and must be on the same file system. Neither may exist yet.
-pub fn build(
-    survivors: &[NodeConfig],
-    scratch: &Path,
-    output: &Path,
-    assumption: Option<Assumption>,
-) -> Result<Vec<Recovered>> {
+pub fn build(survivors: &[NodeConfig], scratch: &Path, output: &Path) -> Result<Vec<Recovered>> {
     let topology = newest_topology(survivors)?;
     let groups = SYSTEM..=topology.partition_groups();
     let mut newest: BTreeMap<u32, Replica> = BTreeMap::new();
@@ -83,8 +79,9 @@ pub fn build(
         }
     }
     let replicas = groups.map(|group| newest.remove(&group).ok_or_else(|| no_replica(group)));
-    let replicas: Vec<Replica> = replicas.collect::<Result<_>>()?;
-    let cut = cut::choose(&replicas, assumption)?;
+    let mut replicas: Vec<Replica> = replicas.collect::<Result<_>>()?;
+    cut::confirm_decisions(&mut replicas);
+    let cut = cut::choose(&replicas)?;
     rewrite::write(survivors, &topology, replicas, cut, output)
 }
 

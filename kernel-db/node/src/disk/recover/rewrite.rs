@@ -18,7 +18,7 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 
 use super::cut::NO_CUT;
 use super::survivor::{self, Replica, STEP_ROWS};
-use super::{Recovered, name, refusal};
+use super::{Recovered, name, refusal, sequences};
 use crate::disk::datadir::{self, DataDir, io_error};
 use crate::{NodeConfig, State};
 
@@ -51,19 +51,19 @@ pub fn write(
         .flat_map(|replica| &replica.evidence.pending)
         .copied()
         .collect();
-    let newest = replicas
-        .iter()
-        .map(|replica| replica.store.meta().last_ts)
-        .max()
-        .unwrap_or(0);
+    let end = |replica: &Replica| replica.store.meta().last_ts;
+    let ends: Vec<u64> = replicas.iter().map(end).collect();
+    let newest = ends.iter().copied().max().unwrap_or(0);
     let members = ConfState::from((vec![config.node_id], Vec::new()));
     let members = protobuf::Message::write_to_bytes(&members)
         .map_err(|error| Error::internal(format!("cannot encode the members: {error}")))?;
     let mut recovered = Vec::new();
-    for replica in replicas {
+    let undone = replicas.iter().map(|replica| undo(replica, cut, newest));
+    let undone: Vec<usize> = undone.collect::<Result<_>>()?;
+    advance_sequences(&replicas, cut, newest)?;
+    for (replica, undone_keys) in replicas.into_iter().zip(undone) {
         let (group, store) = (replica.group, &replica.store);
-        let kept_until = store.meta().last_ts.min(cut);
-        let undone_keys = undo(&replica, cut, newest)?;
+
         let mut entry = decisions(&replica, &pending, cut)?;
         entry.members = Some(members.clone().into());
         if group == SYSTEM {
@@ -81,7 +81,7 @@ pub fn write(
         recovered.push(Recovered {
             group,
             node: replica.node,
-            kept_until,
+            kept_until: ends[group as usize].min(cut),
             undone_keys,
         });
         let from = store.dir().to_owned();
@@ -154,6 +154,19 @@ fn undo(replica: &Replica, cut: u64, newest: u64) -> Result<usize> {
         append(store, newest, entry)?;
     }
     Ok(keys.len())
+}
+
+fn advance_sequences(replicas: &[Replica], cut: u64, newest: u64) -> Result<()> {
+    let rows = sequences::advanced(replicas, cut)?.into_iter();
+    let ops = rows.map(|(key, row)| put(key, row.to_bytes())).collect();
+    append(
+        &replicas[sequences::GROUP].store,
+        newest,
+        AppliedEntry {
+            ops,
+            ..AppliedEntry::default()
+        },
+    )
 }
 
 /// Leaves the decisions with which the running node resolves the `pending` parts: none after the

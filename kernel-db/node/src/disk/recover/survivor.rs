@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kernel_base::error::Result;
 use kernel_replication::partition::apply::{self, ApplyJob};
 use kernel_storage::format::Identity;
-use kernel_storage::{LogStore, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID};
+use kernel_storage::{LogStore, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 use raft::eraftpb::EntryType;
 
 use super::evidence::Evidence;
@@ -53,18 +53,32 @@ impl Replica {
                     .map(|version| Bytes::copy_from_slice(&version.key)),
             );
         }
-        let mut from = Vec::new();
-        loop {
-            let mut rows = Vec::new();
-            self.store
-                .scan(&from, &[0xff; 8], false, STEP_ROWS, &mut rows)?;
-            let Some((last, _)) = rows.last() else { break };
-            from = [&last[..], &[0]].concat();
-            let later = rows.iter().filter(|(_, row)| row.ts > ts);
-            keys.extend(later.map(|(key, _)| Bytes::copy_from_slice(key)));
-        }
+        self.each_row(&[], |key, row| {
+            if row.ts > ts {
+                keys.insert(Bytes::copy_from_slice(key));
+            }
+            Ok(())
+        })?;
         keys.retain(|key| !key.starts_with(&UNVERSIONED_TABLE_ID.to_be_bytes()));
         Ok(keys)
+    }
+
+    /// Visits the current rows whose keys begin with `prefix`.
+    pub fn each_row(
+        &self,
+        prefix: &[u8],
+        mut visit: impl FnMut(&[u8], &Versioned) -> Result<()>,
+    ) -> Result<()> {
+        let (mut from, to) = (prefix.to_vec(), [prefix, &[0xff; 8]].concat());
+        loop {
+            let mut rows = Vec::new();
+            self.store.scan(&from, &to, false, STEP_ROWS, &mut rows)?;
+            let Some((last, _)) = rows.last() else {
+                return Ok(());
+            };
+            from = [&last[..], &[0]].concat();
+            rows.iter().try_for_each(|(key, row)| visit(key, row))?;
+        }
     }
 }
 

@@ -162,6 +162,7 @@ impl<S: StateStore> Executor<S> {
         }
         if !commit.others.is_empty() {
             let (others, deadline) = (commit.others.clone(), part.deadline_ts);
+            self.partners.decided(&others);
             self.doubt.decide(txn, true, others, deadline, now.mono_us);
         }
         self.release(txn);
@@ -186,6 +187,7 @@ impl<S: StateStore> Executor<S> {
             }
             return self.settle_staged(config, now, settle);
         }
+        let coordinator = prepared.record.coordinator;
         let mut rows = Vec::new();
         if let Some(ts) = settle.commit_ts {
             if prepared.ts.is_none_or(|prepared| prepared >= ts) {
@@ -219,6 +221,7 @@ impl<S: StateStore> Executor<S> {
         }
         if let Some(ts) = settle.commit_ts {
             self.resolved_ts = self.resolved_ts.max(ts);
+            self.partners.resolved(coordinator, ts);
             self.overlay.named.extend(named);
             self.overlay.stamp(keys.into_iter(), ts);
         }

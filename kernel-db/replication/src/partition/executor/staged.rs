@@ -296,6 +296,7 @@ impl<S: StateStore> Executor<S> {
         let Some(prepared) = self.doubt.prepared(txn) else {
             return Ok(Step::Settled(Answer::Done(Nothing {})));
         };
+        let coordinator = prepared.record.coordinator;
         let (prepared_ts, from) = (prepared.ts, prepared.settled_to.clone());
         if let Some(ts) = settle.commit_ts {
             self.observe_commit(now, prepared_ts, ts)?;
@@ -329,6 +330,7 @@ impl<S: StateStore> Executor<S> {
         }
         if let Some(ts) = settle.commit_ts {
             self.overlay.stamp(keys.into_iter(), ts);
+            self.partners.resolved(coordinator, ts);
         }
         if self.overlay.watched {
             (self.overlay.written).extend(runs.iter().map(|run| run.span.clone()));

@@ -306,14 +306,17 @@ impl<S: StateStore> Overlay<S> {
                 let read = self
                     .store
                     .scan(&from, &to, false, ROWS_MAX + 1, &mut stored);
-                // The overlay holds a prepared record without its writes.
+                // The overlay holds a prepared record without its writes, and no current marks.
                 let compared = |(key, value): (Bytes, Bytes)| {
                     let value = (!super::records::is_prepared_key(&key)).then_some(value);
-                    (key, value)
+                    (!key.starts_with(super::records::PARTNERS_PREFIX)).then_some((key, value))
                 };
                 let stored = stored.into_iter().map(|(key, row)| (key, row.value));
                 assert!(
-                    read.is_err() || stored.map(compared).eq(table.rows().map(compared)),
+                    read.is_err()
+                        || stored
+                            .filter_map(compared)
+                            .eq(table.rows().filter_map(compared)),
                     "table {id} differs from the state store"
                 );
             }

@@ -2,10 +2,10 @@
 
 use std::io::IsTerminal;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use cli_console::exit::tell;
 use cli_console::output::confirmed;
-use dbos_cluster::recover::{Assumption, Plan, Replicas, recover};
+use dbos_cluster::recover::{Plan, Replicas, recover};
 use dbos_operation::{Failure, Result};
 use dbos_text::{escape, times};
 
@@ -16,9 +16,6 @@ pub struct RecoverArgs {
     /// Accept the loss without a question
     #[arg(long)]
     pub yes: bool,
-    /// Why a partition has no recent writes, if the logs no longer show it
-    #[arg(long, value_name = "CAUSE")]
-    pub assume: Option<Cause>,
     /// Print one line of JSON: node, removed, partitions and originals
     #[arg(long)]
     pub json: bool,
@@ -26,22 +23,11 @@ pub struct RecoverArgs {
     pub name: Name,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-pub enum Cause {
-    /// Nothing wrote to it. If that is wrong, a transaction may stay half applied
-    Idle,
-    /// Its replica missed writes. All partitions go back to its last one
-    Behind,
-}
-
 pub async fn run(args: &RecoverArgs, replicas: &dyn Replicas) -> Result<()> {
     let flag = args.name.cluster()?.name_flag();
-    let assumption = args.assume.map(|cause| match cause {
-        Cause::Idle => Assumption::Idle,
-        Cause::Behind => Assumption::Behind,
-    });
+
     let confirm = |plan: &Plan| confirm(plan, args.yes);
-    let Some(plan) = recover(&args.name.name, replicas, assumption, confirm).await? else {
+    let Some(plan) = recover(&args.name.name, replicas, confirm).await? else {
         tell("nothing was changed");
         return Ok(());
     };
