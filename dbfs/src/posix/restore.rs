@@ -6,11 +6,13 @@
 
 use std::collections::HashMap;
 
-use dbos_client::Result;
+use dbos_client::{Error, Params, Result};
 
 use super::{Changes, Inode, NewInode, ROOT, Session, Volume, Write, fresh_number};
 use crate::Kind;
 use crate::path::Place;
+
+const GRAFT_IF_FREE: &str = include_str!("../../sql/graft_if_free.sql");
 
 struct Copier<'a> {
     past: &'a Volume,
@@ -30,6 +32,19 @@ impl Volume {
         progress: &(dyn Fn(i64) + Sync),
     ) -> Result<u64> {
         let top = past.resolve(path).await?;
+        self.restore_as(past, top, path, true, progress).await
+    }
+
+    /// As [`Volume::restore`], for any entry `top` of `past`, which may be in another cluster.
+    /// Without `replace`, it fails with 58P02 if `path` exists when the copy is complete.
+    pub async fn restore_as(
+        &self,
+        past: &Volume,
+        top: Inode,
+        path: &str,
+        replace: bool,
+        progress: &(dyn Fn(i64) + Sync),
+    ) -> Result<u64> {
         let (directory, name) = match path {
             "/" => (ROOT, None),
             _ => {
@@ -48,7 +63,16 @@ impl Volume {
         };
         let restored = async {
             let entries = copier.tree(top, staged).await?;
-            self.graft(staged, directory, name, holder).await?;
+            if replace {
+                self.graft(staged, directory, name, holder).await?;
+            } else {
+                let parent = Place::parse(path)?.parent;
+                let args: Params<'_> = &[&staged, &holder, &directory, &name, &parent];
+                if self.change(GRAFT_IF_FREE, args).await?.is_empty() {
+                    let error = Error::request(format!("{path} exists already"));
+                    return Err(error.sqlstate_is(sqlstate::DUPLICATE_FILE));
+                }
+            }
             Ok(entries)
         };
         let restored = restored.await;
@@ -79,7 +103,11 @@ impl Copier<'_> {
         let mut entries = 1;
         let mut directories = Vec::from_iter(top.is_directory().then_some((top, staged)));
         while let Some((directory, copy)) = directories.pop() {
-            for entry in self.past.list_all(&directory).await? {
+            let mut page = self.past.list(&directory, "").await?.into_iter();
+            while let Some(entry) = page.next() {
+                if page.len() == 0 {
+                    page = self.past.list(&directory, &entry.name).await?.into_iter();
+                }
                 entries += 1;
                 if let Some(first) = self.linked.get(&entry.number) {
                     self.present.link(*first, copy, &entry.name, None).await?;

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
 const IS_CLUSTER: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.purpose')";
-const ERASURES: &str = "SELECT erasure::text FROM governance.forgotten WHERE erasure IS NOT NULL";
+const ERASURES: &str = include_str!("../../sql/governance/erasures.sql");
 
 /// Checks the length of a subject.
 pub fn subject(text: &str) -> Result<String, String> {

@@ -1,0 +1,175 @@
+//! Restores a database under a temporary name, and then renames it.
+//!
+//! That name ends with the key of an advisory lock, which the command holds. A later restore drops
+//! each such database whose lock is free.
+
+use dbos_operation::{Failure, Interrupts, Progress, Result, notify};
+
+use crate::connection::Connection;
+use crate::dump::{self, Definitions};
+use crate::rows::{self, Position};
+use crate::{Backup, Copied, Count, Request, check_name, quoted};
+
+const PREFIX: &str = "dbos_restoring_";
+const RELATIONS: &str = include_str!("../sql/relations.sql");
+const FORMER_OIDS: &str = include_str!("../sql/former_oids.sql");
+const LOCK: &str = "SELECT pg_try_advisory_lock($1::int8)";
+
+pub struct Plan {
+    name: String,
+}
+
+impl Plan {
+    pub async fn new(cluster: &Connection, name: &str, request: &Request<'_>) -> Result<Self> {
+        let name = request.new_name.unwrap_or(name).to_owned();
+        let hint = "pass --as with another name, or rename or drop the database first";
+        check_name(&name)?;
+        if request.replace {
+            return Err(Failure::usage("--replace needs --table or --path").hint(hint));
+        } else if name.starts_with(PREFIX)
+            || name.contains('@')
+            || ["template0", "template1"].contains(&&*name)
+        {
+            return Err(Failure::usage(format!("the name {name:?} is reserved")));
+        } else if cluster.has_database(&name).await? {
+            return Err(Failure::new(format!("the database {name:?} exists already")).hint(hint));
+        }
+        dump::require_program().await?;
+        Ok(Self { name })
+    }
+
+    pub async fn copy(self, backup: &Backup<'_>, cluster: &Connection) -> Result<Copied> {
+        let mut definitions = Definitions::read(&backup.database, None).await?;
+        definitions.check_roles(&backup.database, cluster).await?;
+        let key = dbfs::posix::fresh_number();
+        let staged = format!("{PREFIX}{key}");
+        let create = rename(&mut definitions, &staged)?;
+        // Each database has advisory locks of its own.
+        let holder = cluster.database("dbos", "the running cluster").await?;
+        drop_abandoned(&holder).await?;
+        holder.value::<bool>(LOCK, &[&key]).await?;
+        let mut interrupts = Interrupts::listen()?;
+        cluster.run(&create).await?;
+        let copied = async {
+            let rows = interrupts
+                .during(fill(&backup.database, cluster, &staged, &definitions))
+                .await?;
+            backup.erasures.check().await?;
+            cluster
+                .publish(&format!(
+                    "ALTER DATABASE {staged} RENAME TO {}",
+                    quoted(&self.name)
+                ))
+                .await?;
+            Ok::<_, Failure>(Count::Rows(rows))
+        };
+        let count = copied.await;
+        if count.is_err() && drop_staged(cluster, &staged).await.is_err() {
+            notify(format!(
+                "the next restore of a database drops the unfinished {staged}"
+            ));
+        }
+        Ok(Copied {
+            restored_as: self.name,
+            replaced: false,
+            count: count?,
+        })
+    }
+}
+
+/// Makes the definitions name the database `staged`, and takes out the one that creates it.
+fn rename(definitions: &mut Definitions, staged: &str) -> Result<String> {
+    let Definitions {
+        before_rows,
+        privileges,
+        ..
+    } = definitions;
+    let found = before_rows.iter().enumerate().find_map(|(at, own)| {
+        let (name, _) = own
+            .strip_prefix("CREATE DATABASE ")?
+            .rsplit_once(" WITH TEMPLATE = ")?;
+        Some((at, format!(" DATABASE {name} ")))
+    });
+    let (at, old) = found.ok_or_else(|| Failure::new("pg_dump has not defined the database"))?;
+    let is_keywords = |text: &str| {
+        text.chars()
+            .all(|c| c.is_ascii_uppercase() || " ,".contains(c))
+    };
+    for statement in before_rows.iter_mut().chain(privileges) {
+        if let Some((head, tail)) = statement.split_once(&old)
+            && is_keywords(head)
+        {
+            *statement = format!("{head} DATABASE {staged} {tail}");
+        }
+    }
+    Ok(before_rows.remove(at))
+}
+
+async fn fill(
+    source: &Connection,
+    cluster: &Connection,
+    staged: &str,
+    definitions: &Definitions,
+) -> Result<u64> {
+    let target = cluster.database(staged, "the running cluster").await?;
+    target
+        .run(&format!("REVOKE CONNECT ON DATABASE {staged} FROM PUBLIC"))
+        .await?;
+    let progress = Progress::start("creating objects");
+    target.run_all(&definitions.before_rows).await?;
+    progress.finish();
+    let mut count = 0;
+    for table in source.texts(RELATIONS, &[&"r"]).await? {
+        count += rows::fill(source, &target, &table).await?;
+    }
+    for sequence in source.texts(RELATIONS, &[&"S"]).await? {
+        Position::read(source, &sequence)
+            .await?
+            .write(&target, &sequence)
+            .await?;
+    }
+    let _progress = Progress::start("building indexes and checking constraints");
+    // A materialized view's query runs with its owner's privileges. Other roles get theirs only
+    // after the policies exist.
+    let (refreshes, others): (Vec<_>, Vec<_>) = definitions
+        .after_rows
+        .iter()
+        .cloned()
+        .partition(|own| own.starts_with("REFRESH "));
+    target.run_all(&others).await?;
+    target
+        .run(&format!(
+            "BEGIN; GRANT CONNECT ON DATABASE {staged} TO PUBLIC"
+        ))
+        .await?;
+    target.run_all(&definitions.privileges).await?;
+    target.run("COMMIT; RESET search_path").await?;
+    target.run_all(&refreshes).await?;
+    let oids: String = source.value(FORMER_OIDS, &[]).await?;
+    target
+        .run(&format!(
+            "ALTER DATABASE {staged} SET dbos_backup.former_oids = {oids}"
+        ))
+        .await?;
+    Ok(count)
+}
+
+async fn drop_abandoned(holder: &Connection) -> Result<()> {
+    for name in holder.databases().await? {
+        if let Some(Ok(key)) = name.strip_prefix(PREFIX).map(str::parse::<i64>)
+            && holder.value(LOCK, &[&key]).await?
+        {
+            drop_staged(holder, &name).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn drop_staged(cluster: &Connection, name: &str) -> Result<()> {
+    cluster
+        .run(&format!(
+            "DROP DATABASE IF EXISTS {} WITH (FORCE)",
+            quoted(name)
+        ))
+        .await
+}
