@@ -22,7 +22,7 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       redraw the paper's figures within an hour; FULL=1 runs every figure (docs/performance/benchmarks.md)
+#   make repro       the paper's nine results within 30 minutes; ONLY=beyond,further,costs runs the others (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
 #   make bench-budgets   count a node's instructions, wake-ups and syncs per operation [ARGS=--help]
@@ -262,8 +262,8 @@ repro: setup-test build
 	  "$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) $(if $(ONLY),--only "$(ONLY)") $(if $(AGAIN),--again) \
 	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET)) $(if $(BASE),--base "$(BASE)")
 
-# Copies the last report of that scale to docs/report and its short summary into the README. With ONLY=, it
-# replaces only those figures.
+# Copies the last report of that scale to docs/report and its short summary into the README. Published figures
+# that it lacks stay. With ONLY=, it replaces only those figures.
 repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(REPEATS),--repeats $(REPEATS))

@@ -73,7 +73,8 @@ struct Args {
     /// How much to measure
     #[arg(long, value_enum, default_value = "default")]
     scale: Scale,
-    /// Run only these experiments (comma-separated; see --list)
+    /// Run only these experiments (comma-separated; see --list), with all their points. The groups
+    /// are paper, beyond, further and costs
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also measure this `dbos` binary, in alternating pairs, and print the ratios to it
@@ -85,7 +86,7 @@ struct Args {
     /// Runs of each point [default: 5; smoke: 1]
     #[arg(long)]
     repeats: Option<u32>,
-    /// Start no new run after this many minutes. Run the same command to resume [default: 57 for
+    /// Start no new run after this many minutes. Run the same command to resume [default: 29 for
     /// the whole default report, otherwise no limit]
     #[arg(long)]
     minutes: Option<u64>,
@@ -101,8 +102,8 @@ struct Args {
     /// Do not measure: write the report from the records in the results folder
     #[arg(long)]
     report: bool,
-    /// Do not measure: write the report, and publish it to docs/report and the README. With
-    /// --only, replace only those experiments, and label them with their commit and date
+    /// Do not measure: write the report, and publish it to docs/report and the README. Other
+    /// published figures stay, with their commit and date. With --only, publish only those experiments
     #[arg(long)]
     publish: bool,
     /// Do not measure: render docs/report and the README's figures from the data in docs/report

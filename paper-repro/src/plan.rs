@@ -9,8 +9,8 @@ use crate::figures::{self, Figure};
 use crate::scale::Scale;
 use crate::systems::System;
 
-/// The default report starts no run after this many minutes, so that it ends within an hour.
-pub const DEFAULT_MINUTES_MAX: u64 = 57;
+/// The default report starts no run after this many minutes, so that it ends within 30.
+pub const DEFAULT_MINUTES_MAX: u64 = 29;
 /// Ends the name of a series that runs on the binary of `--base`.
 pub const BASE: &str = " (base)";
 
@@ -26,6 +26,8 @@ pub struct Point {
     pub alone: Option<System>,
     /// Runs once however many repeats there are, because it takes minutes.
     pub once: bool,
+    /// No check needs it, so the default report leaves it out. It runs if its figure is named.
+    pub is_detail: bool,
     /// The expected time of one run.
     pub planned: Duration,
 }
@@ -40,12 +42,17 @@ impl Point {
             load: None,
             alone: None,
             once: false,
+            is_detail: false,
             planned: Duration::ZERO,
         }
     }
 
     pub fn once(self) -> Self {
         Self { once: true, ..self }
+    }
+
+    pub fn detail_if(self, is_detail: bool) -> Self {
+        Self { is_detail, ..self }
     }
 
     pub fn lasting(self, planned: Duration) -> Self {
@@ -117,19 +124,33 @@ pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<E
     for name in only {
         if !all.iter().any(|e| e.figure.has_name(name)) {
             let known: Vec<&str> = all.iter().map(Experiment::name).collect();
-            bail!("no experiment {name:?}; choose from {}", known.join(", "));
+            bail!(
+                "no experiment {name:?}; choose from paper, beyond, further, costs, {}",
+                known.join(", ")
+            );
         }
     }
     all.retain(|e| match only {
         [] => e.figure.runs_at(scale),
         _ => only.iter().any(|name| e.figure.has_name(name)),
     });
+    if only.is_empty() && scale == Scale::Default {
+        for experiment in &mut all {
+            experiment.points.retain(|point| !point.is_detail);
+        }
+    }
     Ok(all)
 }
 
 fn planned(scale: Scale, repeats: u32) -> Duration {
     let figures = figures::ALL.iter().filter(|figure| figure.runs_at(scale));
-    figures.map(|figure| figure.planned(scale, repeats)).sum()
+    let time = |figure: &&Figure| {
+        let mut left_out = (figure.plan)(scale).points;
+        left_out.retain(|point| point.is_detail && scale == Scale::Default);
+        let saved: Duration = left_out.iter().map(|p| p.planned * p.runs(repeats)).sum();
+        figure.planned(scale, repeats) - saved
+    };
+    figures.map(time).sum()
 }
 
 /// Prints one line for each figure, and the planned time of a whole report to standard error.
@@ -174,9 +195,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_report_is_planned_for_about_50_minutes() {
+    fn the_default_report_is_planned_for_about_27_minutes() {
         let minutes = planned(Scale::Default, Scale::Default.repeats()).as_secs_f64() / 60.0;
-        assert!((48.0..53.0).contains(&minutes), "{minutes}");
+        assert!((25.0..28.0).contains(&minutes), "{minutes}");
     }
 
     #[test]
@@ -193,7 +214,14 @@ mod tests {
 
     #[test]
     fn only_the_default_report_leaves_figures_out() {
-        assert!(!selected(Scale::Default, &[]).contains(&"sched-load"));
+        assert_eq!(
+            selected(Scale::Default, &[]),
+            selected(Scale::Default, &["paper"])
+        );
+        assert_eq!(
+            selected(Scale::Default, &["beyond", "further", "costs"]).len(),
+            figures::ALL.len() - 9
+        );
         for scale in [Scale::Smoke, Scale::Full] {
             assert_eq!(selected(scale, &[]).len(), figures::ALL.len());
         }

@@ -13,7 +13,7 @@ use crate::plan::Experiment;
 use crate::record::Results;
 use crate::report::Parts;
 use crate::run_info::{self, RunInfo};
-use crate::{csv, output, plan, summary};
+use crate::{csv, figures, output, plan, summary};
 
 /// Relative to the repository.
 pub const FOLDER: &str = "docs/report";
@@ -68,12 +68,20 @@ impl Data {
     }
 }
 
-/// Replaces the committed data with that of the results folder `out`, and renders it.
+/// Makes the run in the results folder `out` the report, and renders it. Published experiments that
+/// the run lacks stay.
 pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
     // Fail before anything is removed.
     between_marks(&read(&repository.join(README))?, "")?;
     let tables = fs::read_dir(out.join(output::TABLES)).context("there is no report yet")?;
     let folder = repository.join(FOLDER);
+    let (mut run, mut kept) = (read_run(out)?, Vec::<&str>::new());
+    if folder.join(run_info::FILE).exists() {
+        let earlier = read_run(&folder)?;
+        kept.extend(figures::ALL.map(|figure| figure.name));
+        kept.retain(|name| earlier.usage(name).is_some() && run.usage(name).is_none());
+        run.keep(earlier, &kept)?;
+    }
     fs::create_dir_all(&folder)?;
     for entry in fs::read_dir(&folder)? {
         let path = entry?.path();
@@ -81,6 +89,9 @@ pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
         if path
             .extension()
             .is_some_and(|kind| kind == "svg" || kind == "csv")
+            && !kept
+                .iter()
+                .any(|name| path.file_stem() == Some(name.as_ref()))
         {
             fs::remove_file(path)?;
         }
@@ -89,7 +100,7 @@ pub fn publish(out: &Path, repository: &Path) -> anyhow::Result<()> {
         let table = table?;
         fs::copy(table.path(), folder.join(table.file_name()))?;
     }
-    fs::copy(out.join(run_info::FILE), folder.join(run_info::FILE))?;
+    write_run(&folder, &run)?;
     render(repository)
 }
 
@@ -114,10 +125,7 @@ pub fn update(out: &Path, repository: &Path, names: &[&str]) -> anyhow::Result<(
     {
         fs::write(path, text)?;
     }
-    fs::write(
-        folder.join(run_info::FILE),
-        serde_json::to_string_pretty(&run)? + "\n",
-    )?;
+    write_run(&folder, &run)?;
     render(repository)
 }
 
@@ -128,6 +136,11 @@ pub fn render(repository: &Path) -> anyhow::Result<()> {
     let text = between_marks(&read(&readme)?, &summary::headlines(&data.parts()))?;
     output::render(&data.parts(), &folder, &folder)?;
     fs::write(&readme, text).with_context(|| format!("cannot write {}", readme.display()))
+}
+
+fn write_run(folder: &Path, run: &RunInfo) -> anyhow::Result<()> {
+    let text = serde_json::to_string_pretty(run)? + "\n";
+    Ok(fs::write(folder.join(run_info::FILE), text)?)
 }
 
 fn read_run(folder: &Path) -> anyhow::Result<RunInfo> {
@@ -240,7 +253,7 @@ mod tests {
     fn an_update_replaces_only_its_experiments_and_labels_them() {
         let temporary = tempfile::tempdir().unwrap();
         let (root, out) = (temporary.path(), temporary.path().join("out"));
-        let (names, folder) = (["table-2", "cores"], root.join(FOLDER));
+        let (names, folder) = (["table-2", "durability"], root.join(FOLDER));
         let at = |commit: &'static str, date: &'static str| {
             move |run: &mut RunInfo| (run.machine.commit, run.date) = (commit.into(), date.into())
         };
@@ -254,7 +267,7 @@ mod tests {
         let summary = read(&folder.join(output::SUMMARY)).unwrap();
         for label in [
             "(table-2.csv), of commit aaaa (2026-01-01)",
-            "(cores.csv), of commit cccc (2026-03-03)",
+            "(durability.csv), of commit cccc (2026-03-03)",
         ] {
             assert!(summary.contains(label), "{summary}");
         }
@@ -276,9 +289,67 @@ mod tests {
         });
         update(&out, root, &names[1..]).unwrap();
         let summary = read(&folder.join(output::SUMMARY)).unwrap();
-        let label = "(cores.csv), of commit dddd (2026-04-04, on Other)";
+        let label = "(durability.csv), of commit dddd (2026-04-04, on Other)";
         assert!(summary.contains(label), "{summary}");
         assert!(read(&root.join(README)).unwrap().contains(" or Other)."));
+    }
+
+    #[test]
+    fn a_whole_run_keeps_the_figures_that_it_lacks() {
+        let temporary = tempfile::tempdir().unwrap();
+        let (root, out) = (temporary.path(), temporary.path().join("out"));
+        fs::write(root.join(README), MARKS.concat()).unwrap();
+        let runs = [("jobs", "aaaa"), ("pgbench", "bbbb"), ("table-2", "cccc")];
+        for (name, commit) in runs {
+            later_run(&["table-2", name], &out, |run| {
+                run.machine.commit = commit.into()
+            });
+            publish(&out, root).unwrap();
+        }
+        later_run(&["table-2"], &out, |run| run.machine.cores += 1);
+        assert!(publish(&out, root).is_err());
+        render(root).unwrap();
+        let summary = read(&root.join(FOLDER).join(output::SUMMARY)).unwrap();
+        for (name, commit) in runs {
+            assert!(
+                summary.contains(&format!("({name}.csv), of commit {commit}")),
+                "{summary}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_points_of_the_default_report_give_every_check_and_every_peer() {
+        let mut data = Data::read(&repository().join(FOLDER)).unwrap();
+        let plain = plan::select(crate::scale::Scale::Default, false, &[]).unwrap();
+        for (experiment, results) in plain.iter().zip(&mut data.results) {
+            let all: Vec<String> = results.records.iter().map(|r| r.series.clone()).collect();
+            results
+                .records
+                .retain(|r| experiment.points.iter().any(|p| r.is_of(&p.series, p.x)));
+            let left = results.series();
+            assert!(
+                all.iter()
+                    .all(|series| series.starts_with("DBOS") || left.contains(&series.as_str()))
+            );
+        }
+        for shown in &data.parts().figures()[..plain.len()] {
+            let (name, view) = (shown.figure.name, &shown.view);
+            assert_eq!(
+                crate::verify::missing(shown.experiment, shown.results, 1).0,
+                0,
+                "{name}"
+            );
+            assert!(
+                view.summary.is_some() && view.checks.iter().all(|check| check.measured.is_some()),
+                "{name}"
+            );
+            assert!(
+                view.comparisons.iter().all(|row| row.paired.is_some()),
+                "{name}"
+            );
+            assert!(!crate::plot::svg(&view.panels).contains("NaN"), "{name}");
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub struct RunInfo {
     /// The day of the last run, in UTC.
     #[serde(default)]
     pub date: String,
-    /// Experiments that were measured again later. All others are of the commit in `machine`.
+    /// Experiments that an earlier or a later run has measured. All others are of the commit in `machine`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub updates: Vec<Update>,
     /// One line for each attempt that failed and was repeated.
@@ -34,7 +34,7 @@ pub struct RunInfo {
     pub profiles: Vec<Profile>,
 }
 
-/// A later run of some experiments, with the same scale, number of cores and file system.
+/// Another run of some experiments, with the same scale, number of cores and file system.
 #[derive(Serialize, Deserialize)]
 pub struct Update {
     pub commit: String,
@@ -107,7 +107,7 @@ impl RunInfo {
         self.experiments.iter().find(|of| of.name == experiment)
     }
 
-    fn update_of(&self, experiment: &str) -> Option<&Update> {
+    pub fn update_of(&self, experiment: &str) -> Option<&Update> {
         let has = |update: &&Update| update.experiments.iter().any(|name| name == experiment);
         self.updates.iter().find(has)
     }
@@ -129,35 +129,82 @@ impl RunInfo {
     pub fn later_runs(&self) -> String {
         let sentence = |update: &Update| {
             let (origin, names) = (update.origin(), update.experiments.join(", "));
-            format!(" A later run, of {origin}, measured {names}.")
+            format!(" Another run, of {origin}, measured {names}.")
         };
         self.updates.iter().map(sentence).collect()
     }
 
-    /// Replaces the entries of the experiments `names` with those of `later`.
-    pub fn update(&mut self, later: Self, names: &[&str]) -> anyhow::Result<()> {
+    fn check_setup(&self, later: &Self) -> anyhow::Result<()> {
         let setup = |run: &Self| {
             let (scale, machine) = (run.scale.name(), &run.machine);
             let (cores, file_system) = (machine.cores, &machine.file_system);
             format!("the scale {scale} on {cores} cores and {file_system}")
         };
-        let (committed, new) = (setup(self), setup(&later));
+        let (committed, new) = (setup(self), setup(later));
         ensure!(
             committed == new,
-            "cannot publish: the report has {committed}, and this run has {new}"
+            "cannot publish: the report has {committed}, and this run has {new}; \
+             to start a new report, delete docs/report/{FILE} and publish without ONLY="
         );
+        Ok(())
+    }
+
+    fn take_entries(&mut self, other: &mut Self, names: &[&str]) {
         let chosen = |name: &str| names.contains(&name);
         // A failed attempt's line starts with its experiment.
         let is_chosen = |line: &String| line.split(':').next().is_some_and(chosen);
-        replace(&mut self.failed_attempts, later.failed_attempts, is_chosen);
-        replace(&mut self.experiments, later.experiments, |of| {
+        replace(
+            &mut self.failed_attempts,
+            &mut other.failed_attempts,
+            is_chosen,
+        );
+        replace(&mut self.experiments, &mut other.experiments, |of| {
             chosen(&of.name)
         });
-        replace(&mut self.profiles, later.profiles, |of| {
+        replace(&mut self.profiles, &mut other.profiles, |of| {
             chosen(&of.experiment)
         });
+    }
+
+    /// Adds the experiments `names` of `earlier`, each with the commit that measured it.
+    pub fn keep(&mut self, mut earlier: Self, names: &[&str]) -> anyhow::Result<()> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        earlier.check_setup(self)?;
+        let own = names
+            .iter()
+            .filter(|name| earlier.update_of(name).is_none());
+        let own = Update {
+            experiments: own.map(ToString::to_string).collect(),
+            commit: earlier.machine.commit.clone(),
+            date: earlier.date.clone(),
+            processor: None,
+            repeats: earlier.repeats,
+        };
+        for mut run in std::iter::once(own).chain(std::mem::take(&mut earlier.updates)) {
+            run.experiments
+                .retain(|name| names.contains(&name.as_str()));
+            let processor = run
+                .processor
+                .unwrap_or_else(|| earlier.machine.processor.clone());
+            run.processor = Some(processor).filter(|own| *own != self.machine.processor);
+            if !run.experiments.is_empty() {
+                self.updates.push(run);
+            }
+        }
+        self.take_entries(&mut earlier, names);
+        Ok(())
+    }
+
+    /// Replaces the entries of the experiments `names` with those of `later`.
+    pub fn update(&mut self, mut later: Self, names: &[&str]) -> anyhow::Result<()> {
+        self.check_setup(&later)?;
+        self.take_entries(&mut later, names);
         for update in &mut self.updates {
-            update.experiments.retain(|name| !chosen(name));
+            update
+                .experiments
+                .retain(|name| !names.contains(&name.as_str()));
         }
         self.updates.retain(|update| !update.experiments.is_empty());
         self.updates.push(Update {
@@ -171,10 +218,10 @@ impl RunInfo {
     }
 }
 
-/// Replaces the chosen items of `all` with the chosen items of `later`.
-fn replace<T>(all: &mut Vec<T>, later: Vec<T>, chosen: impl Fn(&T) -> bool) {
+/// Replaces the chosen items of `all` with the chosen items of `other`.
+fn replace<T>(all: &mut Vec<T>, other: &mut Vec<T>, chosen: impl Fn(&T) -> bool) {
     all.retain(|item| !chosen(item));
-    all.extend(later.into_iter().filter(chosen));
+    all.extend(other.drain(..).filter(chosen));
 }
 
 impl Usage {

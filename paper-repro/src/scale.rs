@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 pub enum Scale {
     /// One short run of a few points. Tests this program and says nothing about speed
     Smoke,
-    /// The paper's figures and the main comparisons, with five runs of each point. At most an
-    /// hour on two cores
+    /// Five runs of each point. Without --only, the paper's nine results, within 30 minutes on two
+    /// cores
     Default,
     /// Every figure, in longer runs and on larger data. About seven hours
     Full,

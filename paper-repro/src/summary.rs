@@ -152,12 +152,26 @@ pub fn headlines(parts: &Parts<'_>) -> String {
             let _ = writeln!(text, "* {headline}");
         }
     }
-    let mut commits = vec![machine.commit.as_str()];
-    commits.extend(parts.run.updates.iter().map(|of| of.commit.as_str()));
-    commits.dedup();
-    let mut processors = vec![machine.processor.as_str()];
-    processors.extend((parts.run.updates.iter()).filter_map(|of| of.processor.as_deref()));
-    processors.dedup();
+    let (mut commits, mut processors) = (Vec::new(), Vec::new());
+    let cited = shown.iter().map(|of| of.figure);
+    for figure in
+        cited.filter(|of| matches!(of.part, Part::Paper(_)) || HEADLINES.contains(&of.name))
+    {
+        let other = parts.run.update_of(figure.name);
+        let commit = other.map_or(&machine.commit, |run| &run.commit);
+        let processor = other
+            .and_then(|run| run.processor.as_ref())
+            .unwrap_or(&machine.processor);
+        for (all, one) in [(&mut commits, commit), (&mut processors, processor)] {
+            if !all.contains(one) {
+                all.push(one.clone());
+            }
+        }
+    }
+    if commits.is_empty() {
+        commits.push(machine.commit.clone());
+        processors.push(machine.processor.clone());
+    }
     let _ = writeln!(
         text,
         "\n{}These are medians of {} of commit {} on {} cores ({}).",

@@ -423,7 +423,13 @@ impl Systems {
                 self.stop_oldest();
             }
             match self.start(system) {
-                Ok(up) => drop(self.up.insert(system.clone(), up)),
+                Ok(mut up) => {
+                    // The generator times this folder's disk around each run. Only durable runs report that.
+                    if up.target.durability.as_deref() != Some(Durability::Fsync.name()) {
+                        up.target.folder = None;
+                    }
+                    self.up.insert(system.clone(), up);
+                }
                 Err(error) => {
                     let missing = error.downcast_ref::<NotInstalled>();
                     let why = missing.map_or_else(|| format!("{error:#}"), |m| m.0.clone());

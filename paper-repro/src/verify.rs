@@ -9,7 +9,15 @@ pub fn missing(experiment: &Experiment, results: &Results, repeats: u32) -> (usi
         let mut records = results.records.iter();
         records.any(|r| r.repeat == repeat && r.is_of(&point.series, point.x))
     };
-    let points = experiment.points.iter();
+    // A figure has all of its details or none.
+    let has_details = experiment
+        .points
+        .iter()
+        .any(|point| point.is_detail && done(point, 1));
+    let points = experiment
+        .points
+        .iter()
+        .filter(|point| has_details || !point.is_detail);
     points.fold((0, 0), |(missing, all), point| {
         let runs = 1..=point.runs(repeats);
         let left = runs.clone().filter(|repeat| !done(point, *repeat));

@@ -146,12 +146,23 @@ fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
     sides
 }
 
+/// The default report has every peer in the compared case, and the judged or harder ones elsewhere.
+fn is_detail(shape: Shape, series: &str, x: f64, compared: f64) -> bool {
+    match shape {
+        _ if x == compared => series == DBOS_SHARED,
+        Shape::FanOut => x > 0.0 || ![DBOS, GRPC].contains(&series),
+        Shape::Batch => [GRPC, NATS].contains(&series),
+        _ => series == NATS,
+    }
+}
+
 /// The case at `compared` is in the speed table.
 fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     let (duration, mut points) = (runs::duration(scale, 2000), Vec::new());
     for (x, spec) in (0..).map(f64::from).zip(specs(shape)) {
         let label = format!("{} B, {} to {}", spec.size, spec.pairs, spec.receivers);
         for (series, system, transport) in sides(shape, x == compared) {
+            let is_detail = is_detail(shape, series, x, compared);
             let shares = series == DBOS_ONE_CONNECTION;
             let shape = if shares { Shape::FanOutShared } else { shape };
             let load = runs::load(
@@ -160,7 +171,9 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
                 spec.pairs,
                 duration,
             );
-            let point = runs::point(series, x, load, 0).labelled(&label);
+            let point = runs::point(series, x, load, 0)
+                .labelled(&label)
+                .detail_if(is_detail);
             points.push(runs::alone(runs::over(transport, point)));
         }
     }
@@ -216,7 +229,11 @@ fn comparisons(data: &Data<'_>, (load, x): (&str, f64), peers: &[&str]) -> Vec<C
     };
     let others = [(DBOS_UNIX, GRPC_UNIX), (DBOS_SHARED, GRPC_UNIX)];
     let pairs = peers.iter().map(|peer| (DBOS, *peer)).chain(others);
-    pairs.map(row).collect()
+    let has_shared = data.value((DBOS_SHARED, x)).is_some();
+    pairs
+        .filter(|(series, _)| has_shared || *series != DBOS_SHARED)
+        .map(row)
+        .collect()
 }
 
 fn ping_pong(data: &Data<'_>) -> View {

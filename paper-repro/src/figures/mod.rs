@@ -71,10 +71,22 @@ pub enum Part {
     /// Measured only for a row of the speed table.
     Speed,
     Model,
-    /// A load that the default report leaves out.
+    /// A load outside the main comparisons.
     Further,
-    /// The same load with and without a feature. The default report leaves it out too.
+    /// The same load with and without a feature.
     Cost,
+}
+
+impl Part {
+    /// The name under which ONLY= selects all figures of the part.
+    pub fn group(self) -> &'static str {
+        match self {
+            Self::Paper(_) => "paper",
+            Self::Beyond | Self::Speed | Self::Model => "beyond",
+            Self::Further => "further",
+            Self::Cost => "costs",
+        }
+    }
 }
 
 pub struct Figure {
@@ -135,7 +147,7 @@ const BEYOND: Figure = Figure {
     view: |_| View::default(),
 };
 
-/// Default fields for the figures outside the default report.
+/// Default fields for the further loads.
 const FURTHER: Figure = Figure {
     part: Part::Further,
     differ: "Clients and servers share the cores.",
@@ -214,12 +226,12 @@ pub const ALL: [&Figure; 66] = [
 
 impl Figure {
     pub fn has_name(&self, name: &str) -> bool {
-        self.name == name || self.aliases.contains(&name)
+        self.name == name || self.part.group() == name || self.aliases.contains(&name)
     }
 
     /// Whether a whole report of this scale has the figure.
     pub fn runs_at(&self, scale: Scale) -> bool {
-        scale != Scale::Default || !matches!(self.part, Part::Further | Part::Cost)
+        scale != Scale::Default || matches!(self.part, Part::Paper(_))
     }
 
     /// The time that the figure should take on two cores.

@@ -142,7 +142,12 @@ fn plan_clients(scale: Scale) -> Plan {
         (MOOSEFS, Server::MooseFs),
     ] {
         let bed = bed(sides, linked(server, 1, 1), most);
-        points.extend(clients.iter().flat_map(|count| bed.points(*count, *count)));
+        for &count in &clients {
+            points.extend(
+                bed.points(count, count)
+                    .map(|point| point.detail_if(count < FEW)),
+            );
+        }
     }
     points.extend(bed(UNSHAPED, System::Cached(Memory), FEW).points(FEW, FEW));
     let (x, duration) = (f64::from(FEW), runs::duration(scale, 500));
@@ -266,7 +271,8 @@ fn plan_nodes(scale: Scale) -> Plan {
                 files: nodes * CLIENTS_PER_NODE,
                 duration: runs::duration(scale, 2500),
             };
-            points.extend(bed.points(bed.files, nodes));
+            let both = bed.points(bed.files, nodes);
+            points.extend(both.map(|point| point.detail_if(!ends.contains(&nodes))));
         }
     }
     let ours = format!(

@@ -139,7 +139,8 @@ fn plan(scale: Scale) -> Plan {
         (Policy::LeastLoaded, LEAST_LOADED, LEAST_LOADED_PEAK),
     ] {
         for rate in rates.iter().map(|factor| factor * LOADED_PER_S) {
-            points.push(point(series, rate, load(policy, Some(rate), open)));
+            let point = point(series, rate, load(policy, Some(rate), open));
+            points.push(point.detail_if(rate != LOADED_PER_S));
         }
         let closed = load(policy, None, runs::duration(scale, 2000));
         points.push(point(peak, 0.0, closed));

@@ -39,7 +39,7 @@ fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
 /// their views, and the descriptions of setups, papers and cases in them.
 fn rendered(value: u64) -> (String, Vec<String>) {
     let mut all = plan::all(Scale::Default, false);
-    all.retain(|experiment| !experiment.figure.runs_at(Scale::Default));
+    all.retain(|experiment| matches!(experiment.figure.part.group(), "further" | "costs"));
     let mut records = Vec::new();
     for experiment in &all {
         let points = experiment.points.iter();
