@@ -142,9 +142,11 @@ impl NodeProcesses {
         connected.unwrap_or_else(|error| self.fail(&format!("node {id}: {error}")))
     }
 
-    /// Waits until the node of `client` knows a leader of every partition.
+    /// Waits until the node of `client` knows a leader of every partition. If all nodes were
+    /// spawned, it also waits for the newest protocol version.
     pub async fn ready(&self, client: &Client) {
-        if let Err(last) = sql::leaders_elected(client).await {
+        let all_started = self.configs.ids().all(|id| self.children.contains_key(&id));
+        if let Err(last) = sql::leaders_elected(client, all_started).await {
             self.fail(&last);
         }
     }

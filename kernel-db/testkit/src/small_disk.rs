@@ -49,10 +49,9 @@ impl SmallDisk {
 
     /// Takes all free space with a file at `path`.
     pub fn fill(&self, path: &std::path::Path) {
-        let runner = self.runner();
-        let filled = Command::new(&runner[0])
-            .args(&runner[1..])
-            .args(["cp", "/dev/zero", "--sparse=never"])
+        let filled = self
+            .command("cp")
+            .args(["/dev/zero", "--sparse=never"])
             .arg(path)
             .env("LC_ALL", "C")
             .output();
@@ -60,12 +59,32 @@ impl SmallDisk {
         assert!(error.contains("No space left"), "{error}");
     }
 
+    /// A command that sees the disk.
+    pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
+        let runner = self.runner();
+        let mut command = Command::new(&runner[0]);
+        command.args(&runner[1..]).arg(program);
+        command
+    }
+
+    /// Takes all but `bytes` of the free space, with a new file in the directory `at`.
+    pub fn leave_free(&self, at: &std::path::Path, bytes: u64) {
+        let script =
+            r#"cd "$0" && fallocate -l $(($(stat -fc '%a * %S' .) - $1)) "$(mktemp -p .)""#;
+        let taken = self
+            .command("sh")
+            .args(["-c", script])
+            .arg(at)
+            .arg(bytes.to_string())
+            .status();
+        assert!(taken.expect("a small disk").success());
+    }
+
     /// Sets the size of the disk.
     pub fn grow(&self, at: &std::path::Path, bytes: u64) {
-        let runner = self.runner();
-        let grown = Command::new(&runner[0])
-            .args(&runner[1..])
-            .args(["mount", "-o", &format!("remount,size={bytes}")])
+        let grown = self
+            .command("mount")
+            .args(["-o", &format!("remount,size={bytes}")])
             .arg(at)
             .status();
         assert!(grown.expect("a small disk").success());

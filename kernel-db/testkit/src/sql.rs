@@ -66,16 +66,17 @@ pub async fn eventually(client: &Client, sql: &str, wanted: impl Fn(&str) -> boo
     value.unwrap_or_else(|last| panic!("{last}"))
 }
 
-/// Waits until every partition has a leader. If all nodes run, it also waits until they use the
-/// newest protocol version, as `dbos up` does. The error describes the last response.
-pub(crate) async fn leaders_elected(client: &Client) -> Result<(), String> {
+/// Waits until every partition has a leader. If all nodes were started, it also waits until they
+/// use the newest protocol version, as `dbos up` does. The caller must say so, because the cluster
+/// cannot tell a slow start from an absence. The error describes the last response.
+pub(crate) async fn leaders_elected(client: &Client, all_started: bool) -> Result<(), String> {
     let leaderless = "SELECT count(*) FROM dbos.partitions WHERE leader IS NULL";
-    let behind = "SELECT count(*) = (SELECT count(*) FROM dbos.nodes) \
-                  AND min(active) < min(newest) FROM dbos.versions";
     poll(client, leaderless, |count| count == "0").await?;
-    poll(client, behind, |is_behind| is_behind == "f")
-        .await
-        .map(drop)
+    if all_started {
+        let behind = "SELECT min(active) < min(newest) FROM dbos.versions";
+        poll(client, behind, |is_behind| is_behind == "f").await?;
+    }
+    Ok(())
 }
 
 async fn poll(client: &Client, sql: &str, wanted: impl Fn(&str) -> bool) -> Result<String, String> {

@@ -42,7 +42,7 @@ impl NodeThread {
 
     /// Waits until every partition has a leader.
     pub async fn ready(&self) {
-        if let Err(last) = sql::leaders_elected(&self.connect().await).await {
+        if let Err(last) = sql::leaders_elected(&self.connect().await, true).await {
             panic!("{last}");
         }
     }
