@@ -121,6 +121,19 @@ async fn a_lack_of_nodes_is_a_problem_until_the_node_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_node_that_blocks_the_upgrade_is_a_problem() {
+    let mut cluster =
+        Cluster::prepare(3, 1, 3, Durability::Fsync).configured(|config| config.heal_after_s = 2);
+    (1..=2).for_each(|node| cluster.spawn(node));
+    let client = cluster.connect(2).await;
+    let fix = "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version 14 waits%'";
+    eventually(&client, fix, |fix| fix.contains("`dbos cluster remove 3`")).await;
+    cluster.spawn(3);
+    cluster.ready(&client).await;
+    eventually(&client, MISSING, str::is_empty).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn healing_can_be_turned_off() {
     let (mut cluster, _client) = with_rows(3, |config| config.heal_after_s = 0).await;
     cluster.kill(3);

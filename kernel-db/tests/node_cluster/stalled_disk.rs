@@ -1,5 +1,5 @@
 //! Syncs of the log that do not return, and unreachable peers.
-//! The torture test freezes a real file system.
+//! The torture test freezes a real file system, and bounds the pause.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -47,9 +47,10 @@ async fn with_rows(cluster: &Cluster) -> Client {
         "INSERT INTO t VALUES (0, 0), (1, 0), (2, 0) ON CONFLICT DO NOTHING",
     )
     .await;
+    // Any other leader would soon hand its partition back.
     until_count(
         &client,
-        "SELECT count(DISTINCT leader) FROM dbos.partitions",
+        "SELECT count(*) FROM dbos.partitions WHERE leader = partition_id + 1",
         3,
     )
     .await;
@@ -62,10 +63,9 @@ async fn a_node_leads_nothing_while_its_disk_is_stalled() {
     let client = with_rows(&cluster).await;
     let hangs = cluster.dir().join(format!("2.{SYNC_HANGS}"));
     fs::write(&hangs, "").unwrap();
-    let stalled = Instant::now();
     until_done(&client, "UPDATE t SET v = 1").await;
     until_count(&client, "SELECT count(*) FROM t WHERE v = 1", 3).await;
-    assert!(stalled.elapsed() < Duration::from_secs(10));
+    until_count(&client, LED_BY_2, 0).await;
     until_count(&client, STALLED, 1).await;
     until_count(&client, PROBLEMS, 1).await;
     assert!(cluster.logs().contains("disk_stalled"));
@@ -108,14 +108,48 @@ async fn an_error_names_the_unreachable_nodes() {
     let client = with_rows(&cluster).await;
     cluster.signal(2, "STOP");
     cluster.signal(3, "STOP");
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    let error = client
-        .simple_query("SELECT v FROM t WHERE k = 1")
-        .await
-        .unwrap_err();
-    let message = error.as_db_error().unwrap().message();
+    // A request that leaves before the node has noticed the silence can fail otherwise.
+    let started = Instant::now();
+    loop {
+        let result = client.simple_query("SELECT v FROM t WHERE k = 1").await;
+        let error = result.as_ref().err().and_then(|error| error.as_db_error());
+        if error.is_some_and(|error| {
+            error
+                .message()
+                .ends_with("node 1 cannot reach node 2 or node 3")
+        }) {
+            break;
+        }
+        assert!(started.elapsed() < PATIENCE, "{result:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_serves_while_it_cannot_save_the_topology() {
+    let mut cluster = Cluster::start(3, 3, 3, Durability::Fsync);
+    with_rows(&cluster).await;
+    let client = cluster.connect(2).await;
+    // Opening a pipe without a reader blocks.
+    let pipe = cluster.dir().join("2/TOPOLOGY.new");
     assert!(
-        message.ends_with("node 1 cannot reach node 2 or node 3"),
-        "{message}"
+        std::process::Command::new("mkfifo")
+            .arg(pipe)
+            .status()
+            .unwrap()
+            .success()
     );
+    cluster.stop(3);
+    cluster.configs().set(3, "zone = 'new'");
+    cluster.spawn(3);
+    let serving = async {
+        until_count(
+            &client,
+            "SELECT count(*) FROM dbos.zones WHERE zone = 'new'",
+            1,
+        )
+        .await;
+        until_count(&client, PROBLEMS, 1).await;
+        until_done(&client, "UPDATE t SET v = 1").await;
+    };
+    tokio::time::timeout(PATIENCE, serving).await.unwrap();
 }

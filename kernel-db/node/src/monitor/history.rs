@@ -46,6 +46,10 @@ impl History {
         self.vitals.space(self.node)
     }
 
+    pub fn is_short_of_space(&self, node: u64) -> bool {
+        self.vitals.space(node).is_some_and(|space| space.is_short)
+    }
+
     pub fn record(&self, event: Event) {
         self.events().add(event);
     }

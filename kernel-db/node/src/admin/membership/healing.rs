@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::Membership;
+use super::{Membership, absence_fix};
 use crate::monitor::EventKind;
-use kernel_base::disk_space;
 use kernel_base::error::Result;
 use kernel_base::topology::{SYSTEM, Topology};
 
@@ -56,21 +55,12 @@ fn away(topology: &Topology, nodes: &BTreeMap<u64, Presence>, limit: u64) -> BTr
     away
 }
 
-/// The node whose nearly full disk keeps the next move from starting while a node is away.
-pub(super) fn full_target(topology: &Topology) -> Option<u64> {
-    let full = disk_space::shortage()
-        .filter(|_| !topology.away.is_empty())?
-        .node;
-    let next = topology.next_move()?;
-    (next.voters.contains(&full) && !topology.voters(next.group).contains(&full)).then_some(full)
-}
-
 /// The cause and the fix, if replicas of the absent `node` cannot be rebuilt.
-fn obstacle(topology: &Topology, node: u64) -> Option<(String, String)> {
+fn obstacle(topology: &Topology, node: u64, full_target: Option<u64>) -> Option<(String, String)> {
     let restart = format!("run `dbos cluster restart {node}` on its machine");
     let groups = topology.stranded_on(node);
     if groups.is_empty() {
-        let full = full_target(topology).filter(|_| holds(topology, node))?;
+        let full = full_target.filter(|_| holds(topology, node))?;
         let cause = format!(
             "the replicas of node {node} cannot be rebuilt: the disk of node {full} is nearly full"
         );
@@ -93,6 +83,14 @@ fn obstacle(topology: &Topology, node: u64) -> Option<(String, String)> {
     ))
 }
 
+/// The cause and the fix for an absence that the active protocol version cannot record.
+fn awaited_by_upgrade(node: u64) -> (String, String) {
+    let cause = format!(
+        "the replicas of node {node} cannot be rebuilt: the switch to protocol version {SINCE} waits for that node"
+    );
+    (cause, absence_fix(node))
+}
+
 fn holds(topology: &Topology, node: u64) -> bool {
     topology.groups.iter().any(|voters| voters.contains(&node))
 }
@@ -110,6 +108,14 @@ impl Membership {
             };
             nodes = cluster.peers.nodes().into_iter().map(tick).collect();
             if cluster.event_loop.loops().versions.get().active < SINCE {
+                let limit = config.heal_after_s;
+                let overdue = nodes
+                    .iter()
+                    .filter(|(_, seen)| limit > 0 && seen.up == 0 && seen.down > limit);
+                reported = self.report(
+                    &reported,
+                    overdue.map(|(node, _)| (*node, awaited_by_upgrade(*node))),
+                );
                 continue;
             }
             let change = |now: &Topology| {
@@ -121,8 +127,26 @@ impl Membership {
             if let Err(error) = self.change_if_needed(change).await {
                 tracing::debug!("could not record an absence or a zone: {error}");
             }
-            reported = self.report_stranded(&reported);
+            let topology = cluster.placement.topology();
+            let full = self.full_target(&topology);
+            let stranded = |node: &u64| Some((*node, obstacle(&topology, *node, full)?));
+            reported = self.report(&reported, topology.away.iter().filter_map(stranded));
         }
+    }
+
+    /// The node whose nearly full disk keeps the next move from starting while a node is away.
+    pub(super) fn full_target(&self, topology: &Topology) -> Option<u64> {
+        if topology.away.is_empty() {
+            return None;
+        }
+        let (next, history) = (
+            topology.next_move()?,
+            &self.cluster.event_loop.loops().history,
+        );
+        let before = topology.voters(next.group);
+        next.voters
+            .into_iter()
+            .find(|node| !before.contains(node) && history.is_short_of_space(*node))
     }
 
     async fn change_if_needed(&self, change: impl Fn(&Topology) -> Option<Topology>) -> Result<()> {
@@ -153,14 +177,16 @@ impl Membership {
     }
 
     /// The system group's leader reports the replicas that cannot be rebuilt. Returns their nodes.
-    fn report_stranded(&self, before: &BTreeSet<u64>) -> BTreeSet<u64> {
-        let (event_loop, topology) = (&self.cluster.event_loop, self.cluster.placement.topology());
+    fn report(
+        &self,
+        before: &BTreeSet<u64>,
+        obstacles: impl Iterator<Item = (u64, (String, String))>,
+    ) -> BTreeSet<u64> {
+        let event_loop = &self.cluster.event_loop;
         let (problems, mut reported) = (&event_loop.loops().problems, BTreeSet::new());
-        for &node in topology.away.iter().filter(|_| event_loop.leads(SYSTEM)) {
-            if let Some((cause, fix)) = obstacle(&topology, node) {
-                problems.raise(PROBLEM, &format!("node {node}"), &cause, &fix);
-                reported.insert(node);
-            }
+        for (node, (cause, fix)) in obstacles.filter(|_| event_loop.leads(SYSTEM)) {
+            problems.raise(PROBLEM, &format!("node {node}"), &cause, &fix);
+            reported.insert(node);
         }
         for node in before.difference(&reported) {
             problems.clear(PROBLEM, &format!("node {node}"));

@@ -9,6 +9,7 @@
 mod healing;
 mod rebuild;
 mod restart;
+mod topology_file;
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -22,7 +23,6 @@ use tokio::time::Instant;
 use crate::NodeAddress;
 use crate::cluster::MaintenanceWork;
 use crate::cluster::{Cluster, Schema};
-use crate::disk::datadir;
 use crate::event_loop::maintenance::give_away;
 use crate::monitor::EventKind;
 use crate::peers::OnLoss;
@@ -33,6 +33,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::topology::{Move, Topology};
 use kernel_replication::partition::{Store, Transaction, TxnEnv};
 use kernel_sql::transaction::topology_key;
+use topology_file::TopologyFile;
 
 /// How often a node reads the row.
 const KEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -42,6 +43,13 @@ const STEP_PAUSE: Duration = Duration::from_millis(100);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// For telling the other nodes; one that is down finds out by itself.
 const TELL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What to do about a node that an operation waits for.
+pub fn absence_fix(node: u64) -> String {
+    format!(
+        "run `dbos cluster restart {node}` on its machine, or `dbos cluster remove {node}` if it is gone for good"
+    )
+}
 
 /// A group's name in events and problems.
 pub fn group_name(group: u32) -> String {
@@ -103,6 +111,7 @@ pub struct Membership {
     cluster: Rc<Cluster>,
     schema: Rc<Schema>,
     status: Rc<ClusterStatus>,
+    file: TopologyFile,
 }
 
 impl Membership {
@@ -111,6 +120,7 @@ impl Membership {
             cluster: Rc::clone(cluster),
             schema: Rc::clone(schema),
             status: Rc::clone(status),
+            file: TopologyFile::default(),
         })
     }
 
@@ -140,9 +150,14 @@ impl Membership {
             wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
             txn: Arc::new(WriteTopology(next.clone())),
         };
-        self.cluster
-            .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT)
-            .await?;
+        let written = self
+            .cluster
+            .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT);
+        if let Err(error) = written.await
+            && !self.is_written_despite(&error, &next).await
+        {
+            return Err(error);
+        }
         self.record_membership(&known, &next);
         self.record_absences(&known, &next);
         let bytes = Bytes::from(next.to_bytes()?);
@@ -154,6 +169,14 @@ impl Membership {
         // Whoever does not hear it asks.
         let _ = tokio::time::timeout(TELL_TIMEOUT, join_all(told)).await;
         Ok(())
+    }
+
+    /// A write can commit although its leader is deposed. Only the writer records its events.
+    async fn is_written_despite(&self, error: &Error, next: &Topology) -> bool {
+        error.sqlstate() == sqlstate::TRANSACTION_RESOLUTION_UNKNOWN
+            && tokio::time::timeout(KEEP_INTERVAL, self.read_topology())
+                .await
+                .is_ok_and(|read| read.is_ok_and(|now| now == *next))
     }
 
     fn record_membership(&self, old: &Topology, new: &Topology) {
@@ -200,12 +223,7 @@ impl Membership {
         self.cluster
             .event_loop
             .tell_others(|other| other.parts.admin.membership.follow_topology());
-        // Another loop may adopt a newer one meanwhile, so the file gets the newest.
-        let _writing = self.cluster.event_loop.loops().topology_file.lock();
-        let newest = self.cluster.placement.topology();
-        if let Err(error) = datadir::keep_topology(&self.cluster.config.data_dir, &newest) {
-            tracing::warn!("could not save the topology: {error}");
-        }
+        self.file.save(&self.cluster);
     }
 
     /// Updates this loop's links and hints after the node has adopted a topology.
@@ -276,7 +294,8 @@ impl Membership {
     /// row was about.
     fn drop_replicas(&self, here: &[(u32, u64)]) {
         let topology = self.cluster.placement.topology();
-        if topology.version == 0 {
+        // On a stalled disk, the deletion would block the loop.
+        if topology.version == 0 || self.cluster.event_loop.disk_watch().is_stalled() {
             return;
         }
         for &(group, member) in here {
@@ -304,7 +323,7 @@ impl Membership {
                 }
                 return Ok(false);
             };
-            if healing::full_target(&topology).is_some() {
+            if self.full_target(&topology).is_some() {
                 return Ok(false);
             }
             tracing::info!(group = next.group, to = ?next.voters, "moving");

@@ -45,7 +45,7 @@ impl Membership {
                 sqlstate::CONNECTION_FAILURE,
                 format!("node {node} does not respond"),
             )
-            .hint("if it is stopped, start it on its own machine")
+            .hint(super::absence_fix(node))
         };
         if !self.cluster.peers.connected(node) {
             return Err(unreachable());

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Purges;
 use super::local::{Goal, Request, Verdict};
 use super::{NodeReport, PurgeWork, Report};
+use crate::admin::membership::absence_fix;
 use crate::admin::repartition::check_not_growing;
 use crate::cluster::{Kept, MaintenanceWork};
 use crate::peers::OnLoss;
@@ -342,7 +343,10 @@ impl Driver {
 }
 
 fn unreachable_node(node: u64) -> String {
-    format!("node {node}, which is not reachable")
+    format!(
+        "node {node}, which is not reachable ({})",
+        absence_fix(node)
+    )
 }
 
 fn unexpected_response() -> Error {
