@@ -42,6 +42,12 @@ impl World {
             self.stall_disk(node);
             return Ok(());
         }
+        if self.plan.has_full_disks_and_relays() && self.rng.permille(100) {
+            self.note(node, 0, || "its disk is full".into());
+            self.totals.add("fault: full disk", 1);
+            self.node(node).full_until = self.now + self.rng.range(500_000, 4_000_000);
+            return Ok(());
+        }
         let transfers = self.plan.transfer_permille();
         if transfers > 0 && self.rng.permille(transfers) {
             return self.transfer_to(node);
@@ -235,7 +241,11 @@ impl World {
     }
 
     pub fn restart(&mut self, node: u64) -> Result<(), Error> {
-        if !self.node(node).machine.is_up() && !self.moves.is_gone(node) {
+        let is_away = self
+            .moves
+            .absence
+            .is_some_and(|absence| absence.keeps_down(node));
+        if !self.node(node).machine.is_up() && !self.moves.is_gone(node) && !is_away {
             self.note(node, 0, || "starts".into());
             self.totals.add("restarts", 1);
             self.node(node).machine.start()?;
@@ -257,6 +267,7 @@ impl World {
             let place = self.node(node);
             place.paused_until = 0;
             place.slow_until = 0;
+            place.full_until = 0;
             place.skew_us = 0;
             place.armed = None;
             place.disk_fails = false;

@@ -20,6 +20,7 @@
 //! * `schema`: schema changes beside writers. `notify`: notifications and advisory locks.
 //! * `slots`: slot moves beside writers. `standing`: standing calls and their clients.
 //! * `branches`: branches and merges beside writers.
+//! * `absences`: nodes that stay away, and zones.
 //! * `disk_stalls`: disks that stop, and replicas that stand aside.
 //! * `stalls`: links that hold messages during an election. `votes`: the invariant of the lease.
 //!
@@ -28,6 +29,7 @@
 //!
 //! Left out: the SQL layer, and the row that holds the topology.
 
+mod absences;
 mod branches;
 mod check;
 mod clients;

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use super::absences::Absence;
 use super::clients::{Ask, Heard, What};
 use super::network::Owner;
 use super::plan::Plan;
@@ -24,7 +25,8 @@ const LATE_US_MAX: u64 = 20_000_000;
 pub struct Moves {
     pub topology: Topology,
     /// Its own, so that a run without moves is what it was.
-    rng: Rng,
+    pub rng: Rng,
+    pub absence: Option<Absence>,
     /// Machines that were removed, or whose disks are lost.
     gone: BTreeSet<u64>,
     /// The present question, and whom it asks.
@@ -46,6 +48,7 @@ impl Moves {
             rng: Rng::new(seed ^ 0x6d6f_7665),
             gone: BTreeSet::new(),
             asked: None,
+            absence: None,
             guess: 1,
             steps: Stepper::with(injected),
         })
@@ -59,7 +62,10 @@ impl Moves {
     /// Groups are on their way, or nodes.
     pub fn busy(&self) -> bool {
         let topology = &self.topology;
-        topology.moving.is_some() || topology.next_move().is_some() || !topology.leaving.is_empty()
+        topology.moving.is_some()
+            || topology.next_move().is_some()
+            || !topology.leaving.is_empty()
+            || self.absence.is_some()
     }
 
     /// A lost disk is not replaced everywhere yet.
@@ -87,6 +93,7 @@ impl World {
         let pause = self.moves.rng.range(50_000, 250_000);
         self.at(self.now + pause, Event::Direct);
         self.drop_replicas()?;
+        self.follow_absence()?;
         if !self.calm && self.moves.rng.permille(self.plan.begin_permille()) {
             self.begin_change()?;
         }
@@ -209,6 +216,14 @@ impl World {
         let may_lose = self.plan.durability == Durability::Fsync
             && self.plan.nodes > 1
             && !self.moves.is_wounded();
+        // During an absence, the loss or removal of a node could leave too few.
+        if self.plan.heals() && (self.moves.absence.is_some() || self.moves.rng.permille(200)) {
+            self.change_zone(node);
+            return Ok(());
+        }
+        if self.plan.heals() && may_lose && self.moves.rng.permille(600) {
+            return self.begin_absence(node);
+        }
         if may_lose && self.moves.rng.permille(300) {
             return self.lose_disk(node);
         }
@@ -220,6 +235,13 @@ impl World {
             }
             false => self.add_node(),
         }
+    }
+
+    pub fn ensure_spare_node(&mut self) -> Result<(), Error> {
+        if self.moves.topology.staying().len() == self.plan.nodes as usize {
+            self.add_node()?;
+        }
+        Ok(())
     }
 
     fn add_node(&mut self) -> Result<(), Error> {
@@ -240,9 +262,7 @@ impl World {
         self.crash(node, true)?;
         self.note(node, 0, || "its disk is lost".into());
         self.leaves_for_ever(node);
-        if self.moves.topology.staying().len() == self.plan.nodes as usize {
-            self.add_node()?;
-        }
+        self.ensure_spare_node()?;
         self.moves.topology = self.moves.topology.remove(node)?;
         Ok(())
     }

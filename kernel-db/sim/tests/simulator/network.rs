@@ -78,6 +78,10 @@ impl Links {
         }
     }
 
+    fn is_cut(&self, link: (u64, u64)) -> bool {
+        self.cut.get(&link).is_some_and(|count| *count > 0)
+    }
+
     pub fn join(&mut self, links: &BTreeSet<(u64, u64)>) {
         for link in links {
             if let Some(count) = self.cut.get_mut(link) {
@@ -127,7 +131,11 @@ impl World {
         let link = (node_of(message.from), node_of(message.to));
         self.links.sent += 1;
         let number = self.links.sent;
-        if self.links.cut.get(&link).is_some_and(|count| *count > 0) {
+        if self.links.is_cut(link) {
+            if self.has_relay(link) {
+                self.totals.add("messages relayed", 1);
+                return self.after(100, 50_000, Event::Deliver(group, number, message));
+            }
             self.totals.add("messages cut off", 1);
             return;
         }
@@ -158,6 +166,18 @@ impl World {
             high + extra,
             Event::Deliver(group, number, message),
         );
+    }
+
+    /// A model of the relay: a slower route, which ends with the third node or one of its links.
+    fn has_relay(&self, (from, to): (u64, u64)) -> bool {
+        let relays = |via: u64| {
+            let node = &self.nodes[via as usize - 1];
+            let hops = [(from, via), (via, from), (via, to), (to, via)];
+            node.machine.is_up()
+                && node.paused_until <= self.now
+                && !hops.into_iter().any(|hop| self.links.is_cut(hop))
+        };
+        self.plan.has_full_disks_and_relays() && self.node_ids().any(relays)
     }
 
     /// A checkpoint goes over a side channel, which takes longer and tells its sender how it ended, if both live.

@@ -151,7 +151,8 @@ impl Plan {
                 InjectedBug::EmptyVoter
                 | InjectedBug::LateAckCounts
                 | InjectedBug::TurnedBackDropped
-                | InjectedBug::BackToLostDisk,
+                | InjectedBug::BackToLostDisk
+                | InjectedBug::MoveAwaitsAbsentNode,
             ) => 60,
             _ => 25,
         }
@@ -327,6 +328,19 @@ impl Plan {
     /// In one run of three, above the seeds of `kept.rs`, whose runs keep their faults.
     pub fn stalls_disks(&self) -> bool {
         self.sought.is_none() && self.fault_seed >= 1000 && self.fault_seed.is_multiple_of(3)
+    }
+
+    /// If nodes come and go, they also stay away and change their zones.
+    pub fn heals(&self) -> bool {
+        self.sought
+            .map_or(self.fault_seed >= 1000 && self.fault_seed % 3 == 1, |bug| {
+                bug == InjectedBug::MoveAwaitsAbsentNode
+            })
+    }
+
+    /// Disks fill up, and Raft messages pass a cut link through a third node.
+    pub fn has_full_disks_and_relays(&self) -> bool {
+        self.sought.is_none() && self.fault_seed >= 1000 && self.fault_seed % 3 == 2
     }
 
     /// Links stall during elections. In one run of eight, so that the others in `kept.rs` keep

@@ -276,6 +276,7 @@ fn plan_for(bug: InjectedBug) -> fn(u64) -> Plan {
         | InjectedBug::LateAckCounts
         | InjectedBug::TurnedBackDropped
         | InjectedBug::BackToLostDisk
+        | InjectedBug::MoveAwaitsAbsentNode
         | InjectedBug::LeasesForgotten => Plan::of_seed,
         _ => Plan::plain,
     }
@@ -338,6 +339,35 @@ fn more_seeds_give_correct_histories() {
 fn histories_hold_while_disks_stall() {
     let totals = check_seeds(1000..1008, |seed| Plan::of_seed(3 * seed));
     assert!(totals.get("replicas that stood aside") > 0);
+}
+
+#[test]
+fn histories_hold_while_disks_fill_and_links_are_relayed() {
+    let totals = check_seeds(1000..1004, |seed| Plan::of_seed(3 * seed + 2));
+    for name in ["fault: full disk", "messages relayed"] {
+        assert!(totals.get(name) > 0, "{name}");
+    }
+}
+
+fn check_healing(runs: u64) {
+    let totals = check_seeds(1000..1000 + runs, |seed| Plan {
+        moves: true,
+        ..Plan::of_seed(3 * seed + 1)
+    });
+    for name in ["absences healed", "returns during healing", "zones changed"] {
+        assert!(totals.get(name) > 0, "{name}");
+    }
+}
+
+#[test]
+fn histories_hold_while_nodes_stay_away() {
+    check_healing(5);
+}
+
+#[test]
+#[ignore = "long: make test-long"]
+fn long_histories_hold_while_nodes_stay_away() {
+    check_healing(number("RUNS", 100));
 }
 
 /// Every run moves slots.

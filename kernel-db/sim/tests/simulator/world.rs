@@ -129,6 +129,8 @@ pub struct Node {
     pub machine: Machine,
     pub paused_until: u64,
     pub slow_until: u64,
+    /// Until then every write to the log fails, also after a restart.
+    pub full_until: u64,
     pub disk_stall: Option<super::disk_stalls::DiskStall>,
     /// Its next write to the log fails.
     pub disk_fails: bool,
@@ -151,6 +153,7 @@ impl Node {
             machine: Machine::new(configs.collect(), plan.durability, plan.log()?)?,
             paused_until: 0,
             slow_until: 0,
+            full_until: 0,
             disk_stall: None,
             disk_fails: false,
             armed: None,
@@ -413,7 +416,8 @@ impl World {
     /// The log writer is done with everything that waited.
     fn log_done(&mut self, node: u64) -> Result<(), Error> {
         self.node(node).write_due = false;
-        if std::mem::take(&mut self.node(node).disk_fails) {
+        let is_full = self.node(node).full_until > self.now;
+        if std::mem::take(&mut self.node(node).disk_fails) || is_full {
             self.totals.add("fault: fsync error", 1);
             self.note(node, 0, || "fsync error: the node stops".into());
             return self.crash(node, true);
