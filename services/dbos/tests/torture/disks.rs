@@ -1,4 +1,4 @@
-//! File systems on loop devices, which a test can freeze. Only root can mount them.
+//! File systems on loop devices, which a test can freeze or fill. Only root can mount them.
 
 use std::io::Read;
 use std::os::unix::process::CommandExt;
@@ -51,7 +51,7 @@ impl Disk {
             .prefix("dbos-disk-")
             .tempdir()
             .ok()?;
-        let mount = "mkdir disk && truncate -s 4G image && mkfs.ext4 -q -J size=16 image >&2 && mount -o loop,noinit_itable image disk";
+        let mount = "mkdir disk && truncate -s 4G image && mkfs.ext4 -q -m 0 -J size=16 image >&2 && mount -o loop,noinit_itable image disk";
         let unmount = "fsfreeze -u disk 2>/dev/null; umount -l disk";
         Some(Self {
             _mounted: Guard::start(directory.path(), mount, unmount)?,
@@ -61,6 +61,16 @@ impl Disk {
 
     pub fn path(&self) -> PathBuf {
         self.directory.path().join("disk")
+    }
+
+    /// Takes all but `bytes` of the free space until the guard is dropped. The image stays sparse.
+    pub fn leave_free(&self, bytes: u64) -> Guard {
+        let file = format!("disk/filler-{bytes}");
+        // An allocation of everything can fail at its last blocks, and keeps the others.
+        let fill = format!(
+            "mountpoint -q disk && {{ fallocate -l $(($(stat -fc '%a * %S' disk) - {bytes})) {file} || [ {bytes} = 0 ]; }}"
+        );
+        Guard::start(self.directory.path(), &fill, &format!("rm {file}")).expect("a filled disk")
     }
 
     /// Every write blocks until the guard is dropped.

@@ -36,6 +36,8 @@ pub enum Fault {
     CutLink,
     /// Its file system completes no write.
     Freeze,
+    /// Its disk fills up until it exits. It starts again before there is room.
+    FullDisk,
     /// Every connection between nodes breaks at once.
     Reset,
     /// A restart, after which the system clock jumps by five hours. It stays wrong until the next start.
@@ -44,7 +46,15 @@ pub enum Fault {
     KillAll,
 }
 
-pub const FAULTS: [Fault; 11] = [
+impl Fault {
+    /// The fault needs a file system for each node, which only root can mount.
+    pub fn needs_disks(self) -> bool {
+        matches!(self, Self::Freeze | Self::FullDisk)
+    }
+}
+
+pub const FAULTS: [Fault; 12] = [
+    Fault::FullDisk,
     Fault::ClockJump,
     Fault::CutLink,
     Fault::Freeze,
@@ -113,11 +123,12 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
     }
     let now = humantime::format_rfc3339_millis(SystemTime::now());
     println!("{now} {fault:?} of node {victim}, which leads partition {partition}");
-    let mut frozen = None;
+    let mut guards = Vec::new();
     let struck = Instant::now();
     match fault {
         Fault::CutLink => cluster.network.close_between(victim, victim % 3 + 1),
-        Fault::Freeze => frozen = Some(cluster.disks[victim as usize - 1].freeze()),
+        Fault::Freeze => guards.push(cluster.disks[victim as usize - 1].freeze()),
+        Fault::FullDisk => guards = super::full_disk::fill(cluster, victim).await,
         Fault::Kill => cluster.kill(victim),
         Fault::ClockJump | Fault::Restart => {
             assert_eq!(cluster.stop(victim).await, Some(0), "exit code")
@@ -146,7 +157,12 @@ pub async fn strike(cluster: &mut Cluster, fault: Fault, random: u64, failovers:
     }
     tokio::time::sleep(hold).await;
     match fault {
-        Fault::Freeze => drop(frozen),
+        Fault::Freeze => drop(guards),
+        Fault::FullDisk => {
+            cluster.spawn(victim);
+            settled(cluster).await;
+            drop(guards);
+        }
         Fault::Kill | Fault::Restart => cluster.spawn(victim),
         Fault::Pause => cluster.signal(victim, Signal::CONT),
         Fault::ClockJump => spawn_and_jump(cluster, victim, random).await,
@@ -172,7 +188,13 @@ async fn check_partial_failure(cluster: &Cluster, fault: Fault, victim: u64, str
             }
         }
     };
-    let rest = PARTIAL_PAUSE_MAX.saturating_sub(struck.elapsed());
+    // Only the long runs, which have disks, do not share the machine with other tests.
+    let limit = if cluster.disks.is_empty() {
+        FAILOVER_MAX
+    } else {
+        PARTIAL_PAUSE_MAX
+    };
+    let rest = limit.saturating_sub(struck.elapsed());
     if tokio::time::timeout(rest, serving).await.is_err() {
         cluster.give_up(&format!("not every node serves during {fault:?}"));
     }

@@ -5,18 +5,19 @@
 //! (`history`; transactions over several partitions in `lists` and `money`). `TORTURE_MINUTES` sets how long (a quarter by
 //! default, fractions allowed; every kind of fault strikes once at least), `TORTURE_SEED` the order of faults,
 //! `TORTURE_FAULTS` (such as `Kill,Pause`) the kinds, `TORTURE_CORES` the event loops of each node (by default 2, 3 and 1).
-//! `make torture MINUTES=n` runs it as long as one likes. As root, such a run also freezes disks.
+//! `make torture MINUTES=n` runs it as long as one likes. As root, such a run also freezes and fills disks.
 //!
 //! `machines` runs the same clients against a cluster in three network namespaces.
 //!
 //! A lease that runs too long shows only where no write waits at the deposed leader, which this load always makes sure of:
-//! `alone` is that case. Left out: full disks and failed fsyncs (kernel-db/tests/node_cluster).
+//! `alone` is that case. Left out: failed fsyncs (kernel-db/tests/node_cluster).
 
 mod alone;
 mod blocks;
 mod cluster;
 mod disks;
 mod faults;
+mod full_disk;
 mod history;
 mod lists;
 mod load;
@@ -59,7 +60,7 @@ async fn histories_hold_while_nodes_are_killed_paused_and_cut_off() {
     if let Ok(names) = std::env::var("TORTURE_FAULTS") {
         kinds = faults::chosen(&names);
     } else if setting::<f64>("TORTURE_MINUTES").is_none() {
-        kinds.retain(|fault| *fault != Fault::Freeze);
+        kinds.retain(|fault| !fault.needs_disks());
     }
     torture(kinds).await;
 }
@@ -70,15 +71,21 @@ async fn long_histories_hold_while_disks_freeze_and_links_are_cut() {
     torture(vec![Fault::Freeze, Fault::CutLink]).await;
 }
 
-/// Removes `Freeze` from `kinds` if this user may not mount.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: make test-long"]
+async fn long_histories_hold_while_disks_fill_up() {
+    torture(vec![Fault::FullDisk, Fault::Kill]).await;
+}
+
+/// Removes the faults of disks from `kinds` if this user may not mount.
 fn mount_disks(kinds: &mut Vec<Fault>) -> Vec<disks::Disk> {
-    if !kinds.contains(&Fault::Freeze) {
+    if !kinds.iter().any(|fault| fault.needs_disks()) {
         return Vec::new();
     }
     let disks: Option<Vec<_>> = (0..3).map(|_| disks::Disk::mount()).collect();
     disks.unwrap_or_else(|| {
-        eprintln!("SKIPPED: Freeze, because this user may not mount a loop device");
-        kinds.retain(|fault| *fault != Fault::Freeze);
+        eprintln!("SKIPPED: Freeze and FullDisk, because this user may not mount a loop device");
+        kinds.retain(|fault| !fault.needs_disks());
         assert!(!kinds.is_empty(), "no other fault was chosen");
         Vec::new()
     })
