@@ -113,7 +113,10 @@ BEGIN
     ALTER FUNCTION sched.stop_job SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.report_duty SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.deploy SET dbos_provenance.essential = 'on';
-    -- A nearly full disk would also refuse these.
+    -- A nearly full disk would also refuse these. Each writes a bounded amount: a worker's row, a
+    -- job's retained output, or what a running attempt has already written to its branch.
+    ALTER FUNCTION sched_join(int4, int4, int4, int4, text) SET dbos_provenance.essential = 'on';
+    ALTER FUNCTION sched_check_in(int4, int4, int8[]) SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.join SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.renew SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.append_output SET dbos_provenance.essential = 'on';

@@ -75,7 +75,7 @@ pub async fn add(spec: &mut ClusterSpec, node: u16, zone: Option<String>) -> Res
         }
         return Err(failure);
     }
-    watch_added(spec, node).await
+    watch_added(spec, node, node).await
 }
 
 fn is_there(spec: &ClusterSpec, node: u16) -> Failure {
@@ -91,7 +91,10 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
     let asked = running_beside(spec, node)?;
     let progress = progress_of(spec, asked).await?;
     let complete = progress.nodes.contains(&node.into()) && progress.moves_left == 0;
-    if complete && !progress.leaving.contains(&node.into()) {
+    if complete
+        && process::running(spec, node).is_some()
+        && !progress.leaving.contains(&node.into())
+    {
         return Err(is_there(spec, node));
     }
     if progress.leaving.contains(&node.into()) {
@@ -115,7 +118,7 @@ async fn add_again(spec: &ClusterSpec, node: u16) -> Result<()> {
             return Err(failure);
         }
     }
-    watch_added(spec, node).await
+    watch_added(spec, node, node).await
 }
 
 pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
@@ -133,11 +136,24 @@ pub(super) async fn ask_to_add(spec: &ClusterSpec, asked: u16, node: u16) -> Res
     })
 }
 
-async fn watch_added(spec: &ClusterSpec, node: u16) -> Result<()> {
-    watch(spec, node, &format!("adding node {node}"), |p| {
+/// Waits until the local `node` has its replicas. Fails at once if its process ends.
+pub(super) async fn watch_added(spec: &ClusterSpec, asked: u16, node: u16) -> Result<()> {
+    let what = format!("adding node {node}");
+    let moved = watch(spec, asked, &what, |p| {
         p.moves_left == 0 && p.nodes.contains(&node.into())
-    })
-    .await
+    });
+    let ended = async {
+        while process::running(spec, node).is_some() {
+            tokio::time::sleep(LOOK).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = ended => {}
+        result = moved => return result,
+    }
+    let failure = process::daemon(spec, node).failure("ended while it was being added");
+    Err(failure.hint(format!("`dbos cluster add {node}{0}` starts it again, and `dbos cluster remove {node}{0}` removes it", spec.name_flag())))
 }
 
 /// Removes a node, whether it runs or not. Goes on with a removal that was not brought to its end.
@@ -265,7 +281,7 @@ async fn caught_up(spec: &ClusterSpec, node: u16) -> Result<()> {
 }
 
 /// Shows progress until `done`.
-pub(super) async fn watch(
+async fn watch(
     spec: &ClusterSpec,
     asked: u16,
     what: &str,

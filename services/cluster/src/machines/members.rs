@@ -7,7 +7,7 @@ use kernel_api::NodeAddress;
 use tokio_postgres::Client;
 
 use crate::home::ClusterSpec;
-use crate::members::{ask_to_add, progress_of, take_out, watch};
+use crate::members::{ask_to_add, progress_of, take_out, watch_added};
 use crate::{background, ports, process, system, up};
 
 const NODES: &str = "SELECT node_id, sql_address, peer_address FROM dbos.nodes ORDER BY node_id";
@@ -97,11 +97,7 @@ pub async fn add_own_node(spec: &ClusterSpec) -> Result<()> {
     if !is_member(&progress_of(spec, asked).await.map_err(again)?.nodes) {
         ask_to_add(spec, asked, node).await.map_err(again)?;
     }
-    let what = format!("adding node {node}");
-    let moved = watch(spec, asked, &what, |p| {
-        p.moves_left == 0 && is_member(&p.nodes)
-    });
-    moved.await.map_err(again)?;
+    watch_added(spec, asked, node).await.map_err(again)?;
     up::wait_ready(spec, &[node]).await?;
     refresh(spec).await;
     Ok(())

@@ -1,8 +1,8 @@
 //! A node on a small disk refuses growth, frees space, and starts on a full disk.
 
 use testkit::small_disk::SmallDisk;
-use testkit::sql::{eventually, query, state};
-use testkit::{Configs, NodeProcesses, Program};
+use testkit::sql::{connect, eventually, query, state};
+use testkit::{Configs, Home, NodeProcesses, Program};
 use tokio_postgres::Client;
 
 const PROBLEM: &str = "SELECT subject FROM dbos.problems WHERE kind = 'low_disk_space'";
@@ -107,5 +107,114 @@ async fn deleting_rows_ends_a_shortage() {
     eventually(&client, PROBLEM, |subject| subject == "node 1").await;
     query(&client, "DELETE FROM t").await;
     eventually(&client, PROBLEM, str::is_empty).await;
-    query(&client, LATE_ROW).await;
+    eventually(&client, LATE_ROW, |k| k == "9").await;
+}
+
+#[tokio::test]
+async fn healing_waits_for_room_on_the_free_node() {
+    let configs = Configs::new(4, 1, 3).with("heal_after_s = 3");
+    let data = configs.dir().join("4");
+    let Some(disk) = SmallDisk::mount(&data, 200 << 20) else {
+        return;
+    };
+    disk.leave_free(&data, 30 << 20);
+    let mut nodes = NodeProcesses::new(configs, Program::Dbos);
+    nodes.run_by(disk.runner());
+    nodes.spawn_all();
+    let client = nodes.connect(1).await;
+    nodes.ready(&client).await;
+    eventually(&client, &format!("{PROBLEM} AND node_id = 4"), |subject| {
+        subject == "node 4"
+    })
+    .await;
+    nodes.kill(3);
+    let missing = "SELECT cause FROM dbos.problems WHERE kind = 'replicas_missing'";
+    eventually(&client, missing, |cause| {
+        cause.ends_with("the disk of node 4 is nearly full")
+    })
+    .await;
+    let rebuilt = "SELECT count(*) FROM dbos.replicas WHERE node_id = 4 AND partition_id = 0";
+    assert_eq!(eventually(&client, rebuilt, |_| true).await, "0");
+    disk.grow(&data, 1 << 30);
+    eventually(&client, rebuilt, |count| count == "1").await;
+    eventually(&client, missing, str::is_empty).await;
+}
+
+/// A home on a small disk. Dropping it destroys its cluster.
+struct SmallHome {
+    disk: SmallDisk,
+    home: Home,
+}
+
+impl SmallHome {
+    fn run(&self, args: &[&str]) -> std::io::Result<std::process::Output> {
+        self.disk
+            .command(testkit::binary().unwrap())
+            .args(args)
+            .envs(self.home.environment())
+            .output()
+    }
+
+    #[track_caller]
+    fn dbos(&self, args: &[&str]) -> String {
+        let output = self.run(args).unwrap();
+        assert!(output.status.success(), "{args:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+}
+
+impl Drop for SmallHome {
+    fn drop(&mut self) {
+        let _ = self.run(&["cluster", "destroy", "--yes"]);
+    }
+}
+
+#[tokio::test]
+async fn a_job_ends_and_workers_start_below_half_of_the_reserve() {
+    let home = Home::new();
+    let (data, go) = (home.path().join("dbos"), home.path().join("go"));
+    let url = format!("postgres://dbos@127.0.0.1:{}/dbos", home.port());
+    let Some(disk) = SmallDisk::mount(&data, 500 << 20) else {
+        return;
+    };
+    let (small, up) = (
+        SmallHome { disk, home },
+        ["up", "--nodes", "1", "--no-dashboard"],
+    );
+    small.dbos(&up);
+    let client = connect(&url).await;
+    query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v text)").await;
+    let script = r#""$0" sql -c "INSERT INTO t VALUES (1, repeat('x', 9999))" && touch "$1.awaited"
+        until [ -e "$1" ]; do sleep 0.1; done; seq 1000"#;
+    let binary = testkit::binary().unwrap();
+    let job = small.dbos(&[
+        "job",
+        "submit",
+        "--atomic",
+        "--",
+        "sh",
+        "-c",
+        script,
+        binary.to_str().unwrap(),
+        go.to_str().unwrap(),
+    ]);
+    testkit::wait_until("the job's write", || go.with_extension("awaited").exists());
+
+    small.disk.leave_free(&data, 20 << 20);
+    let refusing = "SELECT count(*) FROM dbos.problems WHERE cause LIKE '%are refused%'";
+    eventually(&client, refusing, |count| count == "1").await;
+    std::fs::write(go, "").unwrap();
+    small.dbos(&["job", "wait", &job]);
+    assert!(small.dbos(&["job", "logs", &job]).contains("999\n1000"));
+    assert_eq!(query(&client, "SELECT length(v) FROM t").await, "9999");
+    assert_eq!(
+        state(&client, "INSERT INTO t VALUES (2, '')").await,
+        "53100"
+    );
+
+    small.dbos(&["down"]);
+    small.disk.fill(&data.join("foreign"));
+    small.dbos(&up);
+    let renewed = "SELECT count(*) FROM sched.task_worker";
+    eventually(&connect(&url).await, renewed, |count| count == "1").await;
 }

@@ -140,3 +140,18 @@ fn another_node_is_asked_when_the_first_dies_before_it_answers() {
     let ended = adding.wait_with_output().unwrap();
     assert!(ended.status.success(), "{ended:?}");
 }
+
+#[test]
+fn an_addition_fails_when_its_node_ends_and_can_continue() {
+    let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "2"]).unwrap();
+    let data = folder(&cluster).join("node-4/data");
+    std::fs::create_dir_all(&data).unwrap();
+    std::fs::write(data.join("PROTOCOL"), "rubbish").unwrap();
+    let error = cluster.dbos(&["cluster", "add"]).unwrap_err().to_string();
+    for part in ["PROTOCOL is damaged", "`dbos cluster add 4"] {
+        assert!(error.contains(part), "{error}");
+    }
+    std::fs::remove_file(data.join("PROTOCOL")).unwrap();
+    cluster.dbos(&["cluster", "add", "4"]).unwrap();
+    assert_eq!(nodes(&cluster), "1 2 3 4");
+}

@@ -43,8 +43,7 @@ async fn open_transactions_kill_no_task() {
     site.ok(&format!("job wait {job}"));
 }
 
-#[tokio::test]
-async fn a_full_journal_refuses_only_new_work() {
+fn with_small_journal() -> Site {
     let site = Site::new(1);
     let path = site.home.path().join("dbos/default/node-1/config.toml");
     let config = std::fs::read_to_string(&path).unwrap();
@@ -58,6 +57,46 @@ async fn a_full_journal_refuses_only_new_work() {
     )
     .unwrap();
     site.ok("cluster restart 1");
+    site
+}
+
+#[tokio::test]
+async fn a_full_journal_lets_an_atomic_job_commit_and_a_worker_join() {
+    let site = with_small_journal();
+    site.ok("install");
+    let sql = session(&site, "dbos").await;
+    query(
+        &sql,
+        "CREATE TABLE pad (k int PRIMARY KEY, v text) WITH (dbos.provenance = 'write_data')",
+    )
+    .await;
+    let _worker = site.worker("--cpus 2");
+    let insert = format!(
+        "'{}' sql -c 'INSERT INTO pad VALUES (2)'",
+        testkit::binary().unwrap().display()
+    );
+    site.write(
+        "task",
+        &format!("{insert}; echo >written; until [ -e go ]; do sleep 0.1; done; echo late"),
+    );
+    let job = site.submit("--atomic -- sh task");
+    site.lines("written", 1);
+    query(&sql, "SELECT dbos_provenance_ack('forgotten', 0, 0)").await;
+    query(&sql, "INSERT INTO pad VALUES (0, repeat('x', 100000))").await;
+    let is_full = "SELECT is_full FROM dbos.provenance_partitions WHERE partition_id = 0";
+    eventually(&sql, is_full, |is_full| is_full == "t").await;
+
+    let _late_worker = site.worker("--cpus 1");
+    site.write("go", "");
+    site.ok(&format!("job wait {job}"));
+    assert!(site.ok(&format!("job logs {job}")).contains("late"));
+    assert_eq!(query(&sql, "SELECT max(k) FROM pad").await, "2");
+    assert_eq!(state(&sql, "INSERT INTO pad VALUES (4)").await, "53400");
+}
+
+#[tokio::test]
+async fn a_full_journal_refuses_only_new_work() {
+    let site = with_small_journal();
     let sql = session(&site, "dbos").await;
     let capture = "(dbos.provenance = 'write_data')";
     for table in ["job", "running", "attempt"] {
