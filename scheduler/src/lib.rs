@@ -17,6 +17,7 @@ pub mod jobs;
 pub mod runner;
 mod schema;
 pub mod steps;
+pub mod usage;
 pub mod worker;
 
 pub use schema::{

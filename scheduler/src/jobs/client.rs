@@ -85,7 +85,7 @@ impl Jobs {
 
     /// As [`Jobs::execute`], on a connection of its own. Responses come in order, so this is for
     /// a statement that may wait for a lock, and for one that must not wait behind such a statement.
-    pub(super) async fn execute_alone(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
+    pub(crate) async fn execute_alone(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
         let params = self.with_pool(params);
         let wait = Duration::from_millis(1);
         self.client

@@ -69,7 +69,7 @@ pub struct Link {
     /// For the next task.
     pub amendments: Option<watch::Receiver<Amendments>>,
     process: Child,
-    pid: i32,
+    pub pid: i32,
     socket: BufReader<UnixStream>,
     cgroup: Option<Delegation>,
 }

@@ -77,7 +77,7 @@ impl Watch {
 
     /// The exact figure walks the page tables, so it is taken only if a cheap bound is too high.
     fn measure(&self, processes: &[i32]) -> u64 {
-        let bound = |pid: &i32| sum_of(*pid, "status", ["RssAnon:", "RssShmem:"]);
+        let bound = |pid: &i32| resident_bytes(*pid);
         let exact = |pid: &i32| {
             sum_of(*pid, "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]).or_else(|| bound(pid))
         };
@@ -87,6 +87,11 @@ impl Watch {
         }
         processes.iter().filter_map(exact).sum()
     }
+}
+
+/// One process's memory, including all pages that it shares with others.
+pub fn resident_bytes(pid: i32) -> Option<u64> {
+    sum_of(pid, "status", ["RssAnon:", "RssShmem:"])
 }
 
 /// The sum of some fields of a file in `/proc`, in bytes. The first thread may have ended.

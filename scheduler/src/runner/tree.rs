@@ -16,12 +16,16 @@ pub fn send(pid: i32, signal: Signal) -> bool {
 }
 
 /// Visits the descendants of this process, parents first. `visit` returns false to skip the children.
-pub fn walk(mut visit: impl FnMut(&Stat) -> bool) {
+pub fn walk(visit: impl FnMut(&Stat) -> bool) {
+    walk_below(getpid().as_raw_pid(), visit);
+}
+
+fn walk_below(root: i32, mut visit: impl FnMut(&Stat) -> bool) {
     let mut children: HashMap<i32, Vec<Stat>> = HashMap::new();
     for stat in processes() {
         children.entry(stat.ppid).or_default().push(stat);
     }
-    let mut parents = vec![getpid().as_raw_pid()];
+    let mut parents = vec![root];
     while let Some(parent) = parents.pop() {
         for child in children.remove(&parent).unwrap_or_default() {
             if visit(&child) {
@@ -33,8 +37,12 @@ pub fn walk(mut visit: impl FnMut(&Stat) -> bool) {
 
 /// All descendants of this process, parents first.
 pub fn descendants() -> Vec<i32> {
+    descendants_of(getpid().as_raw_pid())
+}
+
+fn descendants_of(root: i32) -> Vec<i32> {
     let mut found = Vec::new();
-    walk(|process| {
+    walk_below(root, |process| {
         found.push(process.pid);
         true
     });
@@ -51,10 +59,15 @@ pub fn threads(pid: i32) -> impl Iterator<Item = PathBuf> {
 
 /// As [`descendants`], without reading all other processes. It may miss one while another ends.
 pub fn sample_descendants() -> Vec<i32> {
+    sample_tree(getpid().as_raw_pid())
+}
+
+/// As [`sample_descendants`], for any process.
+pub fn sample_tree(root: i32) -> Vec<i32> {
     if !Path::new("/proc/thread-self/children").exists() {
-        return descendants();
+        return descendants_of(root);
     }
-    let (mut found, mut next) = (vec![getpid().as_raw_pid()], 0);
+    let (mut found, mut next) = (vec![root], 0);
     while let Some(parent) = found.get(next).copied() {
         for thread in threads(parent) {
             let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();

@@ -16,17 +16,18 @@ const workflows = { database: "shop", schema: "dbos" };
 /** Each page, its parameters, and texts that it must show. */
 const PAGES = [
   ["cluster", {}, ["leader", "Statements per second", "schema change", "dead letters"]],
-  ["node", { id: 1 }, ["Connections", "Committed"]],
+  ["node", { id: 1 }, ["Connections", "Committed", "Disk space"]],
   ["partition", { id: 0 }, ["follower", "Table sizes"]],
   ["activity", {}, ["sched.submit", "partition 3"]],
   ["procedure", { database: "dbos", name: "sched.submit" }, ["up to"]],
-  ["jobs", {}, [text, "a worker that fits"]],
+  ["jobs", {}, [text, "a worker that fits", "Ended per minute"]],
   ["job", { id: 1 }, [text, "exit 0"]],
   ["job", { id: 2 }, ["publish", "broken", "exit 3", text]],
   ["job", { id: 2, task: 2 }, ["broken"]],
   ["job", { id: 3 }, ["absent", text]],
+  ["job", { id: 4, span: "week" }, ["Processors in use", "Not measured"]],
   ["workers", { period: 3600 }, ["node-1", "succeeded"]],
-  ["worker", { id: 1 }, ["ready"]],
+  ["worker", { id: 1 }, ["ready", "Processors in use"]],
   ["services", {}, ["healthy", "30 2 1 1 *", "onerror"]],
   ["service", { name: "web" }, ["web-0"]],
   ["schedule", { name: "nightly" }, ["UTC"]],
@@ -316,6 +317,13 @@ async function aUserLogsInOverHttps(page) {
   await press(page, "Run");
   await sees(region(page, "Result"), "I am ann");
   await capture(page, "logged-in");
+  for (const name of ["node", "activity", "statements", "cluster"]) {
+    await page.goto(address(name, { id: 1 }));
+    await sees(page, "Only members of the role pg_monitor");
+    await loaded(page);
+    assert.deepEqual(await page.locator(".failure").allTextContents(), [], name);
+  }
+  await capture(page, "not-a-monitor");
   await press(page, "Log out ann");
   await page.getByLabel("Password").waitFor();
   const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));

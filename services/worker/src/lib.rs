@@ -5,7 +5,7 @@
 //!
 //! * `task_login` gives tasks their database URLs, and `sponsor` lets them connect.
 //! * `recovery` recovers the workflows of replicas that will not run again.
-//! * A background worker also evaluates the alerts of provenance, and runs `storage_quotas`.
+//! * A background worker also evaluates the alerts of provenance, and runs `storage_quotas` and `usage`.
 //! * `relay` connects sandboxed tasks to the database.
 
 mod public_roots;
@@ -14,6 +14,7 @@ mod relay;
 mod sponsor;
 mod storage_quotas;
 mod task_login;
+mod usage;
 pub mod workflow;
 
 use std::path::{Path, PathBuf};
@@ -224,6 +225,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         never = sponsor_tasks(&worker.client) => match never {},
         never = storage_quotas::watch(&worker.options.target), if is_first => match never {},
         never = sweep_branches(&worker.task_client) => match never {},
+        never = usage::watch(&worker.task_client, &worker.options), if role != Role::Foreground => match never {},
         () = signals => return Err(Failure::interrupted()),
         never = alerts::watch(&worker.options.target), if role != Role::Foreground => match never {},
     };

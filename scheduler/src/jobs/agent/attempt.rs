@@ -34,6 +34,7 @@ pub struct Context {
     pub replica_defaults: ReplicaDefaults,
     pub task_url: TaskUrl,
     pub logins: Logins,
+    pub attempts: super::usage::Attempts,
     pub sandboxes: Sandboxes,
     pub has_provenance: OnceCell<bool>,
     pub lease: watch::Receiver<Deadline>,
@@ -271,6 +272,7 @@ async fn supervise(
     };
     let mut runner = context.runners.take(Output::Piped, &start)?;
     runner.link.amendments = Some(amendments);
+    context.attempts.begin(order.id, runner.link.pid);
     let (finished, has_finished) = oneshot::channel();
     let process = async {
         let mut aborted = None;
@@ -279,6 +281,7 @@ async fn supervise(
             ended = runner.link.run(start, context.lease.clone(), stop) => ended,
             never = watch_health => match never {},
         };
+        context.attempts.end(order.id);
         drop(finished);
         ended.or_aborted(aborted)
     };

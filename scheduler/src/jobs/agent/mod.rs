@@ -19,6 +19,7 @@ mod output;
 mod owner;
 mod sandbox;
 mod session;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -67,6 +67,7 @@ impl<'a> Session<'a> {
             task_url: options.task_url.clone(),
             logins: Logins::new(worker_id),
             sandboxes: Default::default(),
+            attempts: Default::default(),
             has_provenance: tokio::sync::OnceCell::new(),
             lease: lease.subscribe(),
             events,
@@ -90,13 +91,14 @@ impl<'a> Session<'a> {
 
     /// Returns the number of reported attempts. No process of the session is left by then.
     pub async fn run(mut self, mode: &mut watch::Receiver<Mode>) -> u64 {
-        let mut abort = mode.clone();
+        let (mut abort, options) = (mode.clone(), self.options);
         let (lease, context, worker_id) =
             (self.lease.clone(), self.context.clone(), self.worker_id);
         tokio::select! {
             () = self.work(mode) => {}
             never = lease.renew_when_late(&context.jobs, worker_id) => match never {},
             never = super::duties::run(&context) => match never {},
+            never = super::usage::run(&context, options) => match never {},
             never = login::follow_owners(&context) => match never {},
             _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
         }

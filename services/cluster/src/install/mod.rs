@@ -2,6 +2,7 @@
 
 mod capture;
 mod problems;
+mod usage;
 
 use dbfs::{FileSystem, NewUser};
 use dbos_client::{Client, Service};
@@ -38,7 +39,10 @@ pub async fn migrate_services(client: &Client, with_rules: bool) -> Result<Insta
     let user = NewUser::named(FILE_SYSTEM_USER);
     files.create_user(user).await?;
     branches::install(client).await?;
-    problems::install(client).await?;
+    if problems::is_supported(client).await? {
+        problems::install(client).await?;
+        usage::install(client).await?;
+    }
     Ok(Installation {
         services: outcomes,
         provenance: capture::install(client).await?,

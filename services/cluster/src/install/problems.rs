@@ -19,12 +19,13 @@ const CHECKS: Service = Service {
 /// The setting came with the same release as the view, which `to_regclass` does not always find.
 const HAS_PROBLEMS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.branch')";
 
-/// Does nothing on PostgreSQL, or on a node of an earlier version.
+/// False on PostgreSQL, and on a node of an earlier version.
+pub async fn is_supported(client: &Client) -> Result<bool> {
+    Ok(client.kind() == ServerKind::KernelDb
+        && first_field::<bool>(&client.read_all(HAS_PROBLEMS, &[]).await?)?)
+}
+
 pub async fn install(client: &Client) -> Result<()> {
-    if client.kind() == ServerKind::KernelDb
-        && first_field::<bool>(&client.read_all(HAS_PROBLEMS, &[]).await?)?
-    {
-        CHECKS.migrate(client).await?;
-    }
+    CHECKS.migrate(client).await?;
     Ok(())
 }

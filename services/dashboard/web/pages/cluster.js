@@ -12,6 +12,7 @@ import { hotKeysPanel, tablesPanel } from "./activity.js";
 import { eventPanels } from "./events.js";
 import { loadPanels } from "./load.js";
 import { problemsPanel } from "./problems.js";
+import { nodeUsagePanel } from "./usage.js";
 
 /**
  * The tables of the present have no history, so the past comes from the nodes' samples.
@@ -173,7 +174,14 @@ export function clusterPage() {
   return {
     title: "Cluster",
     section: "cluster",
-    body: [problemsPanel(), nodesPanel(null), loadPanels(null), partitions, eventPanels(null, null)],
+    body: [
+      problemsPanel(),
+      nodesPanel(null),
+      loadPanels(null),
+      partitions,
+      nodeUsagePanel(null),
+      eventPanels(null, null),
+    ],
   };
 }
 
@@ -195,6 +203,7 @@ export function nodePage() {
   const body = [
     nodesPanel(id),
     loadPanels(id),
+    nodeUsagePanel(id),
     replicasPanel("node_id", id),
     eventPanels(id, null),
     connections,

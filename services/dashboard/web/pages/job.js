@@ -12,6 +12,7 @@ import { listPanel, numberColumn, table, timeColumn } from "../ui/table.js";
 import { badge, code, elapsed, empty, facts, jobLink, link } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { progress } from "./jobs.js";
+import { jobUsagePanel } from "./usage.js";
 
 /**
  * How an attempt ended, and the colour for that.
@@ -153,6 +154,7 @@ export function jobPage() {
       matchingLinesPanel(id, task),
       logPanel(id, task, job.tasks > 1 && task === null, tasks?.rows),
       attemptsPanel(id, task),
+      job.started_at ? jobUsagePanel(job, task) : nothing,
     );
   }
   const taskName = tasks?.rows?.find((row) => String(row.task_index) === task)?.name;

@@ -19,6 +19,7 @@ import {
   textFilter,
 } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { throughputPanel } from "./usage.js";
 
 const STATES = ["pending", "running", "succeeded", "failed", "cancelled", "aborted"];
 const FIRST_JOB = "dbos run{} -- echo hello";
@@ -133,6 +134,6 @@ export function jobsPage() {
     title: "Jobs",
     section: "jobs",
     actions: [searchField(), poolMenu()],
-    body: [overview, matchingJobsPanel(), jobList(), queue],
+    body: [overview, matchingJobsPanel(), throughputPanel(), jobList(), queue],
   };
 }

@@ -8,6 +8,7 @@ import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, table, textColumn, timeColumn } from "../ui/table.js";
 import { badge, code, elapsed, empty, figures, link, meter } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
+import { depthPanel } from "./usage.js";
 
 const HEX_BYTES_SHOWN = 32;
 
@@ -121,7 +122,7 @@ export function queuesPage() {
   return {
     title: "Queues and topics",
     section: "queues",
-    body: [queues, topicsPanel(null), subscriptionsPanel(null)],
+    body: [queues, depthPanel(null), topicsPanel(null), subscriptionsPanel(null)],
   };
 }
 
@@ -183,6 +184,7 @@ export function queuePage() {
   });
   const body = [
     panel("State", query("queues/show", [name], { pace: "scan" }), queueState),
+    depthPanel(name),
     messages,
     dead,
   ];

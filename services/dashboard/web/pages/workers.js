@@ -11,6 +11,7 @@ import { badge, choiceFilter, empty, link, meter } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { outcome } from "./job.js";
 import { poolMenu } from "./jobs.js";
+import { workerUsagePanel } from "./usage.js";
 
 /** @type {[string, string][]} */
 const PERIODS = [
@@ -141,18 +142,19 @@ export function workersPage() {
     title: "Workers",
     section: "workers",
     actions: poolMenu(),
-    body: [timelinePanel(null), workersPanel(null)],
+    body: [timelinePanel(null), workersPanel(null), workerUsagePanel(null)],
   };
 }
 
 /** @returns {Page} */
 export function workerPage() {
   const id = param("id");
+  const worker = query("workers/list", [pool(), id, 0]).rows?.[0];
   const trail = [link("Workers", "workers", { pool: pool() })];
   return {
     title: `Worker ${id}`,
     section: "workers",
     trail,
-    body: [workersPanel(id), timelinePanel(id)],
+    body: [workersPanel(id), timelinePanel(id), worker ? workerUsagePanel(worker.name) : nothing],
   };
 }

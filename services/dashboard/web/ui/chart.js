@@ -80,6 +80,8 @@ class Chart extends HTMLElement {
     const ticks = (show) => (_, values) => values.map(show);
     /** @type {(plot: uPlot, low: number, high: number) => number[]} */
     const range = (_, low, high) => [Math.min(0, low), high > 0 ? high * 1.1 : 1];
+    // A tick on another day shows neither the year nor the seconds.
+    const tickX = (/** @type {number} */ x) => showX(x).replace(/^\d{4}-(.*):00$/, "$1");
     const series = spec.series.map(({ label }, index) => {
       const stroke = colour(`--series-${index % COLOURS}`);
       return {
@@ -88,16 +90,17 @@ class Chart extends HTMLElement {
         width: index === 0 ? 2.2 : 1.2,
         fill: index === 0 ? `${stroke}1f` : undefined,
         value: legend(spec.format),
+        points: { show: true, size: 5, fill: stroke, filter: () => this.#isolated(index) },
       };
     });
     return {
       width: this.clientWidth,
       height: HEIGHT,
-      padding: [8, 24, 0, 0],
+      padding: [8, 36, 0, 0],
       cursor: { y: false, drag: { x: false, y: false } },
       scales: { x: { time: spec.isTime }, y: { range } },
       axes: [
-        { ...axis, size: 28, space: 110, grid: { show: false }, values: ticks(showX) },
+        { ...axis, size: 28, space: 110, grid: { show: false }, values: ticks(tickX) },
         {
           ...axis,
           size: 62,
@@ -108,6 +111,17 @@ class Chart extends HTMLElement {
       series: [{ label: " ", value: legend(showX) }, ...series],
       hooks: { draw: [(/** @type {uPlot} */ plot) => this.#drawMarks(plot, colour("--bad"))] },
     };
+  }
+
+  /**
+   * The positions of the values between two gaps, which no line would show.
+   * @param {number} series
+   * @returns {number[]}
+   */
+  #isolated(series) {
+    const values = this.#spec?.series[series].values ?? [];
+    const has = (/** @type {number} */ index) => typeof values[index] === "number";
+    return [...values.keys()].filter((index) => has(index) && !has(index - 1) && !has(index + 1));
   }
 
   /**

@@ -10,10 +10,20 @@ import { empty, failure } from "./widgets.js";
 const SLOW_MS = 10_000;
 /** The SQLSTATEs of a missing table, schema and function. */
 const NOT_INSTALLED = ["42P01", "3F000", "42883"];
+const INSUFFICIENT_PRIVILEGE = "42501";
+/** The queries that need `pg_monitor`. */
+const MONITORED = [
+  "activity/hot_keys",
+  "cluster/problems",
+  "cluster/sessions",
+  "statements/list",
+  "statements/show",
+];
 
 /**
  * @typedef {object} PanelOptions
  * @property {View} [empty] What to show if there are no rows.
+ * @property {View} [uninstalled] What to show if its tables do not exist.
  * @property {View} [tools] Controls beside the title.
  * @property {boolean} [half] Takes half of a wide window.
  * @property {Partial<Query>} [statement] How the SQL runs, if that differs from the panel's request.
@@ -54,6 +64,9 @@ export function panel(title, source, body, options = {}) {
  * @returns {View}
  */
 function content({ rows, error, name }, body, options) {
+  if (error?.code === INSUFFICIENT_PRIVILEGE && MONITORED.includes(name))
+    return empty("Only members of the role pg_monitor see this. An administrator can grant it.");
+  if (options.uninstalled && NOT_INSTALLED.includes(error?.code ?? "")) return options.uninstalled;
   if (
     error &&
     NOT_INSTALLED.includes(error.code ?? "") &&

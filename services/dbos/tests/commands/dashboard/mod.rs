@@ -5,7 +5,9 @@ mod http;
 mod logins;
 mod operations;
 mod panels;
+mod roles;
 mod server;
+mod usage;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

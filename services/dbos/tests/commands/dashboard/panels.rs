@@ -128,6 +128,7 @@ fn every_panel_shows_its_data_and_every_button_works() {
     let all = [present_cases(&table_oid.to_string()), with_history.clone()].concat();
     let mut covered: BTreeSet<&str> = all.iter().map(|case| case.0).collect();
     covered.extend(super::operations::PANELS);
+    covered.extend(super::usage::PANELS);
     assert_eq!(covered, dashboard::panel_names().collect());
     for case in &all {
         check(&dashboard, case, None);

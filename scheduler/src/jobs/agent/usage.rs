@@ -1,0 +1,93 @@
+//! Samples the worker and its running attempts in each round.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::Options;
+use super::attempt::Context;
+use super::order::AttemptId;
+use crate::usage::{self, Connections, Meter};
+
+/// A younger attempt counts only for its worker, so that short tasks leave no rows.
+const AGE_MIN: Duration = Duration::from_secs(2);
+
+/// The runner's process id and the start of each running attempt.
+#[derive(Default)]
+pub struct Attempts(Mutex<HashMap<AttemptId, (i32, Instant)>>);
+
+impl Attempts {
+    pub fn begin(&self, id: AttemptId, runner: i32) {
+        self.all().insert(id, (runner, Instant::now()));
+    }
+
+    pub fn end(&self, id: AttemptId) {
+        self.all().remove(&id);
+    }
+
+    fn all(&self) -> MutexGuard<'_, HashMap<AttemptId, (i32, Instant)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct Meters {
+    name: String,
+    worker: Meter,
+    tasks: HashMap<AttemptId, Meter>,
+}
+
+impl Meters {
+    fn read(&mut self, attempts: &Attempts) -> Vec<Value> {
+        let (open, mut samples) = (Connections::read(), Vec::new());
+        if let Some(used) = self.worker.read(&open) {
+            samples.extend([
+                used.sample("worker", 0, &self.name),
+                used.sample("pool", 0, ""),
+            ]);
+        }
+        let mut running = attempts.all().clone();
+        running.retain(|_, (_, started)| started.elapsed() >= AGE_MIN);
+        self.tasks.retain(|id, _| running.contains_key(id));
+        for (id, (runner, started)) in running {
+            let meter = self
+                .tasks
+                .entry(id)
+                .or_insert_with(|| Meter::of_task(runner, started));
+            // The runner may have begun another task meanwhile.
+            if let Some(used) = meter
+                .read(&open)
+                .filter(|_| attempts.all().contains_key(&id))
+            {
+                samples.push(used.sample("task", id.job_id, &id.task_index.to_string()));
+                samples.push(used.sample("job", id.job_id, ""));
+            }
+        }
+        samples
+    }
+}
+
+pub async fn run(context: &Arc<Context>, options: &Options) -> Infallible {
+    let mut meters = Meters {
+        name: options.offer.name.clone().unwrap_or_default(),
+        worker: Meter::of_process(std::process::id() as i32),
+        tasks: HashMap::new(),
+    };
+    let mut round = None;
+    loop {
+        let shared = Arc::clone(context);
+        let read = tokio::task::spawn_blocking(move || (meters.read(&shared.attempts), meters));
+        let Ok((samples, returned)) = read.await else {
+            return std::future::pending().await;
+        };
+        meters = returned;
+        if let Some(end_s) = round
+            && let Err(error) = usage::record(&context.jobs, end_s, &samples).await
+        {
+            tracing::debug!(%error, "cannot record the worker's use of resources");
+        }
+        round = Some(usage::next_round(&context.jobs).await);
+    }
+}

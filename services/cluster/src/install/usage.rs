@@ -1,0 +1,21 @@
+//! Installs the table in which workers record a week of samples.
+
+use dbos_client::{Client, Result, Service};
+
+const SAMPLES: Service = Service {
+    name: "usage",
+    tables: &["dbos_usage.sample"],
+    migrations: &[(
+        "services/cluster/src/install/0001_usage.sql",
+        include_str!("0001_usage.sql"),
+    )],
+    procedures: &[],
+    replaceable: &[],
+};
+
+pub async fn install(client: &Client) -> Result<()> {
+    SAMPLES
+        .enforce(client, include_str!("usage_granted.sql"))
+        .await
+        .map(drop)
+}
