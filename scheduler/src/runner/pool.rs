@@ -46,6 +46,7 @@ pub struct Runners {
     hidden: &'static [&'static str],
     open_files: Option<Rlimit>,
     pub(crate) host: Option<Arc<dyn Host>>,
+    pub(crate) cluster: Option<String>,
     idle: Arc<Mutex<Vec<Runner>>>,
 }
 
@@ -84,8 +85,14 @@ impl Runners {
             hidden: &[],
             open_files: None,
             host: None,
+            cluster: None,
             idle: Arc::default(),
         }
+    }
+
+    /// Names the worker's local cluster, which a task's `dbos` commands then use by default.
+    pub fn with_cluster(self, cluster: Option<String>) -> Self {
+        Self { cluster, ..self }
     }
 
     /// Keeps these environment variables of the worker from its runners and their tasks.

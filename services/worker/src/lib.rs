@@ -185,6 +185,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
     let (mode, receiver) = watch::channel(Mode::Run);
     let worker = Worker {
         runners: Runners::new(options.runner.clone(), vec!["runner".into()], cgroup)
+            .with_cluster(options.target.name.clone().filter(|name| name != "default"))
             .with_sandbox_host(Arc::new(host))
             .hiding(hidden_variables(&urls))
             .with_open_files(dbos_operation::inherited::open_files()),

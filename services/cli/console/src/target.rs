@@ -41,6 +41,12 @@ impl FromArgMatches for TargetArgs {
         // A sandbox has no local cluster, only its socket.
         let is_sandboxed = name.is_none() && std::env::var_os("DBOS_SANDBOX").is_some();
         let url = target.or_else(|| std::env::var("DBOS_TASK_URL").ok().filter(|_| is_sandboxed));
+        // A task belongs to its worker's cluster.
+        let name = name.or_else(|| {
+            std::env::var("DBOS_TASK_CLUSTER")
+                .ok()
+                .filter(|_| url.is_none())
+        });
         Ok(Self {
             target: Target { name, url },
             branch: None,

@@ -13,10 +13,11 @@ URL_VARIABLE = "DBOS_CLUSTER_URL"
 
 
 def default_conninfo() -> str:
-    """The task's login, or else `DBOS_CLUSTER_URL`, or else the local cluster `default`."""
+    """The task's login, or else `DBOS_CLUSTER_URL`, or else the task's cluster or `default`."""
     if url := os.environ.get("DBOS_TASK_URL"):
         return make_conninfo(url, password=os.environ.get("DBOS_TASK_PASSWORD"))
-    return os.environ.get(URL_VARIABLE) or local_conninfo("default")
+    name = os.environ.get("DBOS_TASK_CLUSTER", "default")
+    return os.environ.get(URL_VARIABLE) or local_conninfo(name)
 
 
 def local_conninfo(name: str) -> str:

@@ -122,3 +122,22 @@ fn released_task_commands_cancel_wait_and_show_a_lost_worker() {
             .any(|task| task["state"] == "lost")
     );
 }
+
+#[test]
+fn a_task_uses_the_named_cluster_of_its_worker() {
+    let home = testkit::Home::new();
+    home.dbos(&["up", "--name", "other", "--nodes", "1", "--partitions", "1"]);
+    let dbos = env!("CARGO_BIN_EXE_dbos");
+    let printed = home.dbos(&[
+        "run",
+        "--name",
+        "other",
+        "--",
+        dbos,
+        "sql",
+        "--csv",
+        "-c",
+        "SELECT count(*) FROM sched.job",
+    ]);
+    assert_eq!(printed.lines().last(), Some("1"));
+}
