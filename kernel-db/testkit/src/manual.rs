@@ -99,6 +99,19 @@ impl Example {
         example
     }
 
+    /// Runs `script` first, for what the page asks the reader to set up.
+    #[must_use]
+    pub fn after(mut self, script: String) -> Self {
+        self.steps.insert(
+            0,
+            Step {
+                script,
+                shown: Vec::new(),
+            },
+        );
+        self
+    }
+
     /// The number of shell blocks whose output is shown.
     pub fn outputs(&self) -> usize {
         let shown = self.steps.iter().filter(|step| !step.shown.is_empty());

@@ -8,7 +8,8 @@ use indicatif::HumanBytes;
 use kernel_api::records::{Records, Step};
 
 use crate::chunks::Chunker;
-use crate::manifest::{Summary, Writer};
+use crate::continuous::Coverage;
+use crate::manifest::{Continued, Summary, Writer};
 use crate::prune::{Pruned, Retention, prune_locked};
 use crate::session::{Session, Stop};
 use crate::store::{Location, Store};
@@ -16,6 +17,8 @@ use crate::{Catalogues, Selection, erasures, watch};
 
 /// Snapshots that one command tries.
 const ATTEMPTS_MAX: u32 = 3;
+/// As a partition's number.
+const SYSTEM_GROUP: i64 = -1;
 /// A restarted node learns of the backup's hold on the history within this time.
 const HOLD_INTERVAL: Duration = Duration::from_secs(2);
 /// A step that has waited for a failover earns no longer pause than this.
@@ -63,7 +66,7 @@ pub fn create<'a>(
         let mut stamp = None;
         let work = async {
             let store = Store::for_writing(location)?;
-            let mut created = add(session, &store, options, catalogues).await?;
+            let mut created = add(session, &store, options, catalogues, None).await?;
             stamp = Some(created.summary.stamp);
             let finished = finish(target, &store, options.retention).await;
             created.pruned = finished.map_err(|failure| Failure {
@@ -92,19 +95,34 @@ async fn finish(
         .transpose()
 }
 
-async fn add(
+/// Adds a backup. With `stream`, the changes of that stream continue it.
+pub(crate) async fn add(
     mut session: Session<'_>,
     store: &Store,
     CreateOptions {
         incremental, pace, ..
     }: CreateOptions,
     catalogues: &dyn Catalogues,
+    stream: Option<&Coverage>,
 ) -> Result<Created> {
-    let (number, pace) = (next_number(store, incremental)?, pace.clamp(1, 100));
+    let (number, pace) = (
+        next_number(store, incremental || stream.is_some())?,
+        pace.clamp(1, 100),
+    );
     let progress = Progress::start("backup");
     let mut attempts = 1;
     loop {
-        match take(&mut session, store, number, pace, catalogues, &progress).await {
+        match take(
+            &mut session,
+            store,
+            number,
+            pace,
+            catalogues,
+            &progress,
+            stream,
+        )
+        .await
+        {
             Err(Stop::SnapshotLost(cause)) if attempts < ATTEMPTS_MAX => {
                 progress.notify(format!("{cause}; starting over at a new snapshot"));
                 attempts += 1;
@@ -132,7 +150,9 @@ async fn take(
     pace: u32,
     catalogues: &dyn Catalogues,
     progress: &Progress,
+    stream: Option<&Coverage>,
 ) -> Result<Created, Stop> {
+    let first = stream.map(|stream| stream.next.get());
     let started = Instant::now();
     let snapshot = session.run(Step::Snapshot, &[]).await?;
     let (stamp, partitions): (i64, i64) = (snapshot.get("stamp"), snapshot.get("partitions"));
@@ -142,6 +162,7 @@ async fn take(
         selection: catalogues.selection(catalogue)?,
         manifest: Writer::new(store, number, stamp, catalogue)?,
         chunker: Chunker::default(),
+        unlisted: stream.map(|_| Chunker::default()),
         session,
         progress,
         stamp,
@@ -151,6 +172,9 @@ async fn take(
         held_at: started,
     };
     copy.add_whole(snapshot.get("sequences"))?;
+    if stream.is_some() {
+        copy.partition(SYSTEM_GROUP).await?;
+    }
     for partition in 0..partitions {
         copy.partition(partition).await?;
     }
@@ -158,12 +182,19 @@ async fn take(
     copy.add_whole(&counters)?;
     copy.session.run(Step::Release, &[&stamp]).await?;
     copy.session.run(Step::Check, &[&catalogue]).await?;
+    let continued = match first.zip(stream) {
+        Some((first, stream)) => Some(Continued {
+            first,
+            from: stream.present().await.max(stamp),
+        }),
+        None => None,
+    };
     // A complete backup must not lack the erasures that ran beside it.
     erasures::catch_up(copy.session.target, store).await?;
     Ok(Created {
         written_bytes: copy.manifest.written_bytes,
         compressed_bytes: copy.manifest.compressed_bytes,
-        summary: copy.manifest.commit()?,
+        summary: copy.manifest.commit(continued)?,
         pruned: None,
     })
 }
@@ -175,6 +206,9 @@ struct Copier<'a, 's> {
     manifest: Writer<'a>,
     selection: Box<dyn Selection>,
     chunker: Chunker,
+    /// A continuous backup also copies the keys that the selection leaves out. They become visible if an
+    /// index build or a repartitioning ends, or if a rollback undoes a drop.
+    unlisted: Option<Chunker>,
     stamp: i64,
     partitions: i64,
     pace: u32,
@@ -192,17 +226,29 @@ impl Copier<'_, '_> {
         Ok(self.manifest.add(self.chunker.take())?)
     }
 
+    /// The first key from `key` on that may be wanted. The selection's last range is above all unlisted keys.
+    fn seek(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let selected = self.selection.seek(key)?;
+        Some(if self.unlisted.is_some() {
+            key.to_vec()
+        } else {
+            selected
+        })
+    }
+
     async fn partition(&mut self, partition: i64) -> Result<(), Stop> {
-        let mut from = self.selection.seek(&[]);
+        let mut from = self.seek(&[]);
         while let Some(key) = from {
             let resume = self.page(Step::UnchangedRows, partition, &key).await?;
-            from = resume.and_then(|key| self.selection.seek(&key));
+            from = resume.and_then(|key| self.seek(&key));
         }
         self.manifest.add(self.chunker.take())?;
         let mut cursor = Some(Vec::new());
         while let Some(after) = cursor {
             cursor = self.page(Step::ReplacedRows, partition, &after).await?;
         }
+        self.manifest
+            .add_unlisted(self.unlisted.as_mut().and_then(Chunker::take))?;
         Ok(self.manifest.add(self.chunker.take())?)
     }
 
@@ -221,8 +267,11 @@ impl Copier<'_, '_> {
         }
         let page = (self.session.run(step, &[&stamp, &partition, &cursor])).await?;
         for record in Records(page.get("records")) {
-            if let Some(record) = self.selection.select(record?)? {
+            let record = record?;
+            if let Some(record) = self.selection.select(record)? {
                 self.manifest.add(self.chunker.push(record))?;
+            } else if let Some(unlisted) = &mut self.unlisted {
+                self.manifest.add_unlisted(unlisted.push(record))?;
             }
         }
         self.progress.update(format!(

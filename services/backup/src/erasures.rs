@@ -38,8 +38,9 @@ pub fn store(location: Location<'_>, erasures: &[String]) -> Result<()> {
     add(&store, erasures)
 }
 
-/// Adds the erasures of all databases that the store lacks.
-pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<()> {
+/// Adds the erasures of all databases that the store lacks. Returns the time of the newest.
+pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<i64> {
+    let mut newest = 0;
     let mut session = Session::of_cluster(target).await?;
     let mut databases = async || -> Result<Vec<String>> {
         Ok(session
@@ -53,12 +54,25 @@ pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<()> 
         let urls = db::in_database(target.urls()?, &database);
         let read = async { Session::of_cluster(&urls).await?.erasures().await };
         match read.await {
-            Ok(erasures) => add(store, &erasures)?,
+            Ok(erasures) => {
+                add(store, &erasures)?;
+                newest = newest.max(newest_us(&erasures));
+            }
             Err(failure) if databases().await?.contains(&database) => return Err(failure),
             Err(_) => {}
         }
     }
-    Ok(())
+    Ok(newest)
+}
+
+pub(crate) fn newest_us(erasures: &[String]) -> i64 {
+    let parsed = erasures
+        .iter()
+        .filter_map(|json| serde_json::from_str::<Erasure>(json).ok());
+    parsed
+        .map(|erasure| erasure.erased_at_us)
+        .max()
+        .unwrap_or(0)
 }
 
 fn add(store: &Store, erasures: &[String]) -> Result<()> {
@@ -77,8 +91,8 @@ fn add(store: &Store, erasures: &[String]) -> Result<()> {
     store.sync()
 }
 
-/// The erasures of values that the backup with this stamp may hold.
-pub(crate) fn after(store: &Store, stamp: i64) -> Result<Vec<Erasure>> {
+/// The erasures of values that the backup with this stamp may hold: the store's, and those of `known`.
+pub(crate) fn after(store: &Store, stamp: i64, known: &[Erasure]) -> Result<Vec<Erasure>> {
     let mut erasures = Vec::<Erasure>::new();
     let listed = store
         .numbers()?
@@ -100,6 +114,16 @@ pub(crate) fn after(store: &Store, stamp: i64) -> Result<Vec<Erasure>> {
                 .hint(REPAIR)
         })?);
     }
+    let stored: BTreeSet<String> = erasures
+        .iter()
+        .map(|own| serde_json::json!(own).to_string())
+        .collect();
+    erasures.extend(
+        known
+            .iter()
+            .filter(|own| !stored.contains(&serde_json::json!(own).to_string()))
+            .cloned(),
+    );
     erasures.retain(|own| own.erased_at_us.saturating_add(CLOCK_OFFSET_US) >= stamp);
     Ok(erasures)
 }

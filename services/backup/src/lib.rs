@@ -2,32 +2,41 @@
 //!
 //! [`create()`], [`verify()`] and [`restore()`] talk to any node over SQL (`session`). This crate owns
 //! the files: `store` names and encrypts them, `chunks` holds the data by checksum, and a `manifest` lists
-//! the chunks of one backup.
+//! the chunks of one backup. A [`Continuous`] backup adds `segments` of changes, which `replay` merges
+//! into a backup.
 //!
 //! Only the SQL engine can read a catalogue. The caller supplies that as [`Catalogues`], so that
 //! this crate does not depend on the engine. `services/dbos/src/kernel.rs` has the implementation.
 
 mod chunks;
+mod continuous;
 mod create;
 pub mod erasures;
 mod manifest;
 mod prune;
+mod replay;
 mod restore;
+mod segments;
 mod session;
 mod store;
+mod timeline;
 mod verify;
 mod watch;
 
+use std::collections::BTreeMap;
+
 use kernel_api::records::Record;
 
+pub use continuous::Continuous;
 pub use create::{CreateOptions, Created, create};
-pub use manifest::Summary;
+pub use manifest::{Summary, time};
 pub use prune::{Pruned, Retention, prune};
 pub use restore::{Restored, restore};
 pub use session::{Session, Stop};
 pub use store::{Access, Location, generate_key};
+pub use timeline::Wanted;
 pub use verify::verify;
-pub use watch::unwatch;
+pub use watch::{await_erasures, unwatch};
 
 /// Reads the encoded catalogue of a snapshot.
 pub trait Catalogues {
@@ -35,6 +44,13 @@ pub trait Catalogues {
     fn next_id(&self, catalogue: &[u8]) -> kernel_api::Result<u32>;
 
     fn selection(&self, catalogue: &[u8]) -> kernel_api::Result<Box<dyn Selection>>;
+
+    /// The encoded catalogue that these stored rows describe, and a selection that includes its sequences.
+    fn rebuild(
+        &self,
+        rows: &BTreeMap<Vec<u8>, Vec<u8>>,
+        next_id_min: u32,
+    ) -> kernel_api::Result<(Vec<u8>, Box<dyn Selection>)>;
 }
 
 /// Decides which stored keys belong to a backup, and gives each its slot.

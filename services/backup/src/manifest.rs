@@ -10,6 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::chunks::{Chunk, FILE_BYTES_MAX};
 use crate::erasures;
+use crate::segments::SegmentId;
 use crate::store::{Store, manifest_name};
 
 const MAGIC: &str = "dbos backup";
@@ -26,6 +27,27 @@ struct Header {
     store_format: u32,
     /// The version of `dbos`, for information.
     program: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    continued: Option<Continued>,
+}
+
+/// Ties a backup to the changes that follow it.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct Continued {
+    /// No earlier segment has a change after the backup's stamp.
+    pub first: SegmentId,
+    /// The first stamp that can be restored, which is after the end of the copying. An earlier
+    /// moment may need rows that were dropped before the backup read them.
+    pub from: i64,
+}
+
+/// A stamp in UTC, in a form that `--to` reads back exactly.
+pub fn time(stamp: i64) -> String {
+    let time = chrono::DateTime::from_timestamp_micros(stamp);
+    time.map_or_else(
+        || stamp.to_string(),
+        |time| time.to_rfc3339_opts(chrono::SecondsFormat::Micros, true),
+    )
 }
 
 /// What a complete manifest says about its backup.
@@ -36,6 +58,9 @@ pub struct Summary {
     pub stamp: i64,
     pub chunks: u64,
     pub bytes: u64,
+    pub(crate) continued: Option<Continued>,
+    /// The first and the last stamp that it restores with its changes, if they were checked.
+    pub covers: Option<(i64, i64)>,
 }
 
 impl Summary {
@@ -46,6 +71,8 @@ impl Summary {
             stamp,
             chunks: 0,
             bytes: 0,
+            continued: None,
+            covers: None,
         }
     }
 
@@ -60,14 +87,19 @@ impl Summary {
     }
 
     pub fn json(&self) -> Value {
-        json!({
+        let mut json = json!({
             "number": self.number,
             "id": self.id,
             "stamp": self.stamp,
             "time": self.time(),
             "chunks": self.chunks,
             "bytes": self.bytes,
-        })
+        });
+        if let Some((from, to)) = self.covers {
+            json["covers_from"] = time(from).into();
+            json["covers_to"] = time(to).into();
+        }
+        json
     }
 }
 
@@ -97,13 +129,7 @@ impl<'a> Writer<'a> {
             summary: Summary::new(number, stamp),
             written_bytes: 0,
         };
-        let header = Header {
-            stamp,
-            store_format: FORMAT_VERSION,
-            program: env!("CARGO_PKG_VERSION").to_string(),
-        };
-        writer.line(&format!("{MAGIC} {VERSION}"))?;
-        writer.line(&json!(header).to_string())?;
+
         writer.store("catalogue", catalogue)?;
         Ok(writer)
     }
@@ -111,6 +137,11 @@ impl<'a> Writer<'a> {
     /// Stores one chunk of records, if there is one.
     pub fn add(&mut self, records: Option<Vec<u8>>) -> Result<()> {
         records.map_or(Ok(()), |records| self.store("records", &records))
+    }
+
+    /// As [`Self::add`], for records that belong to no table of the backup's catalogue.
+    pub fn add_unlisted(&mut self, records: Option<Vec<u8>>) -> Result<()> {
+        records.map_or(Ok(()), |records| self.store("unlisted", &records))
     }
 
     fn store(&mut self, kind: &str, data: &[u8]) -> Result<()> {
@@ -134,7 +165,17 @@ impl<'a> Writer<'a> {
     }
 
     /// Makes the backup complete and durable.
-    pub fn commit(mut self) -> Result<Summary> {
+    pub fn commit(mut self, continued: Option<Continued>) -> Result<Summary> {
+        let header = Header {
+            stamp: self.summary.stamp,
+            store_format: FORMAT_VERSION,
+            program: env!("CARGO_PKG_VERSION").to_string(),
+            continued,
+        };
+        self.text
+            .insert_str(0, &format!("{MAGIC} {VERSION}\n{}\n", json!(header)));
+        self.summary.continued = continued;
+        self.summary.covers = continued.map(|own| (own.from, own.from));
         for checksum in erasures::checksums(self.store)? {
             self.line(&format!("erasure {checksum}"))?;
         }
@@ -154,6 +195,8 @@ pub struct Reader<'a> {
     pub catalogue: Chunk,
     /// The checksums of the erasures that the store held. They follow the last chunk.
     pub erasures: Vec<String>,
+    /// The chunks that only a later moment needs. Complete when the summary is.
+    pub unlisted: Vec<Chunk>,
     /// Complete when [`Reader::next_chunk`] has returned none.
     pub summary: Summary,
 }
@@ -182,10 +225,12 @@ impl<'a> Reader<'a> {
             parse_chunk(&lines.read()?, "catalogue").ok_or_else(|| lines.malformed())?;
         let mut summary = Summary::new(number, header.stamp);
         summary.count(&catalogue);
+        summary.continued = header.continued;
         Ok(Self {
             lines,
             catalogue,
             erasures: Vec::new(),
+            unlisted: Vec::new(),
             summary,
         })
     }
@@ -194,9 +239,13 @@ impl<'a> Reader<'a> {
     pub fn next_chunk(&mut self) -> Result<Option<Chunk>> {
         let (hasher, line) = loop {
             let (hasher, line) = (self.lines.hasher.clone(), self.lines.read()?);
-            match line.strip_prefix("erasure ") {
-                Some(checksum) => self.erasures.push(checksum.to_owned()),
-                None => break (hasher, line),
+            if let Some(checksum) = line.strip_prefix("erasure ") {
+                self.erasures.push(checksum.to_owned());
+            } else if let Some(chunk) = parse_chunk(&line, "unlisted") {
+                self.summary.count(&chunk);
+                self.unlisted.push(chunk);
+            } else {
+                break (hasher, line);
             }
         };
         let Some(id) = line.strip_prefix("end ") else {

@@ -1,16 +1,17 @@
-//! Retention: removes old manifests, and then the chunks that no manifest lists.
+//! Retention: removes old manifests, and then the chunks and segments that no manifest needs.
 //!
 //! It holds the store's lock, so no backup is about to use a chunk. The manifests go first, so a kill
 //! leaves only unused chunks, which the next run removes.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use dbos_operation::{Progress, Result};
 use serde::Serialize;
 
 use crate::manifest::Reader;
-use crate::store::{CHUNKS, Location, Store, manifest_name};
+use crate::segments;
+use crate::store::{CHUNKS, Location, Store, manifest_name, new_owner};
 
 /// A backup stays if either rule keeps it. The newest always stays.
 #[derive(Clone, Copy, Debug)]
@@ -25,13 +26,14 @@ pub struct Retention {
 pub struct Pruned {
     pub removed_backups: Vec<u32>,
     pub removed_chunks: usize,
+    pub removed_segments: usize,
 }
 
 /// Applies `retention` to a store. This needs no cluster.
 pub fn prune(location: Location<'_>, retention: Retention) -> Result<Pruned> {
     let mut store = Store::open(location)?;
     store.select(None)?;
-    store.lock()?;
+    store.lock(&new_owner()?)?;
     prune_locked(&store, retention)
 }
 
@@ -39,11 +41,17 @@ pub(crate) fn prune_locked(store: &Store, retention: Retention) -> Result<Pruned
     let progress = Progress::start("looking for old backups");
     let (kept, removed_backups) = divide(store, retention)?;
     let (stored, mut used) = (chunk_names(store)?, HashSet::new());
+    let mut first_segments = HashMap::new();
     for number in kept {
         let mut manifest = Reader::open(store, number)?;
         used.insert(manifest.catalogue.name());
         while let Some(chunk) = manifest.next_chunk()? {
             used.insert(chunk.name());
+        }
+        used.extend(manifest.unlisted.iter().map(|chunk| chunk.name()));
+        if let Some(own) = manifest.summary.continued {
+            let first = first_segments.entry(own.first.stream).or_insert(u64::MAX);
+            *first = own.first.number.min(*first);
         }
     }
     if let Some(name) = used.difference(&stored).next() {
@@ -60,8 +68,15 @@ pub(crate) fn prune_locked(store: &Store, retention: Retention) -> Result<Pruned
         progress.update(format!("removing chunks: {done} of {removed_chunks}"));
         store.delete(name)?;
     }
+    progress.update("removing segments");
+    let mut removed_segments = 0;
+    for stream in segments::streams(store)? {
+        let end = first_segments.get(&stream).copied().unwrap_or(u64::MAX);
+        removed_segments += segments::remove_before(store, stream, end)?;
+    }
     store.sync()?;
     Ok(Pruned {
+        removed_segments,
         removed_backups,
         removed_chunks,
     })
@@ -74,16 +89,27 @@ fn divide(store: &Store, retention: Retention) -> Result<(Vec<u32>, Vec<u32>)> {
     let (Some(period), Some(&newest)) = (retention.period, kept.last()) else {
         return Ok((kept, older));
     };
-    let stamp = |number| Reader::open(store, number).map(|manifest| manifest.summary.stamp);
-    let since = stamp(newest)?.saturating_sub(period.as_micros().try_into().unwrap_or(i64::MAX));
-    let mut expired = Vec::new();
-    for number in older {
-        if stamp(number)? < since {
+    let summary = |number| Reader::open(store, number).map(|manifest| manifest.summary);
+    let since = summary(newest)?
+        .stamp
+        .saturating_sub(period.as_micros().try_into().unwrap_or(i64::MAX));
+    let (mut expired, mut later) = (Vec::new(), summary(kept[0])?);
+    for number in older.into_iter().rev() {
+        let backup = summary(number)?;
+        // A continuous backup serves until its stream's next backup takes over, or until the stream ends.
+        let end = match (backup.continued, later.continued) {
+            (Some(own), Some(later)) if own.first.stream == later.first.stream => later.from,
+            (Some(own), _) => crate::timeline::end(store, own).unwrap_or(later.stamp),
+            (None, _) => backup.stamp,
+        };
+        later = backup;
+        if end < since {
             expired.push(number);
         } else {
             kept.push(number);
         }
     }
+    expired.reverse();
     Ok((kept, expired))
 }
 

@@ -3,48 +3,71 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use dbos_operation::{Failure, Progress, Result, Servers};
+use dbos_operation::{Failure, Progress, Result, Servers, notify};
 use futures::future::LocalBoxFuture;
 use indicatif::HumanBytes;
-use kernel_api::records::Step;
+use kernel_api::records::{Erasure, Step};
 use provenance::{forget, governance};
 
-use crate::manifest::{Reader, Summary};
+use crate::manifest::{Reader, Summary, time};
+use crate::replay::Replay;
 use crate::session::Session;
 use crate::store::{Location, Store, manifest_name};
-use crate::verify::{check, read_catalogue};
+use crate::timeline::{self, Wanted};
+use crate::verify::check;
 use crate::{Catalogues, erasures};
 
 const PURGE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 pub struct Restored {
     pub summary: Summary,
+    /// The restored stamp, if changes were added to the backup.
+    pub to: Option<i64>,
     /// False if an earlier call had finished this restore.
     pub is_new: bool,
     /// The number of erasures after the backup, which the restore has repeated.
     pub erasures: usize,
 }
 
-/// Fills the new cluster `target` from the backup with this `number`, or from the newest. It needs
-/// a superuser. Repeating it finishes an interrupted restore.
+/// Fills the new cluster `target`. It repeats the `known` erasures besides the store's. It needs a
+/// superuser. Repeating it finishes an interrupted restore.
 pub fn restore<'a>(
     target: &'a dyn Servers,
     location: Location<'a>,
-    number: Option<u32>,
+    wanted: Wanted,
+    known: &'a [Erasure],
     catalogues: &'a dyn Catalogues,
 ) -> LocalBoxFuture<'a, Result<Restored>> {
     Box::pin(async move {
         let store = Store::open(location)?;
-        let number = store.select(number)?.pop().unwrap_or_default();
-        let mut session = Session::open(target).await?;
+        let (number, to) = timeline::choose(&store, wanted)?;
+        let session = Session::open(target).await?;
         let summary = check(&store, number, catalogues, &mut HashSet::new())?;
-        erasures::after(&store, summary.stamp)?;
-        let (is_new, erasures) = send(&mut session, &store, &summary, catalogues).await?;
+        erasures::after(&store, summary.stamp, known)?;
+        let mut loader = Loader {
+            session,
+            store: &store,
+            backup: &summary,
+            id: summary.id.clone(),
+            stamp: to.unwrap_or(summary.stamp),
+            replay: None,
+        };
+        if let Some(to) = to {
+            loader.replay = Some(Replay::new(&store, number, to, catalogues)?);
+            loader.id = store.checksum(format!("{} {to}", summary.id).as_bytes());
+            // An age, or the end of a growing stream, is another moment in the next run.
+            notify(format!(
+                "to continue after an interruption, pass --to {}",
+                time(to)
+            ));
+        }
+        let (is_new, erasures) = loader.send(known, catalogues).await?;
         if erasures > 0 {
             purge_erased(target).await?;
         }
         Ok(Restored {
             summary,
+            to,
             is_new,
             erasures,
         })
@@ -64,41 +87,88 @@ async fn purge_erased(target: &dyn Servers) -> Result<()> {
     })
 }
 
-/// Returns false if an earlier command has finished this restore, and the number of erasures.
-async fn send(
-    session: &mut Session<'_>,
-    store: &Store,
-    backup: &Summary,
-    catalogues: &dyn Catalogues,
-) -> Result<(bool, usize)> {
-    let mut manifest = Reader::open(store, backup.number)?;
-    let (catalogue, next_id) = read_catalogue(store, &manifest.catalogue, catalogues)?;
-    let (id, next_id) = (&backup.id, i64::from(next_id));
-    let begun = session.run(Step::BeginRestore, &[id, &next_id]).await?;
-    if begun.get("finished") {
-        return Ok((false, erasures::after(store, backup.stamp)?.len()));
+/// The restore of one moment.
+struct Loader<'a> {
+    session: Session<'a>,
+    store: &'a Store,
+    backup: &'a Summary,
+    /// Identifies the moment, so that the cluster refuses to finish with another.
+    id: String,
+    stamp: i64,
+    replay: Option<Replay>,
+}
+
+impl Loader<'_> {
+    /// Returns false if an earlier command has finished this restore, and the number of erasures.
+    async fn send(
+        mut self,
+        known: &[Erasure],
+        catalogues: &dyn Catalogues,
+    ) -> Result<(bool, usize)> {
+        let manifest = Reader::open(self.store, self.backup.number)?;
+        let catalogue = match &self.replay {
+            Some(replay) => replay.catalogue.clone(),
+            None => manifest.catalogue.load(self.store)?,
+        };
+        let next_id = i64::from(catalogues.next_id(&catalogue).map_err(Failure::new)?);
+        let begun = self
+            .session
+            .run(Step::BeginRestore, &[&self.id, &next_id])
+            .await?;
+        if begun.get("finished") {
+            return Ok((false, erasures::after(self.store, self.stamp, known)?.len()));
+        }
+        let progress = Progress::start("restoring");
+        self.send_rows(manifest, &progress).await?;
+        progress.update("committing the catalogue");
+        self.session.register(self.backup.stamp, self.store).await?;
+        // The original cluster may have added an erasure while the rows were loading.
+        let erasures = erasures::after(self.store, self.stamp, known)?;
+        let json = serde_json::json!(erasures).to_string();
+        self.session
+            .run(Step::FinishRestore, &[&self.id, &catalogue, &json])
+            .await?;
+        Ok((true, erasures.len()))
     }
-    let (progress, total) = (Progress::start("restoring"), HumanBytes(backup.bytes));
-    while let Some(chunk) = manifest.next_chunk()? {
-        let records = chunk.load(store)?;
-        session.run(Step::RestoreRows, &[id, &records]).await?;
-        let done = HumanBytes(manifest.summary.bytes);
-        progress.update(format!("restoring: {done} of {total}"));
+
+    async fn send_rows(&mut self, mut manifest: Reader<'_>, progress: &Progress) -> Result<()> {
+        let (total, mut sent) = (HumanBytes(self.backup.bytes), 0);
+        let mut load = async |chunks: Vec<Vec<u8>>| -> Result<HumanBytes> {
+            for records in chunks {
+                self.session
+                    .run(Step::RestoreRows, &[&self.id, &records])
+                    .await?;
+                sent += records.len() as u64;
+            }
+            Ok(HumanBytes(sent))
+        };
+        while let Some(chunk) = manifest.next_chunk()? {
+            let records = chunk.load(self.store)?;
+            load(match &mut self.replay {
+                Some(replay) => replay.unchanged(&records)?,
+                None => vec![records],
+            })
+            .await?;
+            progress.update(format!(
+                "restoring: {} of {total}",
+                HumanBytes(manifest.summary.bytes)
+            ));
+        }
+        if manifest.summary.id != self.backup.id {
+            return Err(self.store.damaged(
+                &manifest_name(self.backup.number),
+                "has changed during the restore",
+            ));
+        }
+        if let Some(mut replay) = self.replay.take() {
+            while let Some(chunks) = replay.changed()? {
+                progress.update(format!(
+                    "restoring changed rows: {} in all",
+                    load(chunks).await?
+                ));
+            }
+            load(replay.finish()).await?;
+        }
+        Ok(())
     }
-    if manifest.summary.id != *id {
-        return Err(store.damaged(
-            &manifest_name(backup.number),
-            "has changed during the restore",
-        ));
-    }
-    progress.update("committing the catalogue");
-    session.register(backup.stamp, store).await?;
-    // The original cluster may have added an erasure while the rows were loading.
-    let erasures = erasures::after(store, backup.stamp)?;
-    let json = serde_json::json!(erasures).to_string();
-    session
-        .run(Step::FinishRestore, &[id, &catalogue, &json])
-        .await?;
-    progress.finish();
-    Ok((true, erasures.len()))
 }

@@ -1,15 +1,15 @@
 //! Reads every file of a backup and checks it. This needs no cluster.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use dbos_operation::{Failure, Progress, Result};
 use indicatif::HumanBytes;
 use kernel_api::records::Records;
 
-use crate::Catalogues;
 use crate::chunks::Chunk;
-use crate::manifest::{Reader, Summary};
+use crate::manifest::{Reader, Summary, time};
 use crate::store::{Location, Store};
+use crate::{Catalogues, segments, timeline};
 
 /// Chunks that are remembered as intact, so that the next backup need not read them again.
 const REMEMBERED_MAX: usize = 500_000;
@@ -23,10 +23,12 @@ pub fn verify(
 ) -> Result<()> {
     let store = Store::open(location)?;
     let numbers = store.select(number)?;
-    super::erasures::after(&store, 0)?;
+    super::erasures::after(&store, 0, &[])?;
+    let mut streams = HashMap::new();
     let (mut intact, mut failed) = (HashSet::new(), Vec::new());
     for &number in &numbers {
-        match check(&store, number, catalogues, &mut intact) {
+        let backup = check(&store, number, catalogues, &mut intact);
+        match backup.and_then(|backup| check_changes(&store, backup, &mut streams)) {
             Ok(summary) => on_intact(summary),
             Err(failure) if numbers.len() == 1 => return Err(failure),
             Err(failure) => {
@@ -42,6 +44,37 @@ pub fn verify(
             failed.join(", ")
         ))),
     }
+}
+
+/// Adds the period that the backup covers. `intact` has the ends of the streams that an older backup has checked.
+fn check_changes(
+    store: &Store,
+    mut backup: Summary,
+    intact: &mut HashMap<u64, i64>,
+) -> Result<Summary> {
+    let Some(continued) = backup.continued else {
+        return Ok(backup);
+    };
+    let end = match intact.get(&continued.first.stream) {
+        Some(&end) if end >= continued.from => end,
+        _ => {
+            let (end, progress) = (
+                timeline::end(store, continued)?,
+                Progress::start("checking changes"),
+            );
+            segments::walk(store, continued.first, end, &mut |segment| {
+                progress.update(format!(
+                    "checking changes: at {}",
+                    time(segment.header.covered)
+                ));
+                Ok(())
+            })?;
+            end
+        }
+    };
+    intact.insert(continued.first.stream, end);
+    backup.covers = Some((continued.from, end));
+    Ok(backup)
 }
 
 /// Checks one backup, apart from the chunks that are known to be `intact`.
@@ -70,6 +103,9 @@ pub fn check(
         }
         let done = HumanBytes(manifest.summary.bytes);
         progress.update(format!("checking backup {number}: {done} of {total}"));
+    }
+    for chunk in &manifest.unlisted {
+        chunk.load(store)?;
     }
     progress.finish();
     Ok(manifest.summary)

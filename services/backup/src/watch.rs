@@ -2,9 +2,9 @@
 //!
 //! The first watch creates both, so a backup without one changes no schema.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use dbos_operation::{Failure, Result, Servers, db};
+use dbos_operation::{Failure, Result, Servers, db, notify};
 use dbos_text::escape;
 use tokio_postgres::Client;
 
@@ -15,6 +15,10 @@ const INSTALL: &str = include_str!("../sql/install.sql");
 const WATCH: &str = include_str!("../sql/watch.sql");
 const RECORD: &str = include_str!("../sql/record.sql");
 const UNWATCH: &str = include_str!("../sql/unwatch.sql");
+const REPORT: &str = include_str!("../sql/report.sql");
+const HAS_ERASURES: &str = include_str!("../sql/has_erasures.sql");
+/// For one report, and for a continuous backup to copy an erasure.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn connect(target: &dyn Servers) -> Result<Client> {
     db::connect_to_database(target, Some("dbos")).await
@@ -24,7 +28,7 @@ async fn is_installed(client: &Client) -> Result<bool> {
     Ok(client.query_opt(INSTALLED, &[]).await?.is_some())
 }
 
-pub(crate) async fn start(target: &dyn Servers, store: &str, age_max: Duration) -> Result<()> {
+async fn connect_and_install(target: &dyn Servers) -> Result<Client> {
     let client = connect(target).await?;
     // Another command may install at the same time.
     if !is_installed(&client).await?
@@ -33,7 +37,12 @@ pub(crate) async fn start(target: &dyn Servers, store: &str, age_max: Duration) 
     {
         return Err(error.into());
     }
-    client
+    Ok(client)
+}
+
+pub(crate) async fn start(target: &dyn Servers, store: &str, age_max: Duration) -> Result<()> {
+    connect_and_install(target)
+        .await?
         .execute(WATCH, &[&store, &age_max.as_secs_f64()])
         .await?;
     Ok(())
@@ -64,4 +73,97 @@ pub async fn unwatch(target: &dyn Servers, location: Location<'_>) -> Result<Str
         "{} is not watched",
         escape::line(&store)
     )))
+}
+
+/// The row of a continuous backup.
+pub(crate) struct Status<'a> {
+    target: &'a dyn Servers,
+    client: Option<Client>,
+    store: String,
+    age_max: Duration,
+    /// The last warning, so that each is printed once.
+    warning: Option<String>,
+    pub registered_as: String,
+    pub stamp: Option<i64>,
+    /// Of the newest erasure that was copied.
+    pub erased_at_us: i64,
+}
+
+impl<'a> Status<'a> {
+    pub fn new(target: &'a dyn Servers, store: String, age_max: Duration) -> Self {
+        Self {
+            target,
+            client: None,
+            registered_as: store.clone(),
+            store,
+            age_max,
+            warning: None,
+            stamp: None,
+            erased_at_us: 0,
+        }
+    }
+
+    /// It only warns if the cluster refuses the write, because such a cluster must still get its backup.
+    pub async fn report(&mut self, failure: Option<String>) {
+        let written = tokio::time::timeout(PATIENCE, self.write(failure.as_deref())).await;
+        let unwritten = written.map_err(Failure::new).flatten().err();
+        let warning =
+            failure.or(unwritten.map(|cause| format!("dbos.problems was not updated: {cause}")));
+        if warning != self.warning {
+            notify(
+                warning
+                    .as_ref()
+                    .map_or("the backup continues".into(), |text| {
+                        format!("warning: {text}; retrying")
+                    }),
+            );
+            self.warning = warning;
+        }
+    }
+
+    async fn write(&mut self, failure: Option<&str>) -> Result<()> {
+        let client = match self.client.take().filter(|client| !client.is_closed()) {
+            Some(client) => client,
+            None => connect_and_install(self.target).await?,
+        };
+        let age_max_s = self.age_max.as_secs_f64();
+        client
+            .execute(
+                REPORT,
+                &[
+                    &self.store,
+                    &age_max_s,
+                    &self.stamp,
+                    &failure,
+                    &self.registered_as,
+                    &self.erased_at_us,
+                ],
+            )
+            .await?;
+        self.client = Some(client);
+        Ok(())
+    }
+}
+
+/// Waits until a continuous backup has copied the `erasures` to the store that the cluster knows by
+/// this name. False if none is running, or if it takes too long.
+pub async fn await_erasures(
+    target: &dyn Servers,
+    store: &str,
+    erasures: &[String],
+) -> Result<bool> {
+    let (client, started) = (connect(target).await?, Instant::now());
+    let newest_us = crate::erasures::newest_us(erasures);
+    while started.elapsed() < PATIENCE && is_installed(&client).await? {
+        match client
+            .query_one(HAS_ERASURES, &[&store, &newest_us])
+            .await?
+            .get(0)
+        {
+            Some(true) => return Ok(true),
+            Some(false) => tokio::time::sleep(Duration::from_millis(200)).await,
+            None => break,
+        }
+    }
+    Ok(false)
 }

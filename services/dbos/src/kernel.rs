@@ -1,9 +1,12 @@
 //! What `dbos backup` needs of the SQL engine.
 
+use std::collections::BTreeMap;
+
 use kernel_db::Result;
 use kernel_db::api::records::Record;
-use kernel_db::sql::backup::Selection;
+use kernel_db::sql::backup::{Selection, encoded, exported};
 use kernel_db::sql::catalog::Catalog;
+use kernel_db::sql::schema::copied_catalog;
 
 pub struct Engine;
 
@@ -15,6 +18,19 @@ impl dbos_backup::Catalogues for Engine {
     fn selection(&self, catalogue: &[u8]) -> Result<Box<dyn dbos_backup::Selection>> {
         let catalog = Catalog::from_bytes(catalogue)?;
         Ok(Box::new(Keys(Selection::of(&catalog))))
+    }
+
+    fn rebuild(
+        &self,
+        rows: &BTreeMap<Vec<u8>, Vec<u8>>,
+        next_id_min: u32,
+    ) -> Result<(Vec<u8>, Box<dyn dbos_backup::Selection>)> {
+        let stored = copied_catalog(rows)?;
+        let catalog = exported(&stored, stored.next_id.max(next_id_min));
+        Ok((
+            encoded(&catalog)?,
+            Box::new(Keys(Selection::with_sequences(&catalog))),
+        ))
     }
 }
 

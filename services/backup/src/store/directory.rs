@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
 
-use super::{CHUNKS, FORGOTTEN, Objects};
+use super::{CHUNKS, FORGOTTEN, Objects, SEGMENTS};
 
 /// The file that the holder of the lock is writing.
 pub const PARTIAL: &str = "chunk.partial";
@@ -63,7 +63,16 @@ impl Objects for Directory {
 
     fn delete(&self, name: &str) -> Result<()> {
         let path = self.path.join(name);
-        unless_missing(&path, fs::remove_file(&path)).map(drop)
+        unless_missing(&path, fs::remove_file(&path))?;
+        if name.starts_with(SEGMENTS) {
+            // This fails unless the segment was the last of its folder, and then of its stream.
+            let _ = path
+                .ancestors()
+                .skip(1)
+                .take(2)
+                .try_for_each(fs::remove_dir);
+        }
+        Ok(())
     }
 
     fn list(&self, folder: &str) -> Result<Vec<String>> {
@@ -88,7 +97,14 @@ impl Objects for Directory {
         sync_ancestors(&self.path)
     }
 
-    fn try_lock(&mut self) -> Result<bool> {
+    fn sync_file(&self, name: &str) -> Result<()> {
+        Path::new(name)
+            .ancestors()
+            .skip(1)
+            .try_for_each(|folder| sync(&self.path.join(folder)))
+    }
+
+    fn try_lock(&mut self, _owner: &str) -> Result<bool> {
         make_private(&self.path)?;
         let path = self.path.join(LOCK);
         let lock = at(&path, private().create(true).truncate(false).open(&path))?;

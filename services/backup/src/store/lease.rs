@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_operation::{Failure, Result, TRY_AGAIN};
 
 use super::Objects;
-use super::key::random;
+
 use super::s3::Bucket;
 
 pub const FOLDER: &str = "leases";
@@ -106,8 +106,11 @@ impl Objects for LeasedBucket {
         self.check()
     }
 
-    fn try_lock(&mut self) -> Result<bool> {
-        let id = hex::encode(random()?);
+    fn sync_file(&self, _name: &str) -> Result<()> {
+        self.check()
+    }
+
+    fn try_lock(&mut self, id: &str) -> Result<bool> {
         let lease = Arc::new(Lease {
             name: format!("{FOLDER}/{id}"),
             renewed: Mutex::new((Instant::now(), SystemTime::now())),

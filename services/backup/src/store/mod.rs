@@ -21,11 +21,13 @@ pub use key::generate_key;
 use sha2::{Digest, Sha256};
 
 pub const CHUNKS: &str = "chunks";
+pub const SEGMENTS: &str = "segments";
 pub const FORGOTTEN: &str = "forgotten";
 /// An empty, sealed file. It tells a wrong key from a damaged backup.
 const ENCRYPTED: &str = "encrypted";
 const MANIFEST_SUFFIX: &str = ".manifest";
-const OTHER_NAMES: [&str; 8] = [
+const OTHER_NAMES: [&str; 9] = [
+    SEGMENTS,
     CHUNKS,
     FORGOTTEN,
     ENCRYPTED,
@@ -37,7 +39,7 @@ const OTHER_NAMES: [&str; 8] = [
 ];
 
 /// Files with names such as `chunks/ab/abc`.
-trait Objects {
+trait Objects: Send + Sync {
     /// None if the file is missing. It may stop reading once it has more than `bytes_max`.
     fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Vec<u8>>>;
 
@@ -52,8 +54,12 @@ trait Objects {
     /// Makes all earlier changes durable, also those of an interrupted command.
     fn sync(&self) -> Result<()>;
 
-    /// Excludes other writers until this value is dropped. False if there is one.
-    fn try_lock(&mut self) -> Result<bool>;
+    /// Makes one file durable, in a store that was synced before.
+    fn sync_file(&self, name: &str) -> Result<()>;
+
+    /// Excludes other writers until this value is dropped. False if there is one. The same `owner`
+    /// need not wait for a lock that it has failed to release.
+    fn try_lock(&mut self, owner: &str) -> Result<bool>;
 }
 
 /// Where a store is, and how to get into it.
@@ -69,6 +75,10 @@ impl Location<'_> {
         self.path
             .to_str()
             .filter(|text| text.contains("://") || text.starts_with("s3:"))
+    }
+
+    pub(crate) fn is_bucket(&self) -> bool {
+        self.url().is_some()
     }
 
     /// True unless this is a directory without encryption.
@@ -107,9 +117,13 @@ impl Store {
 
     /// Creates the store if necessary, and locks it.
     pub fn for_writing(location: Location<'_>) -> Result<Self> {
+        Self::for_writing_as(location, &new_owner()?)
+    }
+
+    pub fn for_writing_as(location: Location<'_>, owner: &str) -> Result<Self> {
         let mut store = Self::connect(location, true)?;
         store.check_key()?;
-        store.lock()?;
+        store.lock(owner)?;
         // Another command may have started the store in between.
         if !store.check_key()? && store.key.is_some() {
             store.put(ENCRYPTED, &[])?;
@@ -165,7 +179,7 @@ impl Store {
     }
 
     /// Only the holder of the lock adds or removes manifests and chunks.
-    pub fn lock(&mut self) -> Result<()> {
+    pub fn lock(&mut self, owner: &str) -> Result<()> {
         let is_foreign =
             |name: &String| !OTHER_NAMES.contains(&&name[..]) && number_of(name).is_none();
         if let Some(name) = self.list("")?.into_iter().find(is_foreign) {
@@ -175,7 +189,7 @@ impl Store {
             );
             return Err(Failure::new(message).hint("name a new or empty directory"));
         }
-        if self.objects.try_lock()? {
+        if self.objects.try_lock(owner)? {
             return Ok(());
         }
         let failure = Failure::with_code(TRY_AGAIN, format!("another backup is writing to {self}"));
@@ -213,6 +227,11 @@ impl Store {
             Some(key) => self.objects.put(name, &key.seal(name, data)?),
             None => self.objects.put(name, data),
         }
+    }
+
+    pub fn put_durably(&self, name: &str, data: &[u8]) -> Result<()> {
+        self.put(name, data)?;
+        self.objects.sync_file(name)
     }
 
     pub fn delete(&self, name: &str) -> Result<()> {
@@ -264,6 +283,11 @@ impl std::fmt::Display for Store {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.shown)
     }
+}
+
+/// A random name for the holder of a store's lock.
+pub fn new_owner() -> Result<String> {
+    Ok(hex::encode(key::random()?))
 }
 
 pub fn manifest_name(number: u32) -> String {

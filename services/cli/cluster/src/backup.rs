@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use cli_console::output::report;
 use cli_console::{StoreArgs, TargetArgs};
 use dbos_backup::{
-    Access, Catalogues, CreateOptions, Created, Location, Pruned, Restored, Retention, Summary,
+    Access, Catalogues, Continuous, CreateOptions, Created, Location, Pruned, Restored, Retention,
+    Summary, Wanted, time,
 };
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -93,6 +94,12 @@ pub struct CreateArgs {
     /// Add a backup to the store's earlier ones, and store only the parts that have changed
     #[arg(long)]
     pub incremental: bool,
+    /// Keep running, and store every change, so that `restore --to` reaches any moment
+    #[arg(long)]
+    pub continuous: bool,
+    /// With --continuous, the time between two backups; a restore reads the changes since the last one
+    #[arg(long, value_name = "DURATION", default_value = "6h", requires = "continuous", value_parser = dbos_text::times::duration)]
+    pub every: Duration,
     /// Work for this percentage of the time and pause for the rest; 100 is full speed
     #[arg(long, value_name = "PERCENT", default_value_t = 20,
           value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -132,11 +139,23 @@ pub struct RestoreArgs {
     /// Restore the backup with this number [default: the newest]
     #[arg(long)]
     pub number: Option<u32>,
+    /// Restore this moment of a continuous backup: a time (UTC unless it has an offset), an age or a commit stamp [default: the latest, unless --number is given]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = dbos_text::times::past_stamp)]
+    pub to: Option<i64>,
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
     pub target: TargetArgs,
+}
+
+impl RestoreArgs {
+    pub fn wanted(&self) -> Wanted {
+        Wanted {
+            number: self.number,
+            to: self.to,
+        }
+    }
 }
 
 pub async fn run(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {
@@ -166,30 +185,61 @@ async fn create(args: &CreateArgs, catalogues: &dyn Catalogues) -> Result<()> {
         age_max: args.max_age,
     };
     let (path, access) = (&args.store, &args.access.access());
-    let created = dbos_backup::create(&args.target, Location { path, access }, options, catalogues);
+    let (target, location) = (&args.target, Location { path, access });
+    let on_backup = &|created| print_created(args, created);
+    if !args.continuous {
+        return dbos_backup::create(target, location, options, catalogues)
+            .await
+            .map(on_backup);
+    }
+    let continuous = Continuous {
+        target,
+        location,
+        options,
+        interval: args.every,
+        catalogues,
+        on_backup,
+    };
+    let end = time(continuous.run().await?);
+    report(
+        args.json,
+        json!({"covers_to": end}),
+        format!("stopped; all changes up to {end} are stored"),
+    );
+    Ok(())
+}
+
+fn print_created(args: &CreateArgs, created: Created) {
     let Created {
         summary,
         written_bytes,
         compressed_bytes,
         pruned,
-    } = created.await?;
+    } = created;
     let mut json = summary.json();
     json["written_bytes"] = written_bytes.into();
     json["compressed_bytes"] = compressed_bytes.into();
-    let (written, path) = (HumanBytes(compressed_bytes), escape::path(path));
+    let (written, path) = (HumanBytes(compressed_bytes), escape::path(&args.store));
     let mut text = format!("created {summary}; wrote {written} to {path}");
     if let Some(pruned) = pruned {
         json["removed_backups"] = json!(pruned.removed_backups);
         json["removed_chunks"] = pruned.removed_chunks.into();
+        json["removed_segments"] = pruned.removed_segments.into();
         text += &format!("; {}", describe(&pruned));
     }
+    if let Some((from, _)) = summary.covers {
+        text += &format!("; it covers every moment from {} on", time(from));
+    }
     report(args.json, json, text);
-    Ok(())
 }
 
 fn verify(args: &VerifyArgs, catalogues: &dyn Catalogues) -> Result<()> {
     let mut print = |summary: Summary| {
-        report(args.json, summary.json(), format!("{summary} is intact"));
+        let mut text = format!("{summary} is intact");
+        if let Some((from, to)) = summary.covers {
+            text += &format!("; it covers {} to {}", time(from), time(to));
+        }
+        report(args.json, summary.json(), text);
     };
     let (path, access) = (&args.store, &args.access.access());
     dbos_backup::verify(
@@ -205,26 +255,34 @@ async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> 
     let restored = dbos_backup::restore(
         &args.target,
         Location { path, access },
-        args.number,
+        args.wanted(),
+        &[],
         catalogues,
     );
     let Restored {
+        to,
         summary,
         is_new,
         erasures,
     } = restored.await?;
+    let changes = to
+        .map(|to| format!(" with the changes up to {}", time(to)))
+        .unwrap_or_default();
     if args.json {
         let mut json = summary.json();
         json["already_restored"] = (!is_new).into();
         json["repeated_erasures"] = erasures.into();
+        if let Some(to) = to {
+            (json["to"], json["to_stamp"]) = (time(to).into(), to.into());
+        }
         println!("{json}");
     } else if is_new {
-        println!("restored {summary}");
+        println!("restored {summary}{changes}");
         if erasures > 0 {
             println!("repeated the later erasures: {erasures}");
         }
     } else {
-        println!("{summary} was restored into this cluster earlier; nothing was changed");
+        println!("{summary}{changes} was restored into this cluster earlier; nothing was changed");
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::process::Command;
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ pub struct ForgetArgs {
     /// Confirm that the rows which the command calls uncertain are other people's
     #[arg(long)]
     keep_uncertain: bool,
+    /// Succeed even if a bucket or an encrypted store of backups cannot be opened
+    #[arg(long)]
+    skip_unreached_backups: bool,
     /// How long to wait for the nodes to rewrite their files
     #[arg(long, default_value = "30m", value_parser = dbos_text::times::span)]
     timeout: Duration,
@@ -51,6 +55,7 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
         target: &args.target,
         access: args.access.access(),
         unreached: RefCell::default(),
+        skips_unreached: args.skip_unreached_backups,
     };
     let request = Request {
         subjects: &args.subjects,
@@ -80,6 +85,7 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
 struct LocalCopies<'a> {
     target: &'a Target,
     access: Access,
+    skips_unreached: bool,
     /// Why a bucket or an encrypted directory was not updated.
     unreached: RefCell<HashMap<PathBuf, Failure>>,
 }
@@ -110,10 +116,30 @@ impl Copies for LocalCopies<'_> {
                 .map_err(|error| Failure::of_file(path, &error))?;
             return Ok(exists && erasures::store_if_own(Location { path, access }, stamps, all)?);
         }
-        // Stores may have different keys, or be gone for good. Neither may block an erasure.
+        // Stores may have different keys, or be gone for good. Neither may delay the other steps.
         erasures::store_if_own(location, stamps, all).or_else(|failure| {
             self.unreached.borrow_mut().insert(path.into(), failure);
             Ok(false)
+        })
+    }
+
+    fn await_backup<'a>(
+        &'a self,
+        store: &'a str,
+        erasures: &'a [String],
+    ) -> Pin<Box<dyn Future<Output = Result<bool>> + 'a>> {
+        Box::pin(async move {
+            if dbos_backup::await_erasures(self.target, store, erasures).await? {
+                return Ok(true);
+            }
+            if self.skips_unreached || !self.unreached.borrow().contains_key(Path::new(store)) {
+                return Ok(false);
+            }
+            let remedy = "pass its --key-file and S3 options, or --skip-unreached-backups";
+            Err(Failure::new(format!(
+                "{} lacks the erasure: {remedy}",
+                escape::line(store)
+            )))
         })
     }
 }

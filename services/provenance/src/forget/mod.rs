@@ -54,6 +54,14 @@ pub trait Copies {
     /// Records `erasures` in a backup directory. Returns false, and changes nothing, unless the
     /// directory holds a backup with one of the `stamps`.
     fn update_backup(&self, directory: &Path, stamps: &[i64], erasures: &[String]) -> Result<bool>;
+
+    /// Decides on a store that was not updated. Returns true if another program has recorded the
+    /// `erasures` there, and fails if the erasure must not count as complete without the store.
+    fn await_backup<'a>(
+        &'a self,
+        store: &'a str,
+        erasures: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<bool>>;
 }
 
 /// Checks that the session may erase, and describes the live rows that have the subjects' values.
@@ -117,6 +125,17 @@ async fn erase(
     erase_copies(session, request, progress, &mut report).await?;
     // The purge has waited for the backups that were running.
     report.backups = update_backups(session, request.copies).await?;
+    let all = session.erasures().await?;
+    for backup in report
+        .backups
+        .iter_mut()
+        .filter(|own| !own.updated && own.error.is_none())
+    {
+        match request.copies.await_backup(&backup.directory, &all).await {
+            Ok(updated) => backup.updated = updated,
+            Err(failure) => backup.error = Some(failure.message),
+        }
+    }
     let failures = report.backups.iter().filter_map(|own| own.error.clone());
     report.obstacles.extend(failures);
     let again = remaining(session, request).await?;

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::json;
+use testkit::manual::Example;
 use testkit::wait_until;
 
 use super::faults::Running;
-use super::stores::{MAIL, site_with_people};
-use super::{DIGEST, Site, fill};
+use super::stores::{MAIL, PROBLEMS, site_with_people};
+use super::{DIGEST, Site, continuous, fill};
 
 const SECRET: &str = "secret-of-the-test";
 const SNAPSHOTS: &str = "SELECT count(*) FROM dbos_audit WHERE event = 'backup_directory'";
@@ -116,7 +117,7 @@ fn long_a_bucket_takes_backups_erasures_and_retention_and_its_loss_is_a_problem(
     let report = site.json(&format!("forget 7 --yes {flags}"));
     assert_eq!(report["backups"][0]["updated"], true);
     let keyless = flags.replace(" --key-file key", "");
-    site.refused(&format!("forget 8 --yes {keyless}"), 0, "is encrypted");
+    site.refused(&format!("forget 8 --yes {keyless}"), 1, "is encrypted");
     let mut update = site.command("governance update-backup s3://backups/a/b/ --key-file key");
     update.envs([
         ("AWS_ENDPOINT_URL_S3", &endpoint[..]),
@@ -169,4 +170,36 @@ fn long_a_suspended_backup_delays_retention_and_then_loses_its_lease() {
         site.run(&format!("backup verify {store}")).lines().count(),
         2
     );
+}
+
+#[test]
+#[ignore = "needs SeaweedFS"]
+fn long_the_drill_restores_the_second_before_a_mistake() {
+    let site = Site::new("--nodes 3");
+    let (_server, endpoint) = seaweed(&site);
+    let access = format!(
+        "export AWS_ENDPOINT_URL_S3={endpoint} AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY={SECRET}\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT"
+    );
+    Example::opening("docs/operating/point-in-time.md")
+        .after(access)
+        .run(&site.0, site.0.path());
+}
+
+#[test]
+#[ignore = "needs SeaweedFS, and waits for a lease to expire"]
+fn long_a_silent_bucket_delays_a_continuous_backup_and_leaves_no_gap() {
+    let site = site_with_people();
+    let (server, endpoint) = seaweed(&site);
+    let store = format!("s3://backups/a {}", flags(&site, &endpoint, SECRET));
+    let backup = continuous::start(&site, &format!("{store} --max-age 20s"));
+    server.signal(Signal::STOP);
+    fill(&site, 5000);
+    let (during, expected) = (continuous::now(&site), site.sql("default", DIGEST));
+    wait_minutes(|| site.value("default", PROBLEMS) == "backup_failed,backup_old");
+    site.sql("default", "DROP TABLE big");
+    server.signal(Signal::CONT);
+    wait_minutes(|| site.value("default", PROBLEMS) == "");
+    continuous::stop(&site, backup);
+    continuous::restore(&site, &format!("{store} --to {during}"));
+    assert_eq!(site.sql("copy", DIGEST), expected);
 }

@@ -47,7 +47,7 @@ async fn every_kind_of_object_is_restored_into_another_shape() {
     assert_rules_hold(&site);
 }
 
-fn assert_rules_hold(site: &Site) {
+pub fn assert_rules_hold(site: &Site) {
     for (values, sqlstate) in [
         ("('c7', 'new', 1)", "23505"),
         ("('new', '7@example.org', 1)", "23505"),
@@ -132,12 +132,12 @@ fn an_incremental_backup_stores_only_changes_and_restores_alone() {
     site.sql_fails("new", "TABLE gone", "42P01");
 }
 
-const BANK: &str = "
+pub const BANK: &str = "
     CREATE TABLE account (id int PRIMARY KEY, balance int);
     CREATE INDEX ON account (balance);
     CREATE TABLE transfer (id serial PRIMARY KEY, payer int, payee int);
     INSERT INTO account SELECT n, 0 FROM generate_series(0, 199) n";
-const UNBALANCED: &str = "
+pub const UNBALANCED: &str = "
     SELECT count(*) FROM account a WHERE balance <>
         (SELECT count(*) FROM transfer WHERE payee = a.id)
         - (SELECT count(*) FROM transfer WHERE payer = a.id)";

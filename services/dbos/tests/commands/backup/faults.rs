@@ -41,7 +41,7 @@ impl Running {
     }
 
     /// Returns the standard error of the command, which must succeed.
-    fn finish(mut self, site: &Site) -> String {
+    pub fn finish(mut self, site: &Site) -> String {
         self.signal(Signal::CONT);
         let status = self.0.wait().unwrap();
         let stderr = fs::read_to_string(site.path("stderr")).unwrap();

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod contents;
+mod continuous;
 mod directories;
 mod faults;
 mod refusals;

@@ -10,7 +10,7 @@ use testkit::wait_until;
 use super::{DIGEST, Site, fill, tree};
 
 pub const MAIL: &str = "SELECT string_agg(mail, ',' ORDER BY id) FROM person";
-const PROBLEMS: &str = "SELECT coalesce(string_agg(kind, ',' ORDER BY kind), '') FROM dbos.problems WHERE kind LIKE 'backup%'";
+pub const PROBLEMS: &str = "SELECT coalesce(string_agg(kind, ',' ORDER BY kind), '') FROM dbos.problems WHERE kind LIKE 'backup%'";
 
 pub fn site_with_people() -> Site {
     let site = Site::new("--nodes 1 --partitions 1");
@@ -27,7 +27,7 @@ pub fn site_with_people() -> Site {
     site
 }
 
-fn files(site: &Site, folder: &str) -> Vec<PathBuf> {
+pub fn files(site: &Site, folder: &str) -> Vec<PathBuf> {
     let mut files = tree(&site.path(folder));
     files.retain(|path| path.is_file());
     files.sort();
@@ -108,7 +108,12 @@ fn the_next_backup_adds_an_erasure_that_lacked_the_key() {
     for store in ["a --key-file other", "b --key-file key", "c"] {
         site.run(&format!("backup create {store} --pace 100"));
     }
-    site.refused("forget 7 --yes --key-file other", 0, "wrong key");
+    site.refused("forget 7 --yes --key-file other", 1, "lacks the erasure");
+    site.refused(
+        "forget 7 --yes --key-file other --skip-unreached-backups",
+        0,
+        "wrong key",
+    );
     let has_erasures = ["a", "b", "c"].map(|store| site.path(store).join("forgotten").exists());
     assert_eq!(has_erasures, [true, false, true]);
     site.sql("default", "CREATE DATABASE elsewhere");
