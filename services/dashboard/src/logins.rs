@@ -6,7 +6,7 @@
 
 use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use axum::http::{HeaderMap, StatusCode};
 use dbos_client::Login;
@@ -44,6 +44,8 @@ struct Session {
     token: String,
     credentials: Credentials,
     started: Instant,
+    /// `started` alone would not count the time for which the machine is suspended.
+    expires: SystemTime,
     /// The sessions of a role share it, and with it the limit on concurrent queries.
     caller: Arc<Caller>,
 }
@@ -86,6 +88,7 @@ impl Logins {
             token: token.clone(),
             credentials,
             started: Instant::now(),
+            expires: SystemTime::now() + LIFETIME,
             caller,
         });
         Ok(token)
@@ -119,7 +122,9 @@ impl Logins {
     fn sessions(&self) -> MutexGuard<'_, Vec<Session>> {
         let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         sessions.retain(|session| {
-            session.started.elapsed() < LIFETIME && !session.caller.database.was_refused()
+            session.started.elapsed() < LIFETIME
+                && SystemTime::now() < session.expires
+                && !session.caller.database.was_refused()
         });
         sessions
     }

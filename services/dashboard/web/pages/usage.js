@@ -26,7 +26,7 @@ const STEPS_MIN = 12;
 /** @type {Figure[]} */
 const RESOURCES = [
   { title: "Processors in use", columns: ["cpus"], show: format.rounded },
-  { title: "Memory", columns: ["memory"], show: format.bytes },
+  { title: "Memory, without mapped files", columns: ["memory"], show: format.bytes },
   {
     title: "Disk traffic per second",
     columns: ["written", "read"],

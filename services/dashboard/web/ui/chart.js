@@ -6,6 +6,8 @@ import { meter } from "./widgets.js";
 
 const HEIGHT = 170;
 const COLOURS = 6;
+/** The distances between ticks that are round in KiB, MiB and so on. */
+const BYTE_STEPS = Array.from({ length: 53 }, (_, power) => 2 ** power);
 
 class Chart extends HTMLElement {
   /** @type {ChartSpec | null} */
@@ -104,6 +106,7 @@ class Chart extends HTMLElement {
         {
           ...axis,
           size: 62,
+          incrs: spec.format === format.bytes ? BYTE_STEPS : undefined,
           grid: { stroke: colour("--line"), width: 1 },
           values: ticks(spec.format),
         },

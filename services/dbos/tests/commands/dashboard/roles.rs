@@ -40,7 +40,7 @@ fn a_role_has_sixteen_sessions_and_queries_and_a_session_lasts_twelve_hours() {
     command
         .env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1")
         .env("FAKETIME_TIMESTAMP_FILE", &clock)
-        .env("FAKETIME_DONT_FAKE_MONOTONIC", "0")
+        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
         .env("FAKETIME_NO_CACHE", "1");
     let server = Foreground::spawn(command);
     let own = &server.dashboard;
@@ -142,21 +142,7 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
     let write =
         |user: &Dashboard, sql: &str| user.post("console", json!({"sql": sql, "write": true}));
 
-    for (download, refusal) in [
-        (json!({"kind": "output", "pool": 0, "job": 1}), "no output"),
-        (
-            json!({"kind": "file", "user": "ann", "path": "/file"}),
-            "no file",
-        ),
-    ] {
-        wait_until(&format!("{download}"), || {
-            ann.post("download", download.clone())
-                .body
-                .contains("private\n")
-        });
-        bob.post("download", download).fails(422, refusal);
-    }
-
+    check_downloads(&ann, &bob);
     row_above(
         &ann,
         "usage/resources",
@@ -206,4 +192,21 @@ fn a_role_neither_changes_nor_reads_the_things_of_another() {
     home.dbos(&["queue", "rm", "--force", "q"]);
     write(&bob, "SELECT mq.create_queue('q')").ok();
     assert_eq!(write(&bob, anns).ok()["rows"], json!([]));
+}
+
+fn check_downloads(ann: &Dashboard, bob: &Dashboard) {
+    for (download, refusal) in [
+        (json!({"kind": "output", "pool": 0, "job": 1}), "no output"),
+        (
+            json!({"kind": "file", "user": "ann", "path": "/file"}),
+            "no file",
+        ),
+    ] {
+        wait_until(&format!("{download}"), || {
+            ann.post("download", download.clone())
+                .body
+                .contains("private\n")
+        });
+        bob.post("download", download).fails(422, refusal);
+    }
 }

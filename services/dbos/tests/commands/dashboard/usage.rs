@@ -43,10 +43,8 @@ pub fn row_above(dashboard: &Dashboard, panel: &str, params: &[&str], bounds: Va
     found.unwrap()
 }
 
-#[test]
-fn workers_sample_nodes_tasks_and_queues_and_the_samples_survive_a_restart() {
-    let home = Home::new();
-    let dashboard = up(&home, "1");
+/// Job 1 is busy, job 2 sleeps, job 3 has seven tasks that wait, and job 4 keeps failing.
+fn start_work(home: &Home) {
     let python = super::clients().join("python/bin/python");
     home.dbos(&[
         "service",
@@ -72,7 +70,13 @@ fn workers_sample_nodes_tasks_and_queues_and_the_samples_survive_a_restart() {
     home.dbos(&["service", "create", "crash", "--", "false"]);
     home.dbos(&["queue", "create", "q"]);
     home.dbos(&["queue", "send", "q", "one"]);
+}
 
+#[test]
+fn workers_sample_nodes_tasks_and_queues_and_the_samples_survive_a_restart() {
+    let home = Home::new();
+    let dashboard = up(&home, "1");
+    start_work(&home);
     let busy = json!({"cpus": 0, "memory": 64 << 20, "written": 0, "sent": 1e4, "received": 1e4});
     for [kind, id, name] in [
         ["task", "1", "0"],
