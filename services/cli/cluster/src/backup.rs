@@ -15,6 +15,8 @@ use dbos_text::escape;
 use indicatif::HumanBytes;
 use serde_json::json;
 
+use crate::partial_restore::{self, PartArgs};
+
 #[derive(Subcommand)]
 pub enum BackupCommand {
     /// Copy all databases and roles of a running cluster, as of one moment, into a directory or a bucket
@@ -23,9 +25,9 @@ pub enum BackupCommand {
     Create(CreateArgs),
     /// Check every checksum of the backups in a store, and list them
     Verify(VerifyArgs),
-    /// Fill a new cluster of any shape from a backup
+    /// Fill a new cluster of any shape from a backup, or restore one database, table or directory
     ///
-    /// Create the cluster with `dbos cluster up` first, and run `dbos up` afterwards. It needs a
+    /// Create a new cluster with `dbos cluster up` first, and run `dbos up` afterwards. It needs a
     /// superuser. If it is interrupted, run it again.
     Restore(RestoreArgs),
     /// Remove old backups, and the chunks that no other backup uses
@@ -142,6 +144,8 @@ pub struct RestoreArgs {
     /// Restore this moment of a continuous backup: a time (UTC unless it has an offset), an age or a commit stamp [default: the latest, unless --number is given]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = dbos_text::times::past_stamp)]
     pub to: Option<i64>,
+    #[command(flatten)]
+    pub part: PartArgs,
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
@@ -162,7 +166,10 @@ pub async fn run(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<
     match command {
         BackupCommand::Create(args) => create(&args, catalogues).await,
         BackupCommand::Verify(args) => verify(&args, catalogues),
-        BackupCommand::Restore(args) => restore(&args, catalogues).await,
+        BackupCommand::Restore(args) => match args.part.request() {
+            Some(request) => partial_restore::run(&args, &request, catalogues).await,
+            None => restore(&args, catalogues).await,
+        },
         BackupCommand::Prune(args) => prune(&args),
         BackupCommand::Unwatch(args) => unwatch(&args).await,
         BackupCommand::Key { file, json } => {

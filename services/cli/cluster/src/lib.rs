@@ -8,6 +8,7 @@ mod dashboard;
 mod debug;
 mod history;
 mod install;
+mod partial_restore;
 mod problems;
 mod snapshot;
 

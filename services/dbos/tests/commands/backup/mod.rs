@@ -5,6 +5,7 @@ mod contents;
 mod continuous;
 mod directories;
 mod faults;
+mod partial;
 mod refusals;
 mod stores;
 
