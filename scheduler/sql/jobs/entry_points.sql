@@ -114,7 +114,8 @@ BEGIN
     ALTER FUNCTION sched.report_duty SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.deploy SET dbos_provenance.essential = 'on';
     -- A nearly full disk would also refuse these. Each writes a bounded amount: a worker's row, a
-    -- job's retained output, or what a running attempt has already written to its branch.
+    -- job's retained output, or an attempt's result. A merge does not inherit the mark, because it
+    -- writes any amount of a user's data.
     ALTER FUNCTION sched_join(int4, int4, int4, int4, text) SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched_check_in(int4, int4, int8[]) SET dbos_provenance.essential = 'on';
     ALTER FUNCTION sched.join SET dbos_provenance.essential = 'on';

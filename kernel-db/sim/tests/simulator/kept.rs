@@ -76,7 +76,7 @@ fn of_members() -> Vec<Kept> {
         kept("late-heartbeat", 1, false, false, 33750, &[17]).at(8),
         kept("late-ack-counts", 34, false, true, 40000, &[]),
         kept("turned-back-dropped", 133, false, true, 4506, &[]).at(1),
-        kept("move-awaits-absent-node", 4, false, true, 12000, &[]),
+        kept("move-awaits-absent-node", 4, false, true, 12000, &[]).at(1),
         kept("back-to-lost-disk", 4, false, false, 9493, &[5, 6]).at(4),
     ]
 }

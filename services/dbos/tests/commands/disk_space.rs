@@ -184,21 +184,17 @@ async fn a_job_ends_and_workers_start_below_half_of_the_reserve() {
     small.dbos(&up);
     let client = connect(&url).await;
     query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v text)").await;
-    let script = r#""$0" sql -c "INSERT INTO t VALUES (1, repeat('x', 9999))" && touch "$1.awaited"
-        until [ -e "$1" ]; do sleep 0.1; done; seq 1000"#;
-    let binary = testkit::binary().unwrap();
+    let script = r#"touch "$0.awaited"; until [ -e "$0" ]; do sleep 0.1; done; seq 1000"#;
     let job = small.dbos(&[
         "job",
         "submit",
-        "--atomic",
         "--",
         "sh",
         "-c",
         script,
-        binary.to_str().unwrap(),
         go.to_str().unwrap(),
     ]);
-    testkit::wait_until("the job's write", || go.with_extension("awaited").exists());
+    testkit::wait_until("the job's start", || go.with_extension("awaited").exists());
 
     small.disk.leave_free(&data, 20 << 20);
     let refusing = "SELECT count(*) FROM dbos.problems WHERE cause LIKE '%are refused%'";
@@ -206,7 +202,7 @@ async fn a_job_ends_and_workers_start_below_half_of_the_reserve() {
     std::fs::write(go, "").unwrap();
     small.dbos(&["job", "wait", &job]);
     assert!(small.dbos(&["job", "logs", &job]).contains("999\n1000"));
-    assert_eq!(query(&client, "SELECT length(v) FROM t").await, "9999");
+
     assert_eq!(
         state(&client, "INSERT INTO t VALUES (2, '')").await,
         "53100"
@@ -215,6 +211,10 @@ async fn a_job_ends_and_workers_start_below_half_of_the_reserve() {
     small.dbos(&["down"]);
     small.disk.fill(&data.join("foreign"));
     small.dbos(&up);
-    let renewed = "SELECT count(*) FROM sched.task_worker";
-    eventually(&connect(&url).await, renewed, |count| count == "1").await;
+    // That start has freed the ballast and the spare log files. The next one finds none.
+    small.dbos(&["down"]);
+    small.disk.leave_free(&data, 16 << 20);
+    small.dbos(&up);
+    let checked_in = "SELECT count(*) FROM sched.task_worker";
+    eventually(&connect(&url).await, checked_in, |count| count == "1").await;
 }

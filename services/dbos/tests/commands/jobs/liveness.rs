@@ -61,7 +61,10 @@ fn with_small_journal() -> Site {
 }
 
 #[tokio::test]
-async fn a_full_journal_lets_an_atomic_job_commit_and_a_worker_join() {
+async fn a_full_journal_lets_atomic_jobs_end_but_refuses_their_merges() {
+    if !super::sandbox::has_fuse() {
+        return;
+    }
     let site = with_small_journal();
     site.ok("install");
     let sql = session(&site, "dbos").await;
@@ -71,27 +74,25 @@ async fn a_full_journal_lets_an_atomic_job_commit_and_a_worker_join() {
     )
     .await;
     let _worker = site.worker("--cpus 2");
-    let insert = format!(
-        "'{}' sql -c 'INSERT INTO pad VALUES (2)'",
-        testkit::binary().unwrap().display()
-    );
-    site.write(
-        "task",
-        &format!("{insert}; echo >written; until [ -e go ]; do sleep 0.1; done; echo late"),
-    );
-    let job = site.submit("--atomic -- sh task");
-    site.lines("written", 1);
+    let task = r#"-- sh -c 'psql -c "INSERT INTO pad VALUES (2)"
+        until psql -Atc "SELECT is_full FROM dbos.provenance_partitions" | grep -q t
+        do sleep 0.2; done; echo late'"#;
+    let [merged, reviewed] =
+        ["", "--review"].map(|flag| site.submit(&format!("--atomic {flag} {task}")));
+    let logs = |job: i64| site.ok(&format!("job logs {job}"));
+    for job in [merged, reviewed] {
+        wait_until("the job's write", || logs(job).contains("INSERT 0 1"));
+    }
     query(&sql, "SELECT dbos_provenance_ack('forgotten', 0, 0)").await;
     query(&sql, "INSERT INTO pad VALUES (0, repeat('x', 100000))").await;
     let is_full = "SELECT is_full FROM dbos.provenance_partitions WHERE partition_id = 0";
     eventually(&sql, is_full, |is_full| is_full == "t").await;
 
     let _late_worker = site.worker("--cpus 1");
-    site.write("go", "");
-    site.ok(&format!("job wait {job}"));
-    assert!(site.ok(&format!("job logs {job}")).contains("late"));
-    assert_eq!(query(&sql, "SELECT max(k) FROM pad").await, "2");
-    assert_eq!(state(&sql, "INSERT INTO pad VALUES (4)").await, "53400");
+    site.ok(&format!("job wait {reviewed}"));
+    assert!(logs(reviewed).contains("late"));
+    site.assert_fails(&format!("job wait {merged}"), 1, "53400");
+    assert_eq!(query(&sql, "SELECT max(k) FROM pad").await, "0");
 }
 
 #[tokio::test]
