@@ -105,7 +105,7 @@ fn of_groups() -> Vec<Kept> {
         kept("vote-not-synced", 1, true, true, 200, &[]),
         kept("early-lock-release", 0, true, false, 1407, &[]).at(7),
         kept("told-before-commit", 724, true, false, 7500, &[0, 1, 2, 3]).at(10),
-        kept("settlement-refused", 0, true, true, 4000, &[]).at(6),
+        kept("settlement-refused", 0, true, true, 4000, &[]).at(114),
         kept("failure-kept", 0, true, true, 200, &[]).at(5),
         kept("opened-early", 0, true, true, 200, &[]),
         kept("prepare-without-read-locks", 0, true, true, 6000, &[]).at(8),
