@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # Runs the program $1 as a node until standard input closes. Then it removes the directory $SCRATCH.
 # The caller gives this shell a process group of its own.
-"$1" node --config config.toml </dev/null &
+"$1" node --config "$SCRATCH/config.toml" </dev/null &
 exec 2>/dev/null
 trap '' ALRM HUP INT TERM
 read -r _
