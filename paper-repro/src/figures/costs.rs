@@ -12,8 +12,8 @@ use crate::plan::Point;
 use crate::scale::Scale;
 use crate::systems::{Cluster, System, Systems};
 
-const WITHOUT: &str = "DBOS without the feature";
-const WITH: &str = "DBOS with the feature";
+pub const WITHOUT: &str = "DBOS without the feature";
+pub const WITH: &str = "DBOS with the feature";
 const WRITES: &str = "DBOS, writes captured";
 const CALLS: &str = "DBOS, reads and calls too";
 const NEW: &str = "DBOS, new node";
@@ -113,12 +113,16 @@ fn fifo(cluster: &Cluster, scale: Scale, arguments: &str) -> anyhow::Result<Outc
 }
 
 /// Installs the scheduler and warms the caches.
-fn warm_up(cluster: &Cluster) -> anyhow::Result<()> {
+pub fn warm_up(cluster: &Cluster) -> anyhow::Result<()> {
     fifo(cluster, Scale::Smoke, "").map(drop)
 }
 
 /// A warm node with a table of `rows` rows of about 200 bytes.
-fn with_ballast(systems: &mut Systems, name: &'static str, rows: u32) -> anyhow::Result<Cluster> {
+pub fn with_ballast(
+    systems: &mut Systems,
+    name: &'static str,
+    rows: u32,
+) -> anyhow::Result<Cluster> {
     systems.prepared(&System::own(name, 1), |_, cluster| {
         // A move copies the scheduler's tables first, so it must copy their changes too.
         warm_up(cluster)?;

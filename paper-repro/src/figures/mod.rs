@@ -15,6 +15,7 @@ mod archive;
 mod branches;
 mod chart;
 mod code_size;
+mod continuous;
 mod cores;
 mod costs;
 mod dashboard;
@@ -155,7 +156,7 @@ const FURTHER: Figure = Figure {
 };
 
 /// In the order in which they run and appear.
-pub const ALL: [&Figure; 66] = [
+pub const ALL: [&Figure; 67] = [
     &scheduling::FIGURE,
     &messages::PING_PONG,
     &messages::BATCH,
@@ -210,6 +211,7 @@ pub const ALL: [&Figure; 66] = [
     &costs::PROVENANCE,
     &costs::SECURITY,
     &costs::BACKUP,
+    &continuous::FIGURE,
     &costs::REPARTITION,
     &costs::OLD_VERSIONS,
     &costs::COLUMN_CACHE,

@@ -86,7 +86,9 @@ fn each_moment_is_restored_across_a_rollback_rewrites_and_a_repartitioning() {
     let state = format!("{DIGEST}; SELECT last_value FROM big_n_seq");
     let mut moments = Vec::new();
     let mut note = || moments.push((now(&site), site.sql("default", &state)));
-    site.run(&format!("cluster rollback --to {undropped} --table big"));
+    site.run(&format!(
+        "cluster rollback --to {undropped} --table big --yes"
+    ));
     note();
     for change in [
         "CREATE INDEX ON big (n)",
