@@ -64,15 +64,7 @@ impl Calls for Parts {
                 async move { Ok(answer::Body::Status(status.node_status(ask.tables).await)) }
                     .boxed_local()
             }
-            Body::Publish(publish) => {
-                let schema = Rc::clone(&self.schema);
-                respond(async move {
-                    schema
-                        .catch_up_node(publish.version, Instant::now() + CATCH_UP)
-                        .await?;
-                    Ok(Bytes::new())
-                })
-            }
+            Body::Publish(publish) => self.catch_up(publish.version),
             Body::Topology(bytes) => self.adopt(&bytes).map_or_else(failed, |()| empty_reply()),
             Body::Admin(request) => {
                 let jobs = Rc::clone(&self.admin);
@@ -103,6 +95,16 @@ impl Calls for Parts {
 }
 
 impl Parts {
+    fn catch_up(&self, version: u64) -> Response {
+        let schema = Rc::clone(&self.schema);
+        respond(async move {
+            schema
+                .catch_up_node(version, Instant::now() + CATCH_UP)
+                .await?;
+            Ok(Bytes::new())
+        })
+    }
+
     fn pong(&self) -> Response {
         let disk = self.cluster.event_loop.disk_watch().state();
         respond(std::future::ready(Ok(self.cluster.peers.pong(disk))))
