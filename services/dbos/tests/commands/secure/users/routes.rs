@@ -95,6 +95,10 @@ impl Data {
             "statements/list" => json!([null, null, "0"]),
             "statements/show" => json!(["1", name, "dbos"]),
             "services/exits" | "services/replicas" => json!(["0", name, "0"]),
+            "usage/nodes" => json!(["10", "1", "1"]),
+            "usage/queues" => json!(["10", name]),
+            "usage/resources" => json!(["10", "0", "job", job, ""]),
+            "usage/throughput" => json!(["10", "0"]),
             "workers/timeline" => json!(["0", "3600"]),
             _ => json!([]),
         }
