@@ -23,12 +23,24 @@ pub async fn fill(source: &Connection, target: &Connection, table: &str) -> Resu
 
 /// Streams the rows of a table, and returns their number.
 pub async fn copy(source: &Connection, target: &Connection, table: &str) -> Result<u64> {
-    let progress = Progress::start_quietly(format!("copying {table}"));
+    let progress = Progress::start(format!("copying {table}"));
     // The temporary node need not record these reads.
     source
         .run(&format!("ALTER TABLE {table} RESET (dbos.provenance)"))
         .await?;
     let columns: String = source.value(COLUMNS, &[&table]).await?;
+    // COPY needs a column.
+    if columns.is_empty() {
+        let rows: i64 = source
+            .value(&format!("SELECT count(*) FROM {table}"), &[])
+            .await?;
+        for _ in 0..rows {
+            target
+                .run(&format!("INSERT INTO {table} DEFAULT VALUES"))
+                .await?;
+        }
+        return Ok(rows.unsigned_abs());
+    }
     let [read, write] =
         ["TO STDOUT", "FROM STDIN"].map(|end| format!("COPY {table} {columns} {end}"));
     let mut output = pin!(target.client.copy_in::<_, Bytes>(&write).await?);

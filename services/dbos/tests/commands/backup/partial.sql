@@ -16,6 +16,7 @@ COMMENT ON TABLE customer IS 'a;
 CREATE TABLE orders (id int PRIMARY KEY, customer int REFERENCES customer ON DELETE CASCADE);
 INSERT INTO customer (mail) VALUES ('a'), ('b'), ('c');
 INSERT INTO orders VALUES (1, 1), (2, 2);
+CREATE TABLE bare ();
 CREATE FUNCTION shout() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     NEW.mail := upper(NEW.mail);
