@@ -153,6 +153,10 @@ impl Image {
 }
 
 impl StateSnapshot for MemState {
+    fn last_applied(&self) -> u64 {
+        self.meta().applied_index
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>> {
         Ok(lock(&self.now).current.get(key).cloned())
     }

@@ -342,6 +342,10 @@ fn current(dir: &Path) -> Result<(String, (u64, u64))> {
 }
 
 impl StateSnapshot for ReplaceableState {
+    fn last_applied(&self) -> u64 {
+        self.meta().applied_index
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>> {
         let held = self.held();
         held.noted(held.state.get(key))

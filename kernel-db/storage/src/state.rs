@@ -254,6 +254,11 @@ impl Reading {
 /// asked, as long as `ts` is not above `StateMeta::last_ts` nor below the history's watermark; so there is no snapshot object
 /// to keep. `from` is inclusive, `to` exclusive; `reverse` walks from `to` down. Appends at most `limit` rows.
 pub trait StateSnapshot: Send + Sync {
+    /// The index of the last entry that its reads reflect, or 0 if it follows no log.
+    fn last_applied(&self) -> u64 {
+        0
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>>;
     fn scan(
         &self,

@@ -100,7 +100,11 @@ impl Snapshot {
         if !is_fresh && sources.values().any(is_here) {
             let there = |(group, source): (&u32, &Source)| {
                 let source = match source {
-                    Source::Here(_) => Source::Node(Far { node, applied: 0 }),
+                    // The node may replace this replica with an empty one, which must not be read.
+                    Source::Here(state) => Source::Node(Far {
+                        node,
+                        applied: state.last_applied(),
+                    }),
                     far => far.clone(),
                 };
                 (*group, source)

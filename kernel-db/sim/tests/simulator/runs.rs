@@ -349,11 +349,21 @@ fn histories_hold_while_disks_fill_and_links_are_relayed() {
     }
 }
 
-fn check_healing(runs: u64) {
-    let totals = check_seeds(1000..1000 + runs, |seed| Plan {
+fn with_healing(seed: u64) -> Plan {
+    Plan {
         moves: true,
         ..Plan::of_seed(3 * seed + 1)
-    });
+    }
+}
+
+/// In this run, a transaction outlives the replica that has promised its snapshot.
+#[test]
+fn an_old_snapshot_reads_no_empty_successor_of_its_replica() {
+    assert!(check_seeds(1071..1072, with_healing).get("replicas dropped") > 0);
+}
+
+fn check_healing(runs: u64) {
+    let totals = check_seeds(1000..1000 + runs, with_healing);
     for name in ["absences healed", "returns during healing", "zones changed"] {
         assert!(totals.get(name) > 0, "{name}");
     }

@@ -236,6 +236,10 @@ impl RocksState {
 }
 
 impl StateSnapshot for RocksState {
+    fn last_applied(&self) -> u64 {
+        self.meta().applied_index
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Versioned>> {
         self.get_as(key, Reading::default())
     }
