@@ -1,2 +1,4 @@
-SELECT 1 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-WHERE n.nspname = 'dbos_problem' AND c.relname = 'backups'
+-- Whether the view exists, and whether superusers own the schema of the table.
+SELECT pg_catalog.to_regclass('dbos_problem.backups') IS NOT NULL,
+       NOT EXISTS (SELECT FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_roles r ON r.oid = n.nspowner
+                   WHERE n.nspname = 'dbos_backup' AND NOT r.rolsuper)

@@ -13,7 +13,7 @@ use crate::manifest::{Continued, Summary, Writer};
 use crate::prune::{Pruned, Retention, prune_locked};
 use crate::session::{Session, Stop};
 use crate::store::{Location, Store};
-use crate::{Catalogues, Selection, erasures, watch};
+use crate::{Catalogues, Selection, erasures, ownership, watch};
 
 /// Snapshots that one command tries.
 const ATTEMPTS_MAX: u32 = 3;
@@ -55,6 +55,16 @@ pub fn create<'a>(
     Box::pin(async move {
         let name = location.absolute()?;
         let session = Session::open(target).await?;
+        let mut store = Store::for_writing(location);
+        if let Ok(open) = &store
+            && (options.retention.is_some() || options.age_max.is_some())
+        {
+            match ownership::witness(target, open).await {
+                Ok(Some((_, false))) => return Err(ownership::foreign(open)),
+                Ok(_) => {}
+                Err(failure) => store = Err(failure),
+            }
+        }
         // A cluster that refuses writes, as with a full disk, must still get its backup.
         let warn =
             |failure: Failure| notify(format!("warning: dbos.problems was not updated: {failure}"));
@@ -65,7 +75,7 @@ pub fn create<'a>(
         }
         let mut stamp = None;
         let work = async {
-            let store = Store::for_writing(location)?;
+            let store = store?;
             let mut created = add(session, &store, options, catalogues, None).await?;
             stamp = Some(created.summary.stamp);
             let finished = finish(target, &store, options.retention).await;

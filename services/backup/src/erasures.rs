@@ -52,7 +52,14 @@ pub(crate) async fn catch_up(target: &dyn Servers, store: &Store) -> Result<i64>
     };
     for database in databases().await? {
         let urls = db::in_database(target.urls()?, &database);
-        let read = async { Session::of_cluster(&urls).await?.erasures().await };
+        let read = async {
+            let mut own = Session::of_cluster(&urls).await?;
+            if own.trusts("governance.forgotten").await? {
+                own.erasures().await
+            } else {
+                Ok(Vec::new())
+            }
+        };
         match read.await {
             Ok(erasures) => {
                 add(store, &erasures)?;

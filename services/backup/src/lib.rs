@@ -13,6 +13,7 @@ mod continuous;
 mod create;
 pub mod erasures;
 mod manifest;
+mod ownership;
 mod prune;
 mod replay;
 mod restore;

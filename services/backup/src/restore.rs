@@ -56,10 +56,7 @@ pub fn restore<'a>(
             loader.replay = Some(Replay::new(&store, number, to, catalogues)?);
             loader.id = store.checksum(format!("{} {to}", summary.id).as_bytes());
             // An age, or the end of a growing stream, is another moment in the next run.
-            notify(format!(
-                "to continue after an interruption, pass --to {}",
-                time(to)
-            ));
+            notify(format!("the exact moment is --to {}", time(to)));
         }
         let (is_new, erasures) = loader.send(known, catalogues).await?;
         if erasures > 0 {

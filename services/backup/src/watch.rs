@@ -8,6 +8,7 @@ use dbos_operation::{Failure, Result, Servers, db, notify};
 use dbos_text::escape;
 use tokio_postgres::Client;
 
+use crate::ownership;
 use crate::store::Location;
 
 const INSTALLED: &str = include_str!("../sql/installed.sql");
@@ -25,11 +26,14 @@ async fn connect(target: &dyn Servers) -> Result<Client> {
 }
 
 async fn is_installed(client: &Client) -> Result<bool> {
-    Ok(client.query_opt(INSTALLED, &[]).await?.is_some())
+    let row = client.query_one(INSTALLED, &[]).await?;
+    if !row.get::<_, bool>(1) {
+        return Err(Failure::new("a superuser must own the schema dbos_backup"));
+    }
+    Ok(row.get(0))
 }
 
-async fn connect_and_install(target: &dyn Servers) -> Result<Client> {
-    let client = connect(target).await?;
+async fn install(client: Client) -> Result<Client> {
     // Another command may install at the same time.
     if !is_installed(&client).await?
         && let Err(error) = client.batch_execute(INSTALL).await
@@ -41,7 +45,7 @@ async fn connect_and_install(target: &dyn Servers) -> Result<Client> {
 }
 
 pub(crate) async fn start(target: &dyn Servers, store: &str, age_max: Duration) -> Result<()> {
-    connect_and_install(target)
+    install(connect(target).await?)
         .await?
         .execute(WATCH, &[&store, &age_max.as_secs_f64()])
         .await?;
@@ -85,6 +89,8 @@ pub(crate) struct Status<'a> {
     warning: Option<String>,
     pub registered_as: String,
     pub stamp: Option<i64>,
+    /// The stamp of a backup by which to recognise the cluster.
+    pub witness: Option<i64>,
     /// Of the newest erasure that was copied.
     pub erased_at_us: i64,
 }
@@ -99,6 +105,7 @@ impl<'a> Status<'a> {
             age_max,
             warning: None,
             stamp: None,
+            witness: None,
             erased_at_us: 0,
         }
     }
@@ -124,7 +131,15 @@ impl<'a> Status<'a> {
     async fn write(&mut self, failure: Option<&str>) -> Result<()> {
         let client = match self.client.take().filter(|client| !client.is_closed()) {
             Some(client) => client,
-            None => connect_and_install(self.target).await?,
+            None => {
+                let client = connect(self.target).await?;
+                if let Some(stamp) = self.witness
+                    && !ownership::knows(&client, stamp).await?
+                {
+                    return Err(ownership::foreign(escape::line(&self.store)));
+                }
+                install(client).await?
+            }
         };
         let age_max_s = self.age_max.as_secs_f64();
         client

@@ -1,3 +1,8 @@
--- The oids that this database has had. `dbos forget` records an erasure for each of them.
-SELECT quote_literal(concat_ws(' ', current_setting('dbos_backup.former_oids', true), oid))
-FROM pg_database WHERE datname = current_database()
+CREATE SCHEMA IF NOT EXISTS dbos_backup;
+
+-- The oids under which older backups know a database that was restored alone. `dbos forget` reads it.
+CREATE TABLE IF NOT EXISTS dbos_backup.former_oids (
+    database_oid int8,
+    former_oid int8,
+    PRIMARY KEY (database_oid, former_oid)
+);

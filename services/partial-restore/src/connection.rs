@@ -48,6 +48,19 @@ impl Connection {
         Self::open(&db::in_database(self.urls.clone(), name)).await
     }
 
+    pub async fn database_oid(&self) -> Result<u32> {
+        self.value(
+            "SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()",
+            &[],
+        )
+        .await
+    }
+
+    /// The functions in checks and indexes may call others by unqualified names.
+    pub async fn resolve_public_names(&self) -> Result<()> {
+        self.run("SET search_path = pg_catalog, public").await
+    }
+
     pub async fn has_relation(&self, name: &str) -> Result<bool> {
         self.value("SELECT to_regclass($1::text) IS NOT NULL", &[&name])
             .await

@@ -4,6 +4,7 @@
 //! each such database whose lock is free.
 
 use dbos_operation::{Failure, Interrupts, Progress, Result, notify};
+use provenance::governance::Session;
 
 use crate::connection::Connection;
 use crate::dump::{self, Definitions};
@@ -118,6 +119,7 @@ async fn fill(
     let progress = Progress::start("creating objects");
     target.run_all(&definitions.before_rows).await?;
     progress.finish();
+    target.resolve_public_names().await?;
     let mut count = 0;
     for table in source.texts(RELATIONS, &[&"r"]).await? {
         count += rows::fill(source, &target, &table).await?;
@@ -145,13 +147,30 @@ async fn fill(
     target.run_all(&definitions.privileges).await?;
     target.run("COMMIT; RESET search_path").await?;
     target.run_all(&refreshes).await?;
-    let oids: String = source.value(FORMER_OIDS, &[]).await?;
-    target
-        .run(&format!(
-            "ALTER DATABASE {staged} SET dbos_backup.former_oids = {oids}"
-        ))
-        .await?;
+    record_former_oids(source, &target).await?;
     Ok(count)
+}
+
+async fn record_former_oids(source: &Connection, target: &Connection) -> Result<()> {
+    let mut former = Session::of_cluster(&source.urls)
+        .await?
+        .former_oids()
+        .await?;
+    former.push(source.database_oid().await?.into());
+    let main = target.database("dbos", "the running cluster").await?;
+    main.run(FORMER_OIDS).await?;
+    if !Session::of_cluster(&main.urls)
+        .await?
+        .trusts("dbos_backup.former_oids")
+        .await?
+    {
+        return Err(Failure::new("a superuser must own the schema dbos_backup"));
+    }
+    let insert = "INSERT INTO dbos_backup.former_oids SELECT $1::int8, unnest($2::int8[]) ON CONFLICT DO NOTHING";
+    main.client
+        .execute(insert, &[&i64::from(target.database_oid().await?), &former])
+        .await?;
+    Ok(())
 }
 
 async fn drop_abandoned(holder: &Connection) -> Result<()> {

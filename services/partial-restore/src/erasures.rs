@@ -10,8 +10,27 @@ use provenance::governance::Session;
 
 use crate::connection::Connection;
 
-const OID: &str = "SELECT oid FROM pg_database WHERE datname = current_database()";
 const IS_PENDING: &str = "SELECT count(*) > 0 FROM governance.forgotten WHERE erasure IS NULL";
+
+/// The table that gets the rows. Its marks apply to them, whatever the backup calls their table.
+pub struct Destination {
+    pub name: String,
+    pub oid: Option<u32>,
+    pub name_in_backup: String,
+}
+
+impl Destination {
+    fn extend(&self, erasure: &mut Erasure) {
+        let mut marks = erasure.tables.clone();
+        marks.retain(|own| {
+            own.name != self.name_in_backup && (own.name == self.name || Some(own.oid) == self.oid)
+        });
+        for mut own in marks {
+            (own.oid, own.name) = (0, self.name_in_backup.clone());
+            erasure.tables.push(own);
+        }
+    }
+}
 
 pub struct Erasures<'a> {
     cluster: &'a Connection,
@@ -19,15 +38,21 @@ pub struct Erasures<'a> {
     database: &'a str,
     /// Its oid in the backup, once that is known.
     oid: Option<u32>,
+    destination: Option<Destination>,
     pub known: Vec<Erasure>,
 }
 
 impl<'a> Erasures<'a> {
-    pub async fn read(cluster: &'a Connection, database: &'a str) -> Result<Self> {
+    pub async fn read(
+        cluster: &'a Connection,
+        database: &'a str,
+        destination: Option<Destination>,
+    ) -> Result<Self> {
         let mut erasures = Self {
             cluster,
             database,
             oid: None,
+            destination,
             known: Vec::new(),
         };
         erasures.known = erasures.missing().await?;
@@ -36,7 +61,7 @@ impl<'a> Erasures<'a> {
 
     /// Returns true if the restored `database` lacks erasures, and must be restored again.
     pub async fn catch_up(&mut self, database: &Connection) -> Result<bool> {
-        self.oid = Some(database.value(OID, &[]).await?);
+        self.oid = Some(database.database_oid().await?);
         let missing = self.missing().await?;
         self.known.extend_from_slice(&missing);
         Ok(!missing.is_empty())
@@ -71,8 +96,11 @@ impl<'a> Erasures<'a> {
     async fn of_database(&self, name: &str) -> Result<Vec<Erasure>> {
         let urls = db::in_database(self.cluster.urls.clone(), name);
         let (mut session, mut erasures) = (Session::of_cluster(&urls).await?, Vec::new());
+        if !session.trusts("governance.forgotten").await? {
+            return Ok(erasures);
+        }
         let is_namesake = name == self.database;
-        if is_namesake && session.is_installed().await? && session.value(IS_PENDING, &[]).await? {
+        if is_namesake && session.value(IS_PENDING, &[]).await? {
             let message = format!("an erasure in the database {name:?} is unfinished");
             return Err(Failure::with_code(TRY_AGAIN, message)
                 .hint("wait for `dbos forget`, or run it again"));
@@ -83,6 +111,9 @@ impl<'a> Erasures<'a> {
             // The database may have been dropped and created again since the backup.
             if is_namesake && let Some(oid) = self.oid {
                 erasure.database_oid = oid;
+            }
+            if is_namesake && let Some(destination) = &self.destination {
+                destination.extend(&mut erasure);
             }
             erasures.push(erasure);
         }

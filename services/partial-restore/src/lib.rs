@@ -99,7 +99,11 @@ pub async fn restore<T>(
             files::Plan::new(&live().await?, path, user, request).await?,
         )),
     };
-    let mut erasures = Erasures::read(&cluster, name).await?;
+    let destination = match &plan {
+        Plan::Table(plan) => Some(plan.destination().await?),
+        _ => None,
+    };
+    let mut erasures = Erasures::read(&cluster, name, destination).await?;
     let (filled, backup) = loop {
         let node = Scratch::start().await?;
         let filled = fill(&node.urls, &erasures.known).await?;

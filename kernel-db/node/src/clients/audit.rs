@@ -102,6 +102,11 @@ impl AuditLog {
                 self.added.notified().await;
                 continue;
             }
+            // The audit table may use the disk's reserve, but a flood of logins must not.
+            if kernel_base::disk_space::shortage().is_some() {
+                crate::event_loop::pause(PAUSE).await;
+                continue;
+            }
             match sql.run_as_auditor(&audit::insert(&rows)).await {
                 Ok(()) => self.remove(rows.len()),
                 Err(error) => tracing::debug!("cannot write the audit table yet: {error}"),

@@ -23,7 +23,7 @@ use crate::segments::{self, Header, SegmentId};
 use crate::session::Session;
 use crate::store::{Location, Store, new_owner};
 use crate::watch::Status;
-use crate::{Catalogues, erasures, manifest};
+use crate::{Catalogues, erasures, manifest, ownership};
 pub use stream::Coverage;
 use stream::{ROUND, Reader, Stream};
 
@@ -128,6 +128,11 @@ impl Runner<'_> {
     async fn attempt(&mut self, owner: &str) -> Result<Option<Result<i64>>> {
         let store = Arc::new(Store::for_writing_as(self.settings.location, owner)?);
         self.status.registered_as.clone_from(&store.canonical);
+        let witness = ownership::witness(self.settings.target, &store).await?;
+        self.status.witness = witness.map(|(stamp, _)| stamp);
+        if let Some((_, false)) = witness {
+            return Err(ownership::foreign(&store));
+        }
         let ended = self.follow(&store).await;
         // Retention may still be deleting chunks that the next backup would reuse.
         while Arc::strong_count(&store) > 1 {
@@ -311,6 +316,7 @@ impl Tasks<'_> {
                     Err(own) => failure = Some(own.message),
                 }
             }
+            status.witness = self.backed_up.get().or(status.witness);
             status.stamp = self.backed_up.get().and(self.coverage.stamp());
             status.report(failure).await;
             let reported = Instant::now();

@@ -89,7 +89,7 @@ fn print(restored: &Restored, copied: &Copied, as_json: bool) {
         text += &format!(" with the changes up to {}", time(to));
     }
     if erasures > 0 {
-        text += &format!("\nrepeated the later erasures: {erasures}");
+        text += &format!("; repeated the later erasures: {erasures}");
     }
     report(as_json, json, text);
 }

@@ -208,6 +208,13 @@ async fn a_job_ends_and_workers_start_below_half_of_the_reserve() {
         "53100"
     );
 
+    small.dbos(&[
+        "backup",
+        "create",
+        "--pace=100",
+        small.home.path().join("b").to_str().unwrap(),
+    ]);
+
     small.dbos(&["down"]);
     small.disk.fill(&data.join("foreign"));
     small.dbos(&up);

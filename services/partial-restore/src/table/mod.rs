@@ -7,6 +7,7 @@ use tokio_postgres::error::SqlState;
 
 use crate::connection::Connection;
 use crate::dump::{self, Definitions};
+use crate::erasures::Destination;
 use crate::rows::{self, Position};
 use crate::{Backup, Copied, Count, Request};
 use names::Name;
@@ -51,6 +52,18 @@ impl Plan {
         })
     }
 
+    pub async fn destination(&self) -> Result<Destination> {
+        let oid = self
+            .target
+            .value("SELECT to_regclass($1::text)::oid", &[&self.new.sql])
+            .await?;
+        Ok(Destination {
+            name: self.new.sql.clone(),
+            oid,
+            name_in_backup: self.old.sql.clone(),
+        })
+    }
+
     pub async fn copy(self, backup: &Backup<'_>) -> Result<Copied> {
         let (source, target) = (&backup.database, &self.target);
         if !self.old.is_table(source).await? {
@@ -65,6 +78,15 @@ impl Plan {
         } else {
             self.create(source).await?
         };
+        let (old, new) = (&self.old.sql, &self.new.sql);
+        if target.has_relation(old).await?
+            && target.value(IS_MARKED, &[old]).await?
+            && !target.value::<bool>(IS_MARKED, &[new]).await?
+        {
+            notify(format!(
+                "warning: {new} lacks the marks of {old}, so `dbos forget` skips it: run `dbos governance mark`"
+            ));
+        }
         let progress = Progress::start("committing");
         // An erasure that starts after the check waits for the commit, and then finds the rows.
         if target.has_relation(ERASURES).await? {
@@ -97,6 +119,7 @@ impl Plan {
         }
         target.run("ROLLBACK; BEGIN").await?;
         target.run_all(&definitions.before_rows).await?;
+        target.resolve_public_names().await?;
         let rows = rows::fill(source, target, table).await?;
         let progress = Progress::start("building indexes and checking constraints");
         for statement in &definitions.after_rows {
@@ -166,6 +189,7 @@ impl Plan {
         }
         target.run("SET session_replication_role = replica").await?;
         target.run(&format!("TRUNCATE {table}")).await?;
+        target.resolve_public_names().await?;
         let rows = rows::copy(source, target, table).await?;
         target.run("SET session_replication_role = origin").await?;
         let _progress = Progress::start("checking foreign keys");

@@ -16,6 +16,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
 const IS_CLUSTER: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.purpose')";
 const ERASURES: &str = include_str!("../../sql/governance/erasures.sql");
+const FORMER_OIDS: &str = include_str!("../../sql/governance/former_oids.sql");
+const IS_TRUSTED: &str = include_str!("../../sql/governance/is_trusted.sql");
 
 /// Checks the length of a subject.
 pub fn subject(text: &str) -> Result<String, String> {
@@ -160,12 +162,55 @@ impl<'a> Session<'a> {
         Err(Failure::usage(format!("no subject column can hold {subject:?}")).hint(hint))
     }
 
+    /// Whether superusers own this table and its schema. A command that visits every database reads no
+    /// other, because it would run the code or believe the rows of a database's owner. The session
+    /// ignores that owner's search path from here on.
+    pub async fn trusts(&mut self, table: &str) -> Result<bool> {
+        self.execute("SET search_path = pg_catalog", &[]).await?;
+        let is_trusted = self
+            .query(IS_TRUSTED, &[&table])
+            .await?
+            .first()
+            .map(|row| row.get(0));
+        if is_trusted == Some(false) {
+            let database = self.database().await?;
+            dbos_operation::notify(format!(
+                "warning: ignoring {table} in the database {database:?}: it is not a superuser's table"
+            ));
+        }
+        Ok(is_trusted == Some(true))
+    }
+
+    async fn database(&mut self) -> Result<String> {
+        self.value("SELECT pg_catalog.current_database()::text", &[])
+            .await
+    }
+
+    /// The oids that this database has in backups from before it was restored alone.
+    pub async fn former_oids(&mut self) -> Result<Vec<i64>> {
+        let (name, urls) = (
+            self.database().await?,
+            db::in_database(self.target.urls()?, "dbos"),
+        );
+        let mut main = Session::of_cluster(&urls).await?;
+        if !main.trusts("dbos_backup.former_oids").await? {
+            return Ok(Vec::new());
+        }
+        Ok(main
+            .query(FORMER_OIDS, &[&name])
+            .await?
+            .iter()
+            .map(|row| row.get(0))
+            .collect())
+    }
+
     /// The record of each erasure, as JSON.
     pub async fn erasures(&mut self) -> Result<Vec<String>> {
         if !self.is_installed().await? {
             return Ok(Vec::new());
         }
-        let rows = self.query(ERASURES, &[]).await?;
+        let former = self.former_oids().await?;
+        let rows = self.query(ERASURES, &[&former]).await?;
         Ok(rows.iter().map(|row| row.get(0)).collect())
     }
 }

@@ -101,7 +101,7 @@ fn create_directory(config: &NodeConfig, old: &Topology, output: &Path) -> Resul
         data_dir: output.into(),
         ..config.clone()
     })?;
-    for file in ["PROTOCOL", "EVENTS"] {
+    for file in ["PROTOCOL", "EVENTS", "CLOCK"] {
         let from = config.data_dir.join(file);
         survivor::copy_tree(&from, &output.join(file))
             .map_err(|error| io_error("copy", &from, &error))?;

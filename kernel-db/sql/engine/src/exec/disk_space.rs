@@ -4,7 +4,7 @@
 //! handle. Those may use the reserve. Deletions are never checked.
 
 use super::ExecCtx;
-use crate::catalog::Object;
+use crate::catalog::{Object, Table};
 use kernel_base::disk_space::{Shortage, shortage};
 use kernel_base::error::Result;
 
@@ -14,8 +14,10 @@ const SMALL_BYTES: u64 = 256;
 const UPDATED_BYTES_MAX: u64 = 1024;
 
 #[inline]
-pub(super) fn admit_insert(bytes: usize, ctx: &ExecCtx<'_>) -> Result<()> {
-    shortage().map_or(Ok(()), |short| check_insert(short, bytes as u64, ctx))
+pub(super) fn admit_insert(table: &Table, bytes: usize, ctx: &ExecCtx<'_>) -> Result<()> {
+    // A backup registers in the audit table.
+    let shortage = shortage().filter(|_| !table.is_audit());
+    shortage.map_or(Ok(()), |short| check_insert(short, bytes as u64, ctx))
 }
 
 /// `sizes` returns the bytes of the old and the new row.

@@ -11,7 +11,7 @@ use kernel_base::error::Result;
 /// Counts a new row of so many bytes.
 #[inline]
 pub(super) fn add_row(rules: &RowRules, bytes: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    super::disk_space::admit_insert(bytes, ctx)?;
+    super::disk_space::admit_insert(&rules.table, bytes, ctx)?;
     rules
         .payer
         .as_ref()

@@ -284,3 +284,30 @@ async fn long_every_moment_of_transfers_and_node_failures_is_consistent() {
         assert_eq!(site.value("copy", count).to_string(), original);
     }
 }
+
+#[test]
+fn an_empty_cluster_at_the_same_address_replaces_no_backup_and_stays_restorable() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    fill(&site, 100);
+    let expected = site.sql("default", DIGEST);
+    let backup = start(&site, "b --keep 1");
+    site.run("cluster destroy --yes");
+    site.run("cluster up --nodes 1 --partitions 1");
+    let refusal = "warning: b holds the backups of another cluster";
+    wait_until("the refusal", || {
+        fs::read_to_string(site.path("stderr"))
+            .unwrap()
+            .contains(refusal)
+    });
+    drop(backup);
+    for flags in [
+        "--continuous",
+        "--incremental --keep 1",
+        "--incremental --max-age 1h",
+    ] {
+        site.refused(&format!("backup create b {flags}"), 1, "another cluster");
+    }
+    site.run("backup restore b");
+    assert_eq!(site.sql("default", DIGEST), expected);
+    site.run("backup create b --incremental --keep 1 --pace 100");
+}

@@ -45,7 +45,7 @@ fn dump(site: &Site, option: &str) -> Vec<String> {
         .unwrap();
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8(output.stdout).unwrap() + &shop(site, MARKS);
-    let is_stable = |line: &&str| !line.contains("restrict ") && !line.contains("former_oids");
+    let is_stable = |line: &&str| !line.contains("restrict ");
     let mut lines: Vec<String> = text.lines().filter(is_stable).map(Into::into).collect();
     lines.sort();
     lines
@@ -257,4 +257,31 @@ fn a_killed_restore_leaves_no_target_and_no_files() {
     site.sql("default", "DROP ROLE stall");
     assert_eq!(site.json(line)["rows"], 1);
     assert!(!databases().contains("dbos_restoring_"));
+}
+
+#[test]
+fn an_erasure_in_a_copy_spares_the_backups_of_the_live_original() {
+    let site = backed_up_shop();
+    site.run(&format!("{SHOP} --as staging"));
+    site.run(&format!(
+        "forget 3 --yes --target {}",
+        site.url("default", 1, "dbos", "staging")
+    ));
+    site.run(&format!("{SHOP} --table customer --replace"));
+    assert_eq!(shop(&site, MAILS), "abc");
+}
+
+#[test]
+fn the_erasures_of_a_successor_apply_to_restored_rows_and_checks_find_their_functions() {
+    let site = Site::new(SMALL);
+    site.sql("default", "CREATE FUNCTION least_id() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1';
+         CREATE FUNCTION ok(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n >= least_id(); END';
+         CREATE TABLE earlier (id int PRIMARY KEY CHECK (ok(id)), mail text);
+         INSERT INTO earlier VALUES (1, 'a'), (2, 'b')");
+    site.run(BACKUP);
+    site.run("backup restore b --table earlier --as customer");
+    site.run("governance mark customer --subject id --personal mail");
+    site.run("forget 1 --yes");
+    site.run("backup restore b --table earlier --as customer --replace");
+    assert_eq!(site.value("default", MAILS), "-b");
 }

@@ -205,3 +205,23 @@ fn failed_and_old_backups_are_problems_until_a_scheduled_one_succeeds() {
     expect("");
     site.run("backup verify disk/b");
 }
+
+#[test]
+fn a_backup_ignores_the_erasures_of_an_ordinary_role() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    site.sql("default", "CREATE USER ann");
+    site.sql("default", "CREATE DATABASE anns OWNER ann");
+    let own = "CREATE SCHEMA governance; CREATE TABLE governance.forgotten (x int)";
+    site.0.dbos(&[
+        "sql",
+        "--target",
+        &site.url("default", 1, "ann", "anns"),
+        "-c",
+        own,
+    ]);
+    site.refused(
+        "backup create b --pace 100",
+        0,
+        "ignoring governance.forgotten",
+    );
+}

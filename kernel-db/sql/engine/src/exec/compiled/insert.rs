@@ -140,7 +140,7 @@ impl Insert {
         {
             let value = row_value(&rules.table, row)?;
             ctx.steps(1 + cost::of_row(value.len()))?;
-            crate::exec::disk_space::admit_insert(value.len(), ctx)?;
+            crate::exec::disk_space::admit_insert(&rules.table, value.len(), ctx)?;
             crate::exec::branch::sign(rules, Command::Insert, ctx);
             return ctx.put(&key, value, None).map(|()| true);
         }
