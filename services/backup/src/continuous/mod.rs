@@ -286,13 +286,21 @@ impl Tasks<'_> {
             Some(&self.coverage),
         )
         .await?;
-        self.backed_up.set(Some(created.summary.stamp));
+        let mut retention = options.retention;
+        // After a gap, the earlier stream may have commits that the cluster has lost.
+        if self
+            .backed_up
+            .replace(Some(created.summary.stamp))
+            .is_none()
+            && let Some(retention) = &mut retention
+        {
+            retention.count = retention.count.max(2);
+        }
         // `dbos forget` skips a store until its first manifest is there.
         self.coverage.has_purge.set(true);
         let store = Arc::clone(self.store);
         let prune = move || {
-            options
-                .retention
+            retention
                 .map(|retention| prune_locked(&store, retention))
                 .transpose()
         };

@@ -69,6 +69,7 @@ async fn a_follower_that_is_short_of_space_stops_growth_until_it_has_room() {
         "SELECT finish()",
         "DELETE FROM kept WHERE k = 1",
         "TRUNCATE kept",
+        "REVOKE ALL ON kept FROM PUBLIC",
         "DROP TABLE noise",
     ] {
         query(&client, sql).await;

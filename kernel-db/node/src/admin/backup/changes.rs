@@ -67,14 +67,13 @@ impl Backups {
         self.schema.refresh(deadline).await?;
         let groups: Vec<u32> = (0..=self.cluster.placement.partitions()).collect();
         let sources = self.snapshots.promised(&groups, ts, deadline).await?;
-        let applied = |(group, source)| match source {
-            Source::Node(far) => Some(far.applied),
-            Source::Here(_) => Some(self.cluster.event_loop.store(group)?.meta().applied_index),
+        let applied = |source| match source {
+            Source::Node(far) => far.applied,
+            Source::Here(state) => state.last_applied(),
         };
-        let indexes: Option<Vec<u64>> = sources.into_iter().map(applied).collect();
         Ok(Cut {
             stamp: ts.cast_signed(),
-            indexes: indexes.ok_or_else(gone)?,
+            indexes: sources.into_values().map(applied).collect(),
         })
     }
 

@@ -65,7 +65,7 @@ impl Backups {
             }
         }
         let (node, applied) = match self.cluster.promise(group, promised, deadline).await? {
-            Source::Here(_) => (None, 0),
+            Source::Here(state) => (None, state.last_applied()),
             Source::Node(far) => (Some(far.node), far.applied),
         };
         let scan = Some(SnapshotScan {
