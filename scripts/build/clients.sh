@@ -22,7 +22,7 @@ esac
 install_node_packages() {
   mkdir -p "$2"
   cp "$1"/package*.json "$2"
-  npm ci --prefix "$2" --silent --no-audit --no-fund --ignore-scripts
+  npm ci --prefix "$(realpath "$2")" --loglevel error --no-audit --no-fund --ignore-scripts
 }
 
 # Its stamp has the path, because several checkouts may share FOLDER.

@@ -106,6 +106,8 @@ fn move_clock(system: &FileSystem, hours: u32) {
     ));
     succeed(compile);
     system.cluster.dbos(&["cluster", "kill", "1"]).unwrap();
+    // With this file, the node would ignore the jump.
+    fs::remove_file(system.cluster.data().join("node-1/data/CLOCK")).unwrap();
     let mut restart = system.cluster.command(&["cluster", "restart", "1"]);
     restart.env("LD_PRELOAD", library);
     succeed(restart);
