@@ -181,6 +181,14 @@ fn unpack_deb(deb: &Path, root: &Path) -> PathBuf {
         "{depends}"
     );
     for entry in run(Command::new("dpkg-deb").arg("--contents").arg(deb)).lines() {
+        if entry.starts_with("lrwxrwxrwx root/root") {
+            assert!(
+                entry.contains(" ./usr/lib/dbos/slurm/")
+                    && entry.ends_with(" -> ../../../bin/dbosctl"),
+                "{entry}"
+            );
+            continue;
+        }
         let modes = ["drwxr-xr-x root/root", "-rw-r--r-- root/root"];
         let expected = match entry.contains("./usr/bin/dbos") {
             // The second name is a hard link.
