@@ -1,6 +1,6 @@
 //! Reads through the cache: under a lock, of the latest row, and at a snapshot.
 //!
-//! The cache may hold the [head](kernel_base::head) of a large row. A read that accepts no head
+//! The cache may hold the [head] of a large row. A read that accepts no head
 //! counts that as a miss, and the whole row then takes its place.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! DROP SCHEMA and DROP [MATERIALIZED] VIEW, and the views that go with a dropped object.
+//! DROP SCHEMA and `DROP [MATERIALIZED] VIEW`, and the views that go with a dropped object.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
