@@ -27,7 +27,7 @@ pub enum BackupCommand {
     Verify(VerifyArgs),
     /// Fill a new cluster of any shape from a backup, or restore one database, table or directory
     ///
-    /// Create a new cluster with `dbos cluster up` first, and run `dbos up` afterwards. It needs a
+    /// For a whole cluster, run `dbos cluster up` first, and run `dbos up` afterwards. It needs a
     /// superuser. If it is interrupted, run it again.
     Restore(RestoreArgs),
     /// Remove old backups, and the chunks that no other backup uses
