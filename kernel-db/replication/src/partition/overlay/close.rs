@@ -140,6 +140,12 @@ impl Record {
 
 /// Joins the records of each key: what it held before the first, what it holds after the last.
 fn one_per_key(records: Vec<Record>) -> Vec<Record> {
+    /// Up to this many keys, comparing all pairs is cheaper than hashing.
+    const COMPARED_MAX: usize = 12;
+    let is_first = |at: usize| records[..at].iter().all(|own| own.key != records[at].key);
+    if records.len() <= COMPARED_MAX && (1..records.len()).all(is_first) {
+        return records;
+    }
     let mut places: foldhash::HashMap<Bytes, usize> =
         HashMap::with_capacity_and_hasher(records.len(), Default::default());
     let mut joined: Vec<Record> = Vec::with_capacity(records.len());

@@ -77,6 +77,8 @@ impl Driver {
         self.node.store().bytes()
     }
 
+    /// Most callers use few fields, and inlining drops the others.
+    #[inline(always)]
     pub fn view(&self) -> View {
         let raft = &self.node.raft;
         View {
