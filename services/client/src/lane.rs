@@ -266,16 +266,15 @@ impl Lane {
             .shared
             .attempt_timeout
             .map_or(left, |timeout| timeout.saturating_add(wait).min(left));
-        let late = match tokio::time::timeout(timeout, attempt).await {
-            Ok(result) => return result,
-            Err(late) => late,
-        };
+        if let Ok(result) = tokio::time::timeout(timeout, attempt).await {
+            return result;
+        }
         if let Some(connection) = lock(&self.connection).take() {
             connection.retire();
         }
         let error = Error::new(
             Class::Unknown,
-            format!("no answer in {} ms: {late}", timeout.as_millis()),
+            format!("no answer in {} ms", started.elapsed().as_millis()),
         );
         Err(if sent.load(Ordering::Relaxed) {
             Failure::Lost(error)

@@ -72,7 +72,7 @@ pub fn start_services(
     Box::pin(async move {
         wait_serving(spec).await?;
         let progress = Progress::start("installing the services");
-        let client = service::client(&spec.target()).await?;
+        let client = service::client_with(&spec.target(), install::client_options()).await?;
         let is_new = spec.secure && !scheduler::has_access_rules(&client).await?;
         let services = install::migrate_services(&client, spec.secure).await?;
         if spec.secure {

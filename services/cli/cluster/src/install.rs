@@ -3,7 +3,7 @@
 use clap::Args;
 use cli_console::TargetArgs;
 use cli_console::output::spinner;
-use dbos_cluster::install::{Installation, Outcome, migrate_services};
+use dbos_cluster::install::{Installation, Outcome, client_options, migrate_services};
 use dbos_operation::{Result, service};
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ pub fn summary(installation: &Installation) -> String {
 }
 
 pub async fn run(args: InstallArgs) -> Result<()> {
-    let client = service::client(&args.target).await?;
+    let client = service::client_with(&args.target, client_options()).await?;
     let is_secure = args.target.cluster()?.is_some_and(|spec| spec.secure);
     let progress = spinner("installing the services");
     let installation = migrate_services(&client, args.access_rules || is_secure).await?;

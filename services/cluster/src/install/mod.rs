@@ -4,14 +4,26 @@ mod capture;
 mod problems;
 mod usage;
 
+use std::time::Duration;
+
 use dbfs::{FileSystem, NewUser};
-use dbos_client::{Client, Service};
-use dbos_operation::Result;
+use dbos_client::{Client, Options, Service};
+use dbos_operation::{Result, service};
 
 pub use capture::Provenance;
 
 /// The user that `dbos fs` acts for without `--user`.
 const FILE_SYSTEM_USER: &str = "dbos";
+
+/// The options of an installer's client. Its queries read the whole catalogue, which can take an
+/// emulated or overloaded machine longer than a client's usual attempt.
+pub fn client_options() -> Options {
+    Options {
+        attempt_timeout: Duration::from_secs(20),
+        deadline: Duration::from_secs(30),
+        ..service::options()
+    }
+}
 
 /// What [`migrate_services`] did for one service.
 pub struct Outcome {
