@@ -65,6 +65,11 @@ impl Token {
         })
     }
 
+    /// True for a token, even a damaged one.
+    pub fn has_prefix(text: &str) -> bool {
+        text.trim().starts_with(PREFIX)
+    }
+
     fn from_base64(encoded: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(encoded).ok()?;
         let (checksum, body) = bytes.split_at_checked(CHECKSUM_BYTES)?;

@@ -181,18 +181,23 @@ fn read_token(given: Option<&str>) -> Result<Token> {
     if let Some(text) = given.filter(|text| *text != "-") {
         return Token::decode(text);
     }
-    if std::io::stdin().is_terminal() {
+    let is_typed = std::io::stdin().is_terminal();
+    if is_typed {
         tell("paste the join token:");
     }
-    let mut line = Vec::new();
-    let mut input = std::io::stdin().lock().take(TOKEN_BYTES_MAX);
-    input.read_until(b'\n', &mut line)?;
-    if line.is_empty() {
-        return Err(Failure::usage(
-            "no join token: pass it on standard input, in DBOS_JOIN_TOKEN, or with --token",
-        ));
+    let mut token = Err(Failure::usage(
+        "no join token: pass it on standard input, in DBOS_JOIN_TOKEN, or with --token",
+    ));
+    // In the output of `dbos cluster token`, instructions precede the token.
+    for line in std::io::stdin().lock().take(TOKEN_BYTES_MAX).split(b'\n') {
+        let line = line?;
+        let line = String::from_utf8_lossy(&line);
+        token = Token::decode(&line);
+        if is_typed || Token::has_prefix(&line) {
+            break;
+        }
     }
-    Token::decode(&String::from_utf8_lossy(&line))
+    token
 }
 
 pub async fn remove(spec: &ClusterSpec, node: u16) -> Result<()> {

@@ -21,13 +21,14 @@ fn machines_join_replicate_and_leave() {
     let (address, token) = (text(&init["address"]), text(&init["token"]));
     sql(&first, "CREATE TABLE t (k int PRIMARY KEY)");
     sql(&first, "INSERT INTO t SELECT generate_series(1, 100)");
-    // Two machines join at once, and one of them reads the token from standard input.
+    // Two machines join at once, and one of them reads all that `cluster token` prints.
+    let printed = run(&first, "cluster token");
     let mut piped = command(
         &second,
         &format!("cluster join {address} --listen 127.0.0.3"),
     );
     let mut piped = piped.stdin(Stdio::piped()).spawn().unwrap();
-    writeln!(piped.stdin.take().unwrap(), "{token}").unwrap();
+    writeln!(piped.stdin.take().unwrap(), "{printed}").unwrap();
     ok(&mut join(&third, &address, "127.0.0.4", &token));
     assert!(piped.wait().unwrap().success());
     ok(&mut join(&third, &address, "127.0.0.4", &token));
