@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use testkit::sql::{connect, eventually, query};
-use testkit::{Configs, Home, NodeProcesses, Program};
+use testkit::{Configs, Home, NodeProcesses, Program, wait_until};
 use tokio_postgres::Client;
 
 const JUMPS: &str = "SELECT count(*) FROM dbos.problems WHERE kind = 'clock_jump'";
@@ -146,4 +146,31 @@ async fn leases_outlast_a_jump_until_the_operator_adopts_it() {
     let path = fix.split('`').find_map(|part| part.strip_prefix("rm "));
     std::fs::remove_file(path.unwrap()).unwrap();
     assert_eq!(hours_ahead(&up().await).await, 5);
+}
+
+#[tokio::test]
+async fn a_recovered_node_keeps_its_time() {
+    let home = Home::new();
+    let (file, data) = (home.path().join("clock"), home.path().join("data"));
+    home.dbos(&[
+        "cluster",
+        "up",
+        "--partitions",
+        "1",
+        "--data",
+        data.to_str().unwrap(),
+    ]);
+    home.dbos(&["sql", "-c", "CREATE TABLE t (k int4 PRIMARY KEY)"]);
+    wait_until("the saved time", || data.join("node-1/data/CLOCK").exists());
+    home.dbos(&["down"]);
+    for lost in ["node-2", "node-3"] {
+        std::fs::remove_dir_all(data.join(lost)).unwrap();
+    }
+    set_clock(&file, "+5h");
+    let mut recover = home.command(&["cluster", "recover", "--yes"]);
+    let output = recover.envs(faked(&file)).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
+    eventually(&client, JUMPS, |count| count == "1").await;
+    assert_eq!(hours_ahead(&client).await, 0);
 }

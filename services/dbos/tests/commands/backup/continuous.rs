@@ -311,3 +311,17 @@ fn an_empty_cluster_at_the_same_address_replaces_no_backup_and_stays_restorable(
     assert_eq!(site.sql("default", DIGEST), expected);
     site.run("backup create b --incremental --keep 1 --pace 100");
 }
+
+#[test]
+fn retention_keeps_the_backup_before_a_gap() {
+    let site = Site::new("--nodes 1 --partitions 1");
+    let backup = start(&site, "b --keep 1");
+    fill(&site, 100);
+    let (covered, expected) = (now(&site), site.sql("default", DIGEST));
+    stop(&site, backup);
+    site.sql("default", "DELETE FROM big");
+    site.run("cluster restart 1");
+    assert!(stop(&site, start(&site, "b --keep 1")).contains("no longer have"));
+    restore(&site, &format!("b --to {covered}"));
+    assert_eq!(site.sql("copy", DIGEST), expected);
+}
