@@ -1,7 +1,7 @@
 //! Loads, index builds and results that are larger than the node's limits of memory.
 
 use std::cell::Cell;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt};
@@ -144,19 +144,38 @@ async fn beside(work: impl Future<Output = ()>, step: impl AsyncFn()) -> u32 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
+    // A statement queues behind the chunks in flight, but not for the whole commit. That lasts for
+    // about a second, so one stall of a busy machine can spoil a measurement.
+    let mut shares = Vec::new();
+    while shares.last().is_none_or(|share| *share > 0.5) {
+        assert!(shares.len() < 5, "a statement waits for the commit");
+        shares.push(longest_wait_beside_a_large_commit().await);
+        println!("the longest waits: {shares:.2?}");
+    }
+}
+
+/// Checks what readers see during a large commit. Returns the time of the slowest statement on
+/// another table, as a share of the commit's time.
+async fn longest_wait_beside_a_large_commit() -> f64 {
     let (cluster, client) = start(3, 3).await;
     let (other, reader) = (cluster.connect(2).await, cluster.connect(3).await);
     let large = "BEGIN; CREATE TABLE made (k int4 PRIMARY KEY);
                  INSERT INTO t SELECT g, 1, g, repeat('x', 600) FROM generate_series(1, 125000) g";
     client.batch_execute(large).await.unwrap();
+    let (last, longest) = (Cell::new(Instant::now()), Cell::new(Duration::ZERO));
+    let lap = || longest.set(longest.get().max(last.replace(Instant::now()).elapsed()));
     let step = async || {
         query(&other, "UPDATE small SET n = n + 1 WHERE k = 1").await;
+        lap();
         assert_eq!(query(&other, "SELECT count(*) FROM small").await, "20");
+        lap();
         let lines = copy_out(&other, "small", Duration::ZERO).await;
         assert_eq!(lines.map(|lines| lines.len()), Ok(20));
+        lap();
         let moved =
             "BEGIN; SELECT sum(n) FROM small; UPDATE small SET n = n + 1 WHERE k > 15; COMMIT";
         other.batch_execute(moved).await.unwrap();
+        lap();
     };
     // The snapshot of the last reader passes the commit, and its second statement waits for it.
     let whole = async || {
@@ -180,15 +199,19 @@ async fn other_tables_are_read_and_written_while_a_large_transaction_commits() {
         let count = lines.map(|lines| lines.len());
         assert!(matches!(count, Ok(20 | 1020)), "{count:?}");
     };
-    let steps = Cell::new(0);
-    let commit = async { drop(query(&client, "COMMIT").await) };
-    beside(async { steps.set(beside(commit, step).await) }, whole).await;
-    assert!(steps.get() >= 3, "{}", steps.get());
+    let (begun, took) = (Instant::now(), Cell::new(Duration::ZERO));
+    last.set(begun);
+    let commit = async {
+        query(&client, "COMMIT").await;
+        took.set(begun.elapsed());
+    };
+    beside(async { _ = beside(commit, step).await }, whole).await;
     assert_eq!(
         query(&reader, "SELECT sum(v) FROM t WHERE k > 100000").await,
         "25000"
     );
     assert_eq!(query(&other, "SELECT count(*) FROM made").await, "0");
+    longest.get().div_duration_f64(took.get())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
