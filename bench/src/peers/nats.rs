@@ -71,7 +71,11 @@ impl NatsPost {
             let subscriber = client.subscribe(mailbox.to_string()).await?;
             subscribers.insert(*mailbox, Rc::new(tokio::sync::Mutex::new(subscriber)));
         }
-        client.flush().await?;
+        // A flush ends at the socket. Only an echo shows that the server has the subscriptions.
+        let inbox = client.new_inbox();
+        let mut echo = client.subscribe(inbox.clone()).await?;
+        client.publish(inbox, Bytes::new()).await?;
+        echo.next().await.context("the subscription ended")?;
         Ok(Self {
             client,
             subscribers: RefCell::new(subscribers),
