@@ -97,6 +97,8 @@ pub struct RocksState {
     /// Applied index that RocksDB has, and one that it is known to have on the disk.
     spilled: AtomicU64,
     durable: AtomicU64,
+    /// The number of RocksDB's super version at which `durable` was read, or 0.
+    durable_version: AtomicU64,
     /// No version in RocksDB has ended later. Raised before a write, so that no reader misses one.
     stored_ts: AtomicU64,
     watermark: AtomicU64,
@@ -181,6 +183,7 @@ impl RocksState {
             forgotten: AtomicU64::new(0),
             reclaim: Reclaim::new(),
             unflushed: Mutex::default(),
+            durable_version: AtomicU64::new(0),
             watches: Watches::new(Arc::clone(&shared.row_groups), last_ts),
         };
         if forgetful && !state.expire(last_ts)? {
@@ -426,15 +429,20 @@ impl StateStore for RocksState {
         if known == self.spilled.load(Ordering::SeqCst) {
             return known;
         }
-        let mut options = ReadOptions::default();
-        options.set_read_tier(ReadTier::Persisted);
-        // Unreadable means not known to be durable.
-        let flushed = self.db.get_opt(META, &options).ok().flatten();
-        let durable = flushed
-            .and_then(|bytes| decode_meta(&bytes).ok())
-            .map_or(0, |meta| meta.applied_index);
-        self.durable.fetch_max(durable, Ordering::SeqCst);
-        durable
+        // Every apply asks, and the read is expensive. Its result changes only with RocksDB's files.
+        let version = self.property("rocksdb.current-super-version-number");
+        if version == 0 || version != self.durable_version.load(Ordering::SeqCst) {
+            let mut options = ReadOptions::default();
+            options.set_read_tier(ReadTier::Persisted);
+            // Unreadable means not known to be durable.
+            if let Ok(flushed) = self.db.get_opt(META, &options) {
+                let meta = flushed.and_then(|bytes| decode_meta(&bytes).ok());
+                let durable = meta.map_or(0, |meta| meta.applied_index);
+                self.durable.fetch_max(durable, Ordering::SeqCst);
+                self.durable_version.store(version, Ordering::SeqCst);
+            }
+        }
+        self.durable.load(Ordering::SeqCst)
     }
 
     fn cold_ts(&self) -> u64 {
