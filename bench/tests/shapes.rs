@@ -307,7 +307,39 @@ fn trial(name: &str, test: fn()) -> Trial {
 
 /// A test with a server that may not be on this machine.
 fn with_server(name: &'static str, test: fn(&Target)) -> Trial {
-    with_peer(name, name, move || test(&peer(name)))
+    with_peer(name, name, move || {
+        let target = peer(name);
+        test(&target);
+        let addresses = listening_addresses_of_children();
+        assert!(!addresses.is_empty());
+        assert!(
+            addresses.iter().all(|address| address.ip().is_loopback()),
+            "{addresses:?}"
+        );
+    })
+}
+
+fn listening_addresses_of_children() -> Vec<std::net::SocketAddr> {
+    use procfs::net::{TcpState, tcp, tcp6};
+    use procfs::process::{FDTarget, all_processes};
+    let own = i32::try_from(std::process::id()).unwrap();
+    let files: Vec<FDTarget> = all_processes()
+        .unwrap()
+        .flatten()
+        .filter(|process| process.stat().is_ok_and(|stat| stat.ppid == own))
+        .flat_map(|child| child.fd().into_iter().flatten().flatten())
+        .map(|file| file.target)
+        .collect();
+    let is_open = |inode| {
+        files
+            .iter()
+            .any(|file| matches!(file, FDTarget::Socket(open) if *open == inode))
+    };
+    let sockets = tcp().unwrap().into_iter().chain(tcp6().unwrap_or_default());
+    sockets
+        .filter(|socket| socket.state == TcpState::Listen && is_open(socket.inode))
+        .map(|socket| socket.local_address)
+        .collect()
 }
 
 /// A test with a peer that may not be on this machine: starting it is what tells.

@@ -1,9 +1,10 @@
-//! Slurm: one operation is one job submitted with `sbatch`, as its users do; jobs do nothing.
+//! Slurm: one operation submits one job with `sbatch`.
 //!
-//! A private controller and one node with a private munge, all as the user who runs this, with their state in a temporary
-//! folder.
+//! A private controller and a private munge run as the current user, with their state in a temporary
+//! folder. No node runs the jobs, because the other targets of the benchmark start no process either.
 
 use std::fmt::Write as _;
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
-use super::{Server, command, free_addresses, missing, program, server_folder};
+use super::{Server, command, free_addresses, libraries, missing, program, server_folder};
 use crate::run::{Prepared, operation};
 
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -20,7 +21,6 @@ const KEY_BYTES: usize = 1024;
 /// Stops in the order of the fields.
 #[derive(Debug)]
 pub(crate) struct Slurm {
-    _node: Server,
     _controller: Server,
     _munge: Server,
     sbatch: PathBuf,
@@ -32,24 +32,19 @@ pub(crate) struct Slurm {
 impl Slurm {
     pub fn start() -> anyhow::Result<Self> {
         // Debian's names end in -wlm behind its alternatives.
-        let either = |name: &str| program(name).or_else(|_| program(&format!("{name}-wlm")));
-        let (controller, node) = (either("slurmctld")?, either("slurmd")?);
+        let slurmctld = program("slurmctld").or_else(|_| program("slurmctld-wlm"))?;
         let (munged, sbatch) = (program("munged")?, program("sbatch")?);
         let folder = server_folder("slurm")?;
         let socket = folder.path().join("munge.socket");
         let munge = start_munge(&munged, folder.path(), &socket)?;
         let config = folder.path().join("slurm.conf");
-        std::fs::write(&config, configuration(folder.path(), &socket, &controller)?)?;
-        let started = |binary: &Path, name: &str, flags: &[&str]| -> anyhow::Result<Server> {
-            let mut start = command(binary);
-            start.args(flags).arg("-f").arg(&config);
-            Server::start(name, start, server_folder(name)?)
-        };
-        let controller = started(&controller, "slurmctld", &["-D", "-c"])?;
-        let node = started(&node, "slurmd", &["-D", "-N", "localhost"])?;
+        let (mut start, host) = on_loopback(&slurmctld)?;
+        let text = configuration(folder.path(), &socket, &slurmctld, host)?;
+        std::fs::write(&config, text)?;
+        start.args(["-D", "-c", "-f"]).arg(&config);
+        let controller = Server::start("slurmctld", start, server_folder("slurmctld")?)?;
         let slurm = Self {
             version: version(&sbatch, &config),
-            _node: node,
             _controller: controller,
             _munge: munge,
             sbatch,
@@ -79,6 +74,29 @@ impl Slurm {
             std::thread::sleep(Duration::from_millis(200));
         }
     }
+}
+
+/// Returns the command that starts the controller, and the value of `SlurmctldHost`.
+///
+/// The controller can listen on all addresses, or on the address of the host name. If that is not a
+/// loopback address, the controller gets a UTS namespace in which the host name is `localhost`.
+fn on_loopback(slurmctld: &Path) -> anyhow::Result<(Command, String)> {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
+    let host = host.trim();
+    let addresses = (host, 0).to_socket_addrs().into_iter().flatten();
+    let address = addresses.map(|address| address.ip()).find(IpAddr::is_ipv4);
+    if let Some(address) = address.filter(IpAddr::is_loopback) {
+        return Ok((command(slurmctld), format!("{host}({address})")));
+    }
+    let mut start = command(&program("unshare")?);
+    start.envs(libraries(slurmctld).map(|paths| ("LD_LIBRARY_PATH", paths)));
+    if !rustix::process::geteuid().is_root() {
+        start.args(["--map-current-user", "--keep-caps"]);
+    }
+    start.args(["--uts", "sh", "-c"]);
+    start.args([r#"hostname localhost && exec "$@""#, "sh"]);
+    start.arg(slurmctld);
+    Ok((start, format!("localhost({})", Ipv4Addr::LOCALHOST)))
 }
 
 /// The program does not say it without a configuration.
@@ -126,15 +144,24 @@ fn start_munge(munged: &Path, folder: &Path, socket: &Path) -> anyhow::Result<Se
 }
 
 /// One node with as many slots as a benchmark may fill; accounting and limits off.
-fn configuration(folder: &Path, socket: &Path, controller: &Path) -> anyhow::Result<String> {
+fn configuration(
+    folder: &Path,
+    socket: &Path,
+    controller: &Path,
+    host: String,
+) -> anyhow::Result<String> {
     let user = std::env::var("USER").unwrap_or_else(|_| "root".into());
     let addresses = free_addresses(2);
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname")?;
     let folder = folder.display();
     let mut text = String::new();
     let settings = [
         ("ClusterName", "bench".to_string()),
-        ("SlurmctldHost", format!("{}(127.0.0.1)", host.trim())),
+        ("SlurmctldHost", host),
+        // Under the name slurmctld-wlm, the controller reads the second option.
+        (
+            "CommunicationParameters",
+            "NoCtldInAddrAny,NoInAddrAny".into(),
+        ),
         ("SlurmUser", user.clone()),
         ("SlurmdUser", user),
         ("AuthType", "auth/munge".into()),
@@ -143,9 +170,7 @@ fn configuration(folder: &Path, socket: &Path, controller: &Path) -> anyhow::Res
         ("SlurmctldPort", addresses[0].port().to_string()),
         ("SlurmdPort", addresses[1].port().to_string()),
         ("StateSaveLocation", format!("{folder}/state")),
-        ("SlurmdSpoolDir", format!("{folder}/spool")),
         ("SlurmctldPidFile", format!("{folder}/slurmctld.pid")),
-        ("SlurmdPidFile", format!("{folder}/slurmd.pid")),
         ("ProctrackType", "proctrack/linuxproc".into()),
         ("TaskPlugin", "task/none".into()),
         ("SwitchType", "switch/none".into()),
@@ -178,7 +203,6 @@ fn configuration(folder: &Path, socket: &Path, controller: &Path) -> anyhow::Res
         "PartitionName=bench Nodes=localhost Default=YES State=UP OverSubscribe=FORCE:64"
     )?;
     std::fs::create_dir(Path::new(&format!("{folder}/state")))?;
-    std::fs::create_dir(Path::new(&format!("{folder}/spool")))?;
     Ok(text)
 }
 

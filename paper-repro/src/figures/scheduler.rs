@@ -145,7 +145,8 @@ fn plan_schedulers(scale: Scale) -> Plan {
         }
     }
     let ours = "FIFO, with one call in flight for each scheduler. PostgreSQL gets up to 16 \
-                connections, and Slurm up to four sbatch processes. etcd has three members.";
+                connections, and Slurm up to four sbatch processes. Slurm only accepts the jobs: it \
+                neither places nor runs them. etcd has three members.";
     Plan::new(ours, points, 20)
 }
 
