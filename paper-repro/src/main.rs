@@ -37,6 +37,7 @@ mod summary;
 mod systems;
 mod verify;
 
+use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
@@ -57,6 +58,7 @@ use scale::Scale;
 use systems::Systems;
 
 const JOURNAL: &str = "runs.jsonl";
+const LOCK: &str = "lock";
 const ORIGIN: &str = "origin.json";
 /// The clusters of the base binary start this many ports higher.
 const BASE_PORT_OFFSET: u16 = 1000;
@@ -196,6 +198,7 @@ fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::
         .transpose()?;
     stop_on_ctrl_c()?;
     std::fs::create_dir_all(out)?;
+    let _lock = lock(out)?;
     let origin = Origin {
         scale: args.scale.name().into(),
         machine: Machine::look(out, repository),
@@ -246,6 +249,20 @@ fn measure(args: &Args, repeats: u32, out: &Path, repository: &Path) -> anyhow::
     write(args.scale, repeats, &origin, &journal, out)
 }
 
+/// Reserves the results folder. A second run would take this run's clusters for leftovers, and
+/// destroy them. Opening the journal would cut off a record that this run is writing.
+fn lock(out: &Path) -> anyhow::Result<File> {
+    let context = || format!("cannot lock {}", out.display());
+    let file = File::create(out.join(LOCK)).with_context(context)?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => {
+            bail!("another run is using {}: wait until it ends", out.display())
+        }
+        Err(TryLockError::Error(error)) => Err(error).with_context(context),
+    }
+}
+
 /// The project's folder, around the current one: it may have been moved since this program was built.
 fn repository() -> anyhow::Result<PathBuf> {
     let here = std::env::current_dir()?;
@@ -265,6 +282,7 @@ fn written_again(
     let text = std::fs::read_to_string(out.join(ORIGIN))
         .with_context(|| format!("no results in {}: run `make repro` first", out.display()))?;
     let origin: Origin = serde_json::from_str(&text).context("reading origin.json")?;
+    let _lock = lock(out)?;
     let journal = Journal::open(&out.join(JOURNAL))?;
     let mut due = plan::select(args.scale, false, &args.only)?;
     if args.publish {

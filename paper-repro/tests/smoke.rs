@@ -353,6 +353,23 @@ fn long_a_killed_run_leaves_no_server_and_no_data_of_its_shaped_links() {
 }
 
 #[test]
+fn a_second_run_leaves_the_folder_of_the_first_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().to_str().unwrap();
+    let flags = ["--scale", "smoke", "--only", "code-size", "--out", out];
+    let clusters = folder.path().join("clusters");
+    std::fs::create_dir(&clusters).unwrap();
+    let lock = std::fs::File::create(folder.path().join("lock")).unwrap();
+    lock.lock().unwrap();
+    let refused = paper_repro(&flags);
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(text(&refused).contains("another run is using"));
+    assert!(clusters.exists());
+    lock.unlock().unwrap();
+    assert!(paper_repro(&flags).status.success());
+}
+
+#[test]
 fn an_unknown_experiment_is_refused() {
     let refused = paper_repro(&["--scale", "smoke", "--only", "nothing"]);
     assert!(!refused.status.success());
