@@ -77,7 +77,9 @@ fn view(data: &Data<'_>, panels: Vec<Panel>, labels: &[(f64, String)], pairs: &[
             .iter()
             .filter_map(|(x, _)| data.ratio((ours, *x), (theirs, *x)));
         let ratios = span(&ratios.collect::<Vec<_>>(), "×")?;
-        Some(format!(" “{ours}” runs at {ratios} “{theirs}”."))
+        Some(format!(
+            " “{ours}” runs at {ratios} the rate of “{theirs}”."
+        ))
     });
     View {
         summary: first.map(|first| first + &compared.collect::<String>()),
