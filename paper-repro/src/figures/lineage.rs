@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use dbos_client::{Client, first_field};
+use dbos_client::{Client, Options, first_field};
 
 use super::data::Data;
 use super::view::ranged;
@@ -51,6 +51,17 @@ async fn fill_journal(cluster: &Cluster, scale: Scale) -> anyhow::Result<()> {
     }
 }
 
+/// A node's first question builds its index. A client with the default limits would leave the node
+/// meanwhile, and make each other node build its own.
+async fn patient_client(cluster: &Cluster) -> anyhow::Result<Client> {
+    let options = Options {
+        deadline: EVENTS_TIMEOUT,
+        attempt_timeout: EVENTS_TIMEOUT,
+        ..Options::default()
+    };
+    Ok(Client::connect_with(&cluster.urls().parse()?, options).await?)
+}
+
 async fn edges(client: &Client) -> anyhow::Result<i64> {
     Ok(first_field(&client.read_all(QUESTION, &[]).await?)?)
 }
@@ -70,7 +81,7 @@ async fn copy_files(cluster: &Cluster, dbos: &str) -> anyhow::Result<()> {
     for job in 0..JOBS {
         run(&format!("fs cat /{job} | fs put - /{}", job + 1))?;
     }
-    let (client, start) = (cluster.connect().await?, Instant::now());
+    let (client, start) = (patient_client(cluster).await?, Instant::now());
     while edges(&client).await? < 2 * JOBS {
         ensure!(start.elapsed() < EVENTS_TIMEOUT, "the lineage lacks edges");
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -80,7 +91,9 @@ async fn copy_files(cluster: &Cluster, dbos: &str) -> anyhow::Result<()> {
 
 /// Returns the number of questions, and their rate.
 async fn ask(cluster: &Cluster, duration: Duration) -> anyhow::Result<(u64, f64)> {
-    let client = cluster.connect().await?;
+    let client = patient_client(cluster).await?;
+    // This client may have reached a node without an index.
+    edges(&client).await?;
     let (start, mut count) = (Instant::now(), 0);
     while start.elapsed() < duration {
         let found = edges(&client).await?;
