@@ -22,6 +22,9 @@ pub const DOWNSTREAM: &str = include_str!("../sql/commands/downstream.sql");
 /// This also takes the destination.
 pub const LEAK: &str = include_str!("../sql/commands/leak.sql");
 pub const SINCE: &str = include_str!("../sql/commands/since.sql");
-pub const LOST: &str = include_str!("../sql/commands/lost.sql");
+/// How many events were not recorded since a time.
+pub const LOST: &str = "SELECT * FROM dbos_provenance_lost($1::text::timestamptz, 'infinity')";
+/// The same for a node of release 0.1, which must decode every event of the period.
+pub const LOST_BY_SCAN: &str = include_str!("../sql/commands/lost.sql");
 /// A warning for each consumer that holds back much of a journal.
 pub const LAGGING_CONSUMERS: &str = include_str!("../sql/commands/lagging_consumers.sql");

@@ -62,6 +62,18 @@ async fn by_a_setting_the_gap_is_recorded_instead() {
     insert_large(&client, 2).await;
     eventually(&client, STATE, |state| state == "2 3 f").await;
     assert_eq!(feed(&client, "0").await, "1 expired 1; 2 insert; 3 gap 1");
+
+    let gap = "SELECT at FROM dbos.provenance_events WHERE kind = 'gap'";
+    let at = format!("'{}'::timestamptz", query(&client, gap).await);
+    for (period, lost) in [
+        ("'-infinity', 'infinity'".to_owned(), "1"),
+        (format!("{at}, 'infinity'"), "1"),
+        (format!("'-infinity', {at}"), "0"),
+        (format!("{at} + interval '1 microsecond', 'infinity'"), "0"),
+    ] {
+        let sql = format!("SELECT * FROM dbos_provenance_lost({period})");
+        assert_eq!(query(&client, &sql).await, lost, "{period}");
+    }
 }
 
 #[tokio::test]

@@ -26,6 +26,7 @@ pub(crate) const SETS: &[(&str, Resolver)] = &[
     ("dbos_provenance_accesses", super::accesses::accesses),
     ("dbos_provenance_between", between),
     ("dbos_provenance_classified", super::accesses::classified),
+    ("dbos_provenance_lost", super::accesses::lost),
     ("dbos_provenance_trace", super::accesses::trace),
     ("dbos_provenance_feed", feed),
 ];

@@ -15,7 +15,7 @@ use provenance::statements;
 
 use super::capture::query;
 
-/// A question reads all retained events, which takes longer than a client usually waits.
+/// A node's first question indexes all retained events, which takes longer than a client usually waits.
 const TIME_LIMIT: Duration = Duration::from_secs(3600);
 
 const EDGE: [(&str, ColumnType); 5] = [
@@ -112,8 +112,7 @@ impl Asked {
         let params = [first, more].concat();
         let rows = query(&self.client, sql, &params, columns);
         let rows = waiting("reading the events", rows).await?;
-        let lost = self.client.read_all(statements::LOST, &[&self.since]).await;
-        let lost: i64 = first_field(&lost?)?;
+        let lost = self.lost().await?;
         if lost > 0 {
             tell(format!(
                 "dbos: the answer may be incomplete: {lost} events of the period were not recorded"
@@ -123,6 +122,17 @@ impl Asked {
             self.require_known(&self.subject).await?;
         }
         Ok(rows)
+    }
+
+    async fn lost(&self) -> Result<i64> {
+        let params: Params = &[&self.since];
+        let rows = match self.client.read_all(statements::LOST, params).await {
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FUNCTION) => {
+                self.client.read_all(statements::LOST_BY_SCAN, params).await
+            }
+            rows => rows,
+        };
+        Ok(first_field(&rows?)?)
     }
 
     /// An empty answer about a misspelt name must not look like an all-clear.

@@ -9,6 +9,10 @@ const CAPTURED: &str = "WITH (dbos.provenance = 'write_data')";
 
 /// A cluster whose one journal holds 1 MB, and a table `pad` to fill it with.
 fn small_journal() -> Site {
+    small_journal_with("")
+}
+
+fn small_journal_with(setting: &str) -> Site {
     let site = Site::new("--nodes 1 --partitions 1 --durability memory");
     let path = site.path("dbos/default/node-1/config.toml");
     let config = std::fs::read_to_string(&path).unwrap();
@@ -16,7 +20,11 @@ fn small_journal() -> Site {
         .lines()
         .filter(|line| !line.starts_with("provenance_"));
     let others = others.collect::<Vec<_>>().join("\n");
-    std::fs::write(&path, format!("provenance_bytes_max = 1000000\n{others}")).unwrap();
+    std::fs::write(
+        &path,
+        format!("provenance_bytes_max = 1000000\n{setting}\n{others}"),
+    )
+    .unwrap();
     site.run("cluster restart 1");
     site.sql(DEFAULT, &format!("CREATE TABLE pad (v text) {CAPTURED}"));
     site
@@ -115,4 +123,36 @@ fn undo_refuses_only_for_the_actors_own_missing_events() {
         of_another.contains("note: dan turned the capture"),
         "{of_another}"
     );
+}
+
+#[test]
+fn a_question_warns_of_gaps_without_a_scan_of_the_journal() {
+    let site = small_journal_with("provenance_when_full = 'gap'");
+    site.run("install");
+    site.sql(DEFAULT, "SELECT dbos_provenance_ack('peek', 0, 0)");
+    let warning = || {
+        let ended = site.output("provenance who table:public.pad");
+        assert_eq!(ended.code, Some(0), "{ended:?}");
+        ended.stderr
+    };
+    pad(&site, 600);
+    assert!(!warning().contains("incomplete"));
+
+    pad(&site, 600);
+    let lost = || {
+        site.value(
+            DEFAULT,
+            "SELECT sum(lost)::int8 FROM dbos.provenance_events",
+        )
+    };
+    wait_until("a gap", || !lost().is_null());
+    let expected = format!("incomplete: {} events of the period", lost());
+    assert!(warning().contains(&expected), "{expected}: {}", warning());
+
+    let was_called = |function: &str| {
+        let sql = format!("SELECT count(*) > 0 FROM pg_stat_statements WHERE query ~ '{function}'");
+        site.value(DEFAULT, &sql)
+    };
+    assert_eq!(was_called("dbos_provenance_lost"), true);
+    assert_eq!(was_called("dbos_provenance_between"), false);
 }

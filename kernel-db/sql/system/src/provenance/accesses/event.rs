@@ -21,6 +21,8 @@ pub(super) struct Record {
     pub last: u64,
     pub at: i64,
     pub body: Bytes,
+    /// The number of lost events, if the record is a gap.
+    pub lost: Option<u64>,
 }
 
 impl Record {
@@ -34,14 +36,14 @@ impl Record {
             let after = last;
             last += u64::from(record.events);
             let at = record.time_in(mark);
-            let body = record
-                .lost()
-                .map_or_else(|| record.body.clone(), |_| Bytes::new());
+            let lost = record.lost();
+            let body = lost.map_or_else(|| record.body.clone(), |_| Bytes::new());
             records.push(Self {
                 after,
                 last,
                 at,
                 body,
+                lost,
             });
         }
         Ok(records)

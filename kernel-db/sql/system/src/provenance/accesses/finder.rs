@@ -11,7 +11,7 @@ use lineage_rules::{Action, Classified, judge};
 use super::super::events::may_see;
 use super::super::relations::{has_purpose, snapshot};
 use super::event::{Agent, Decoded, Flows, Record, Sight, Table, Tables, transaction_subject};
-use super::terms::{index_pages, term};
+use super::terms::{GAP, index_pages, term};
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Page, Reader, Span, TermIndexes};
 use kernel_base::transaction::Store;
@@ -182,6 +182,38 @@ impl Finder {
         places: &mut Places,
         mut visit: impl FnMut(&Visit<'_>) -> Result<()>,
     ) -> Result<()> {
+        self.next_records(places, |finder, partition, record| {
+            finder
+                .open(partition, record)?
+                .iter()
+                .try_for_each(&mut visit)
+        })
+    }
+
+    /// The number of events that the gaps of the period stand for. A gap belongs to no database.
+    pub fn lost(&mut self, ctx: &mut ExecCtx<'_>) -> Result<u64> {
+        let wanted = Wanted::from([(GAP.to_owned(), self.whole_period())]);
+        let (mut places, mut lost) = (self.places(Some(&wanted)), 0);
+        while !places.is_empty() {
+            let mut records = 0;
+            self.next_records(&mut places, |finder, _, record| {
+                records += 1;
+                if finder.period.contains(&record.at) {
+                    lost += record.lost.unwrap_or(0);
+                }
+                Ok(())
+            })?;
+            ctx.steps(records)?;
+        }
+        Ok(lost)
+    }
+
+    /// As [`Finder::step`], but also visits gaps, and records of other databases and times.
+    fn next_records(
+        &mut self,
+        places: &mut Places,
+        mut visit: impl FnMut(&Self, u32, &Record) -> Result<()>,
+    ) -> Result<()> {
         let taken: Vec<_> = places.drain(..STEP_SPANS.min(places.len())).collect();
         // Spans that share a page are read together.
         for run in taken.chunk_by(|a, b| a.0 == b.0 && b.1.after <= a.1.page_end) {
@@ -209,9 +241,7 @@ impl Finder {
                         .iter()
                         .filter(|own| is_chosen(own))
                     {
-                        self.open(partition, record)?
-                            .iter()
-                            .try_for_each(&mut visit)?;
+                        visit(self, partition, record)?;
                     }
                 }
             }

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use lineage_rules::{Class, Direction};
 
 use super::super::events::{images, text};
+use super::super::relations::number;
 use super::event::{Agent, Decoded, Sight};
 use super::finder::{Access, Finder, Places, Visit, Wanted};
 use super::trace::{Question, Reached, search};
@@ -176,6 +177,23 @@ fn event_row(visit: &Visit<'_>, agent: &Agent, position: u64, event: &Decoded) -
     ];
     row.extend(images.into_iter().chain(texts.map(text)));
     Ok(row)
+}
+
+/// `dbos_provenance_lost(since, until)`: one row with the number of events that were not recorded.
+pub(in super::super) fn lost(args: &[DataType]) -> Option<SetFunction> {
+    (args.len() == 2).then(|| SetFunction {
+        name: "dbos_provenance_lost",
+        args: vec![Timestamptz, Timestamptz],
+        columns: vec![("lost".into(), Int8)],
+        strict: true,
+        rows: |_, args, ctx| {
+            let [Value::Timestamptz(since), Value::Timestamptz(until)] = *args else {
+                return Ok(Box::new(std::iter::empty()));
+            };
+            let lost = Finder::new(since..until, ctx)?.lost(ctx)?;
+            Ok(Box::new(std::iter::once(Ok(vec![number(lost)]))))
+        },
+    })
 }
 
 /// `dbos_provenance_trace(starts, goals, forwards, since, job_window, usual_window, max_depth)`. The

@@ -11,5 +11,5 @@ mod functions;
 mod terms;
 mod trace;
 
-pub(super) use functions::{accesses, classified, trace};
+pub(super) use functions::{accesses, classified, lost, trace};
 pub use terms::index_pages;

@@ -1,5 +1,5 @@
 //! Adds new pages to the index. The terms of a record are the subjects of its agent and its events,
-//! and its actor as a reader or as a writer.
+//! and its actor as a reader or as a writer. A gap has the one term [`GAP`].
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -8,6 +8,7 @@ use kernel_base::error::Result;
 use kernel_base::journal::{IndexedRecord, Page, Reader, TermIndex, TermIndexes};
 
 const PAGES_AT_ONCE: usize = 64;
+pub(super) const GAP: &str = "gap";
 
 pub(super) fn term(subject: &str) -> u32 {
     xxh3_64(subject.as_bytes()) as u32
@@ -45,6 +46,9 @@ pub fn index_pages(reader: &mut Reader<'_>, indexes: &TermIndexes) -> Result<u64
 }
 
 fn terms(record: &Record, tables: &Tables) -> Result<Vec<u32>> {
+    if record.lost.is_some() {
+        return Ok(vec![term(GAP)]);
+    }
     let Some((origin, events)) = record.open()? else {
         return Ok(Vec::new());
     };
