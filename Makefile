@@ -2,7 +2,7 @@
 #
 #   make build       leave the release binary at target/release/dbos
 #   make history     also leave the history service beside it; this needs Rust 1.95
-#   make demo        build, then run jobs through crashes and a rollback on a temporary cluster [ARGS=--keep]
+#   make demo        leave a quick build at target/quick/dbos, and run jobs through crashes and a rollback with it [ARGS=--keep]
 #   make example-workflows   run two durable-workflow applications, and kill them and a leader
 #   make install     install both binaries, completions and man pages [PREFIX=/usr/local] [DESTDIR=] [NO_HISTORY=1]
 #   make uninstall   remove them [PREFIX=/usr/local]
@@ -11,7 +11,7 @@
 #   make boot        start a cluster of three QEMU guests from that image [PORT=6440]; make boot-down stops them
 #
 #   make check       format, clippy, shellcheck, ruff, mypy, ESLint, tsc, licences and repository rules
-#   make quick       unit, SQL-logic and golden tests and a few seeds
+#   make quick       unit, SQL-logic and golden tests and a few seeds, on the quick build
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
 #                    [PARTS='lint release simulator torture kernel clients applications transact mount services slurm upgrade boot report']
@@ -30,6 +30,7 @@
 #   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
 
 CARGO ?= cargo
+export CARGO
 MINUTES ?= 10
 FUZZ_SECONDS ?= 60
 PREFIX ?= /usr/local
@@ -47,13 +48,19 @@ unexport PROTOC
 
 # Every command selects the whole workspace: with -p, dependencies get other features and are compiled again.
 TEST = $(CARGO) test --locked --workspace
-CI_CARGO = CARGO="$(CARGO)" scripts/build/ci-cargo.sh
+# Without the default features, the benchmarks have no clients for gRPC, etcd, Redis and NATS.
+QUICK_CARGO = scripts/build/with-rocksdb.sh $(CARGO)
+QUICK = --locked --workspace --profile quick --no-default-features
+CI_CARGO = scripts/build/ci-cargo.sh
 CI_TEST = $(CI_CARGO) test --locked --workspace --profile ci
 TEST_CARGO = $(if $(filter ci,$(TEST_PROFILE)),$(CI_CARGO),$(CARGO))
 BUILD_TESTS = $(TEST_CARGO) test --locked --workspace --profile $(TEST_PROFILE) --no-run
 # cargo-nextest runs the tests of all binaries in one pool. Without it, cargo runs one binary at a time.
-RUNNER = $(if $(shell $(CARGO) nextest --version 2>/dev/null),nextest run --cargo-profile,test --profile)
-RUN_TESTS = $(TEST_CARGO) $(RUNNER) $(TEST_PROFILE) --locked --workspace --no-fail-fast
+NEXTEST = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/dbos/nextest
+FIND_NEXTEST = PATH="$$PATH:$(NEXTEST)/bin"
+HAS_NEXTEST = $(FIND_NEXTEST) $(CARGO) nextest --version >/dev/null 2>&1
+RUNNER = $(shell $(HAS_NEXTEST) && echo nextest run --cargo-profile || echo test --profile)
+RUN_TESTS = $(FIND_NEXTEST) $(TEST_CARGO) $(RUNNER) $(TEST_PROFILE) --locked --workspace --no-fail-fast
 NO_WARNINGS = scripts/build/no-warnings.sh env
 # The simulator has a build of its own, so that no other test runs code with injected bugs.
 SIMULATOR = --features kernel-sim/injected-bugs --test simulator
@@ -76,27 +83,42 @@ HISTORY_CRATE = $(HISTORY_MANIFEST) --locked --target-dir "$(HISTORY_TARGET)"
 HISTORY_CARGO_TEST = RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO) test $(HISTORY_CRATE)
 HISTORY_TEST = mkdir -p "$(HISTORY_TARGET)/debug" && ln -sf ../../$(TEST_PROFILE)/dbos "$(HISTORY_TARGET)/debug/dbos" && \
   $(HISTORY_CARGO_TEST)
-PACKAGED = build $(if $(NO_HISTORY),,history)
+PACKAGED = $(if $(NO_HISTORY),build,history)
+# Announces a step that may take minutes.
+STEP = @printf '\n== %s\n' >&2
+# With another CARGO_TARGET_DIR, the binary of profile $1 still appears in target/$1.
+LINK_BINARY = [ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || \
+  { mkdir -p target/$1 && ln -sf "$(CARGO_TARGET_DIR)/$1/dbos" target/$1/dbos; }
 WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbos-history)"
 
-.PHONY: build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb setup setup-check setup-test setup-long setup-applications clean
+.PHONY: build quick-build history demo example-workflows install uninstall dist image boot boot-down quick test test-long torture repro repro-publish check fuzz audit bench bench-budgets bench-compare bench-mount sim sim-mutations sim-small rocksdb any-rocksdb setup setup-history setup-check setup-test setup-nextest setup-long setup-applications clean
 .DEFAULT_GOAL := build
 # Two goals may install packages; cargo uses all cores by itself.
 .NOTPARALLEL:
 
 setup:
+	$(STEP) 'Checking the tools and the crates'
 	@scripts/build/setup.sh build
+	@scripts/build/toolchain.sh .
 
-setup-check:
+setup-history: setup
+	@scripts/build/toolchain.sh services/history
+
+setup-check: setup
+	@scripts/build/toolchain.sh . clippy fmt
 	@scripts/build/setup.sh check
 	@scripts/build/clients.sh check "$(CLIENTS)"
 
-setup-test:
+setup-test: setup
 	@scripts/build/setup.sh test
 	@scripts/build/clients.sh test "$(CLIENTS)"
 	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
 
-setup-long:
+setup-nextest:
+	@$(HAS_NEXTEST) || scripts/build/conda.sh cargo-nextest "$(NEXTEST)" || \
+	  echo 'cargo-nextest: the slower `cargo test` runs the tests instead' >&2
+
+setup-long: setup
 	@scripts/build/setup.sh long
 	@scripts/build/clients.sh long "$(CLIENTS)"
 	@scripts/build/duckdb.sh "$(CLIENTS)/duckdb"
@@ -109,19 +131,31 @@ setup-applications:
 	@nice scripts/build/applications.sh "$(APPLICATIONS)"
 
 rocksdb: setup
+	$(STEP) 'Building RocksDB'
 	@scripts/build/rocksdb.sh
 
 build: rocksdb
+	$(STEP) 'Compiling dbos with full optimisation'
 	$(CARGO) build --release --locked --bin dbos
-	@[ "$(CARGO_TARGET_DIR)" = "$(CURDIR)/target" ] || { mkdir -p target/release && \
-	  ln -sf "$(CARGO_TARGET_DIR)/release/dbos" target/release/dbos; }
+	@$(call LINK_BINARY,release)
 
-history: build
+any-rocksdb: setup
+	$(STEP) 'Installing or building RocksDB'
+	@scripts/build/with-rocksdb.sh
+
+quick-build: any-rocksdb
+	$(STEP) 'Compiling the quick build of dbos'
+	$(QUICK_CARGO) build $(QUICK) --bin dbos
+	@$(call LINK_BINARY,quick)
+
+history: setup-history build
+	$(STEP) 'Compiling the history service and DataFusion'
 	$(CARGO) build --release $(HISTORY_CRATE)
 	@ln -sf ../history/release/dbos-history "$(CARGO_TARGET_DIR)/release/dbos-history"
 
-demo: build
-	@target/release/dbos demo $(ARGS)
+demo: quick-build
+	$(STEP) 'Running the demo'
+	@target/quick/dbos demo $(ARGS)
 
 example-workflows: build
 	@scripts/build/setup.sh check
@@ -153,18 +187,26 @@ boot-down:
 	@scripts/boot/boot.sh down target/boot
 
 # The skipped tests start nodes, or take tens of seconds without optimisation. `make test` runs them.
-quick: setup
-	$(CI_TEST) --lib --bins --test sql --test wire_pg --test golden --test reference -- --quiet \
+quick: quick-build
+	$(STEP) 'Compiling and running the quick tests'
+	$(QUICK_CARGO) test $(QUICK) --lib --bins --test sql --test wire_pg --test golden --test reference -- --quiet \
 	  --skip event_loop::tests:: --skip state_store_and_fake_agree --skip what_a_query_keeps_is_bounded_in_bytes
-	$(CI_TEST) $(SIMULATOR) -- --quiet quick_
+	$(STEP) 'Compiling the simulator and running a few seeds'
+	$(QUICK_CARGO) test $(QUICK) $(SIMULATOR) -- --quiet quick_
 
 # The history service and the simulator are built while the other tests run, and are linted here.
-test: setup-test $(if $(filter ci,$(TEST_PROFILE)),,rocksdb)
+test: setup-history setup-test setup-nextest $(if $(filter ci,$(TEST_PROFILE)),any-rocksdb,rocksdb)
+	@scripts/build/toolchain.sh . clippy
+	$(STEP) 'Compiling the tests (1 of 5)'
 	$(BUILD_TESTS)
+	$(STEP) 'Running the tests of the workspace (2 of 5)'
 	scripts/build/overlap.sh '$(HISTORY_CARGO_TEST) --no-run; $(BUILD_TESTS) $(SIMULATOR)' env $(RUN_TESTS)
+	$(STEP) 'Testing the history service (3 of 5)'
 	$(NO_WARNINGS) $(HISTORY_CARGO_TEST) --no-run
 	$(HISTORY_TEST)
+	$(STEP) 'Testing the Python package (4 of 5)'
 	$(PYTHON_TEST) -m 'not long'
+	$(STEP) 'Running the simulator (5 of 5)'
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
@@ -268,7 +310,8 @@ repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(REPEATS),--repeats $(REPEATS))
 
-check: setup-check
+check: setup-history setup-check any-rocksdb
+	$(STEP) 'Checking formats, scripts, Python and JavaScript'
 	$(CARGO) fmt --all --check
 	shellcheck --severity=warning .ci/run scripts/*/*.sh services/dbos/tests/commands/boot/*.sh
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
@@ -280,6 +323,7 @@ check: setup-check
 	rustfmt --edition 2024 --check kernel-db/fuzz/src/main.rs
 	$(CARGO) fmt $(TRANSACT_MANIFEST) --check
 	$(CARGO) fmt $(HISTORY_MANIFEST) --check
+	$(STEP) 'Compiling the workspace with clippy'
 	$(NO_WARNINGS) $(CI_TEST) --no-run
 	$(NO_WARNINGS) $(CI_TEST) --no-run --benches
 	$(CI_TEST) --test docs --test licences --test rules

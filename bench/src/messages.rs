@@ -20,14 +20,12 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dbos_client::{Client, ServerKind, Transport};
+use dbos_client::{Client, ServerKind};
 use futures::future::{try_join, try_join_all};
 use ipc::{BATCH_MAX, Exchanged, Inbox, Messages};
 use tokio::sync::Mutex;
 
-use crate::peers::nats::NatsPost;
-use crate::peers::redis::RedisPost;
-use crate::peers::{Background, rpc, tcp};
+use crate::peers::Background;
 use crate::run::{CALLS_IN_FLIGHT_MAX, Operation, Prepared, expect_equal, on_slots, operation};
 
 /// The benchmark's own receivers: other mailboxes of the target are left alone.
@@ -81,8 +79,12 @@ pub struct Spec {
 }
 
 impl Spec {
+    pub(crate) fn with_pairs(self, pairs: u32) -> Self {
+        Self { pairs, ..self }
+    }
+
     /// Messages that go one way in a round between one sender and one receiver.
-    fn per_link(&self) -> u32 {
+    pub(crate) fn per_link(&self) -> u32 {
         match self.shape {
             Shape::Batch => self.outstanding,
             _ => 1,
@@ -110,7 +112,7 @@ impl Spec {
     }
 
     /// Connections of a group where a message is a request.
-    fn links(&self) -> u32 {
+    pub(crate) fn links(&self) -> u32 {
         match self.shape {
             Shape::FanOut | Shape::FanOutShared => self.receivers,
             Shape::AllToAll => self.receivers * (self.receivers - 1),
@@ -206,48 +208,49 @@ where
 }
 
 /// Where mailboxes are; each side connects for itself.
-#[derive(Clone, Debug)]
-pub(crate) enum Office {
-    Sql { urls: String, connections: usize },
-    Redis { url: String, run: u64 },
-    Nats { url: String },
-}
-
-impl Office {
+pub(crate) trait Office: Send + 'static {
     /// With `shared`, the mailboxes of a cluster are received over one connection.
     async fn connect(
         &self,
         mailboxes: &[i64],
         size: usize,
         shared: bool,
+    ) -> anyhow::Result<Rc<dyn Post>>;
+}
+
+struct SqlOffice {
+    urls: String,
+    connections: usize,
+}
+
+impl Office for SqlOffice {
+    async fn connect(
+        &self,
+        mailboxes: &[i64],
+        size: usize,
+        shared: bool,
     ) -> anyhow::Result<Rc<dyn Post>> {
-        Ok(match self {
-            Self::Sql { urls, connections } => {
-                let options = dbos_client::Options {
-                    connections: *connections,
-                    in_flight: CALLS_IN_FLIGHT_MAX,
-                    application_name: "dbos-bench".into(),
-                    ..dbos_client::Options::default()
-                };
-                let client = Client::connect_with(&urls.parse()?, options).await?;
-                let stands = client.kind() == ServerKind::KernelDb;
-                let messages = Messages::new(client);
-                let open = if shared {
-                    Messages::inbox
-                } else {
-                    Messages::inbox_alone
-                };
-                let inbox = |own: &i64| (*own, Mutex::new(open(&messages, *own, RECEIVE_MAX)));
-                let inboxes = mailboxes.iter().filter(|_| stands).map(inbox).collect();
-                Rc::new(SqlPost {
-                    messages,
-                    data: vec![7; size],
-                    inboxes,
-                })
-            }
-            Self::Redis { url, run } => Rc::new(RedisPost::connect(url, *run, size).await?),
-            Self::Nats { url } => Rc::new(NatsPost::connect(url, mailboxes, size).await?),
-        })
+        let options = dbos_client::Options {
+            connections: self.connections,
+            in_flight: CALLS_IN_FLIGHT_MAX,
+            application_name: "dbos-bench".into(),
+            ..dbos_client::Options::default()
+        };
+        let client = Client::connect_with(&self.urls.parse()?, options).await?;
+        let stands = client.kind() == ServerKind::KernelDb;
+        let messages = Messages::new(client);
+        let open = if shared {
+            Messages::inbox
+        } else {
+            Messages::inbox_alone
+        };
+        let inbox = |mailbox: &i64| (*mailbox, Mutex::new(open(&messages, *mailbox, RECEIVE_MAX)));
+        let inboxes = mailboxes.iter().filter(|_| stands).map(inbox).collect();
+        Ok(Rc::new(SqlPost {
+            messages,
+            data: vec![7; size],
+            inboxes,
+        }))
     }
 }
 
@@ -275,13 +278,14 @@ pub(crate) async fn prepare(
     if spec.shape == Shape::SendReceive {
         return Ok(Prepared::new(send_receive(messages, spec.size), check));
     }
-    let office = Office::Sql { urls, connections };
+    let office = SqlOffice { urls, connections };
     let (operation, responders) = rounds(office, spec).await?;
     Ok(Prepared::new(operation, check).keep(responders))
 }
 
 /// Rounds on a peer with mailboxes.
-pub(crate) async fn prepare_mailboxes(office: Office, spec: Spec) -> anyhow::Result<Prepared> {
+#[cfg(feature = "peer-clients")]
+pub(crate) async fn prepare_mailboxes(office: impl Office, spec: Spec) -> anyhow::Result<Prepared> {
     refuse_send_receive(spec.shape)?;
     let (operation, responders) = rounds(office, spec).await?;
     Ok(Prepared::new(operation, |_| async { Ok(()) }).keep(responders))
@@ -313,7 +317,10 @@ fn send_receive(messages: Messages, size: usize) -> Operation {
 }
 
 /// The operation, and the thread that answers.
-async fn rounds(office: Office, spec: Spec) -> anyhow::Result<(Operation, Option<Background>)> {
+async fn rounds(
+    office: impl Office,
+    spec: Spec,
+) -> anyhow::Result<(Operation, Option<Background>)> {
     let groups: Vec<Vec<i64>> = (0..spec.pairs).map(|g| spec.group(g)).collect();
     let mine: Vec<i64> = match spec.shape {
         Shape::AllToAll => groups.concat(),
@@ -379,7 +386,7 @@ where
 
 /// A thread on which every receiver of every group answers its group's sender.
 fn start_responders(
-    office: Office,
+    office: impl Office,
     spec: Spec,
     groups: Vec<Vec<i64>>,
 ) -> anyhow::Result<Background> {
@@ -420,62 +427,28 @@ fn start_responders(
     Ok(background)
 }
 
-/// How a request goes to its receiver.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Requests {
-    Grpc(Transport, rpc::Calls),
-    Tcp,
-}
-
-enum Link {
-    Rpc(Box<rpc::Link>),
-    Tcp(tcp::Link),
-}
-
-impl Link {
-    async fn round(&mut self) -> anyhow::Result<()> {
-        match self {
-            Self::Rpc(link) => link.round().await,
-            Self::Tcp(link) => link.round().await,
-        }
-    }
+/// A connection on which a message is a request to its receiver.
+pub(crate) trait Link: 'static {
+    /// One round: all messages out, all responses in.
+    async fn round(&mut self) -> anyhow::Result<()>;
 }
 
 /// Rounds of requests, over connections of their own.
-pub(crate) async fn prepare_requests(kind: Requests, spec: Spec) -> anyhow::Result<Prepared> {
+pub(crate) async fn request_rounds<L: Link>(
+    spec: Spec,
+    connect: impl AsyncFn() -> anyhow::Result<L>,
+) -> anyhow::Result<Operation> {
     refuse_send_receive(spec.shape)?;
-    let (address, responder) = match kind {
-        Requests::Tcp => tcp::responder().map(|(address, task)| (address.to_string(), task))?,
-        Requests::Grpc(transport, _) => rpc::responder(transport)?,
-    };
-    let (size, count) = (spec.size, spec.per_link());
     let mut groups = Vec::new();
     for _ in 0..spec.pairs {
         let mut group = Vec::new();
         for _ in 0..spec.links() {
-            group.push(match kind {
-                Requests::Tcp => {
-                    Link::Tcp(tcp::Link::connect(address.parse()?, size, count).await?)
-                }
-                Requests::Grpc(_, calls) => {
-                    let link = rpc::Link::connect(&address, size, count, calls).await?;
-                    Link::Rpc(Box::new(link))
-                }
-            });
+            group.push(connect().await?);
         }
         groups.push(group);
     }
-    let operation = on_slots(groups, NO_PAIR, async |_, group: &mut Vec<Link>| {
-        let all = try_join_all(group.iter_mut().map(Link::round));
+    Ok(on_slots(groups, NO_PAIR, async |_, group: &mut Vec<L>| {
+        let all = try_join_all(group.iter_mut().map(L::round));
         in_time(async { all.await.map(drop) }).await
-    });
-    let writes_before = match kind {
-        Requests::Grpc(_, rpc::Calls::UnbatchedStream) => Some(rpc::writes()?),
-        _ => None,
-    };
-    let check = move |rounds: u64| async move {
-        let messages = rounds * 2 * u64::from(spec.links() * count);
-        writes_before.map_or(Ok(()), |before| rpc::expect_unbatched(before, messages))
-    };
-    Ok(Prepared::new(operation, check).keep(Some(responder)))
+    }))
 }

@@ -14,7 +14,7 @@ use hdrhistogram::Histogram;
 use crate::load::{self, BySource, Load, Source};
 use crate::peers::Background;
 use crate::peers::bindfs::Bindfs;
-use crate::peers::{etcd, ext4, jetstream, slurm};
+use crate::peers::{ext4, slurm, tcp};
 use crate::processors::Watch;
 use crate::report::{Cache, Report, Timed};
 use crate::summary::report;
@@ -378,27 +378,14 @@ pub(crate) async fn prepare(
     let does_not = || anyhow::anyhow!("{} does not do this benchmark", target.name);
     match (&options.kind, client, &target.peer) {
         (Kind::Sched(spec), Some(client), _) => sched::prepare(client, spec).await,
-        (Kind::Sched(_), None, Some(Peer::Etcd(etcd))) => {
-            etcd::prepare(etcd, options.connections).await
-        }
         (Kind::Sched(_), None, Some(Peer::Slurm(slurm))) => Ok(slurm::prepare(slurm)),
-        (Kind::Ipc(spec), client, peer) => {
-            let spec = messages::Spec {
-                pairs: load.in_flight,
-                ..*spec
-            };
-            match (client, peer) {
-                (Some(client), _) => {
-                    let connections = options.connections as usize;
-                    messages::prepare(client, spec, target.urls.join(","), connections).await
-                }
-                (None, Some(peer)) => match (peer.office(), peer.requests()) {
-                    (Some(office), _) => messages::prepare_mailboxes(office, spec).await,
-                    (_, Some(requests)) => messages::prepare_requests(requests, spec).await,
-                    _ => Err(does_not()),
-                },
-                (None, None) => Err(does_not()),
-            }
+        (Kind::Ipc(spec), Some(client), _) => {
+            let spec = spec.with_pairs(load.in_flight);
+            let connections = options.connections as usize;
+            messages::prepare(client, spec, target.urls.join(","), connections).await
+        }
+        (Kind::Ipc(spec), None, Some(Peer::Tcp)) => {
+            tcp::prepare(spec.with_pairs(load.in_flight)).await
         }
         (Kind::Fs { shape, layout, .. }, Some(client), _) => {
             files::prepare(client, *shape, *layout, load.in_flight, fill_for(load)).await
@@ -422,8 +409,9 @@ pub(crate) async fn prepare(
         (Kind::Queue(spec), Some(client), _) => {
             queues::prepare(client, *spec, load.in_flight, progress).await
         }
-        (Kind::Queue(spec), None, Some(Peer::JetStream { nats, .. })) => {
-            jetstream::prepare(&nats.url, *spec, load.in_flight).await
+        #[cfg(feature = "peer-clients")]
+        (_, None, Some(Peer::Client(peer))) => {
+            peer.prepare(options, load).await?.ok_or_else(does_not)
         }
         _ => Err(does_not()),
     }

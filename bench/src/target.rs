@@ -6,15 +6,12 @@ use std::time::Duration;
 use dbos_client::local_postgres::{LocalPostgres, Settings};
 use dbos_client::{Connected, Transport};
 
-use crate::messages::{Office, Requests};
 use crate::peers::bindfs::Bindfs;
+#[cfg(feature = "peer-clients")]
+use crate::peers::clients::ClientPeer;
 use crate::peers::duckdb::Duckdb;
-use crate::peers::etcd::Etcd;
 use crate::peers::ext4::Folder;
-use crate::peers::nats::Nats;
 use crate::peers::on_disk;
-use crate::peers::redis::Redis;
-use crate::peers::rpc::Calls;
 use crate::peers::slurm::Slurm;
 
 /// Targets that are no database, as users name them.
@@ -36,17 +33,12 @@ pub const PEERS: [&str; 15] = [
     "bindfs-fsync:DIR",
 ];
 
-/// Members of the cluster that `etcd` means.
-const ETCD_MEMBERS: usize = 3;
-
 /// A peer that is up. Private servers stop on drop.
 #[derive(Debug)]
 pub(crate) enum Peer {
-    Requests(Requests),
-    Redis(Redis),
-    Nats(Nats),
-    JetStream { nats: Nats, syncs: bool },
-    Etcd(Etcd),
+    #[cfg(feature = "peer-clients")]
+    Client(ClientPeer),
+    Tcp,
     Slurm(Box<Slurm>),
     Ext4(Folder),
     Bindfs(Bindfs),
@@ -54,27 +46,6 @@ pub(crate) enum Peer {
 }
 
 impl Peer {
-    /// Where its mailboxes are, if it has any.
-    pub fn office(&self) -> Option<Office> {
-        match self {
-            Self::Redis(redis) => Some(Office::Redis {
-                url: redis.url.clone(),
-                run: rand::random(),
-            }),
-            Self::Nats(nats) => Some(Office::Nats {
-                url: nats.url.clone(),
-            }),
-            _ => None,
-        }
-    }
-
-    pub fn requests(&self) -> Option<Requests> {
-        match self {
-            Self::Requests(requests) => Some(*requests),
-            _ => None,
-        }
-    }
-
     /// Where its files are made by system calls, if it is a file system.
     pub fn files(&self) -> Option<&Folder> {
         match self {
@@ -86,11 +57,9 @@ impl Peer {
 
     fn version(&self) -> String {
         match self {
-            Self::Requests(Requests::Tcp) => "TCP, TCP_NODELAY, loopback".into(),
-            Self::Requests(_) => "gRPC, tonic 0.14, loopback".into(),
-            Self::Redis(redis) => redis.version.clone(),
-            Self::Nats(nats) | Self::JetStream { nats, .. } => nats.version.clone(),
-            Self::Etcd(etcd) => etcd.version.clone(),
+            #[cfg(feature = "peer-clients")]
+            Self::Client(peer) => peer.version(),
+            Self::Tcp => "TCP, TCP_NODELAY, loopback".into(),
             Self::Slurm(slurm) => slurm.version.clone(),
             Self::Ext4(_) => "system calls".into(),
             Self::Bindfs(bindfs) => bindfs.version.clone(),
@@ -101,9 +70,10 @@ impl Peer {
     /// `None` for a file system, Slurm and DuckDB.
     fn transport(&self) -> Option<Transport> {
         match self {
-            Self::Requests(Requests::Grpc(transport, _)) => Some(*transport),
+            #[cfg(feature = "peer-clients")]
+            Self::Client(peer) => Some(peer.transport()),
+            Self::Tcp => Some(Transport::Tcp),
             Self::Ext4(_) | Self::Bindfs(_) | Self::Slurm(_) | Self::Duckdb(_) => None,
-            _ => Some(Transport::Tcp),
         }
     }
 
@@ -113,10 +83,9 @@ impl Peer {
             return (None, Some(if folder.fsync { "fsync" } else { "none" }));
         }
         match self {
-            Self::Requests(_) | Self::Ext4(_) | Self::Bindfs(_) | Self::Duckdb(_) => (None, None),
-            Self::Redis(_) | Self::Nats(_) => (Some(1), Some("none")),
-            Self::JetStream { syncs, .. } => (Some(1), Some(if *syncs { "fsync" } else { "none" })),
-            Self::Etcd(etcd) => (u32::try_from(etcd.servers.len()).ok(), Some("fsync")),
+            #[cfg(feature = "peer-clients")]
+            Self::Client(peer) => peer.shape(),
+            Self::Tcp | Self::Ext4(_) | Self::Bindfs(_) | Self::Duckdb(_) => (None, None),
             Self::Slurm(_) => (Some(1), None),
         }
     }
@@ -126,12 +95,9 @@ impl Peer {
             Self::Ext4(folder) => Some(folder.path.clone()),
             Self::Bindfs(bindfs) => Some(bindfs.own()),
             Self::Duckdb(duckdb) => Some(duckdb.folder().to_path_buf()),
-            Self::Redis(redis) => Some(redis.server.folder().to_path_buf()),
-            Self::Nats(nats) | Self::JetStream { nats, .. } => {
-                Some(nats.server.folder().to_path_buf())
-            }
-            Self::Etcd(etcd) => etcd.servers.first().map(|s| s.folder().to_path_buf()),
-            Self::Slurm(_) | Self::Requests(_) => None,
+            #[cfg(feature = "peer-clients")]
+            Self::Client(peer) => peer.folder(),
+            Self::Slurm(_) | Self::Tcp => None,
         }
     }
 }
@@ -236,28 +202,18 @@ impl Target {
             anyhow::Ok(Peer::Ext4(Folder { path, fsync }))
         };
         let bindfs = |path, fsync| Bindfs::start(&folder(path)?, fsync).map(Peer::Bindfs);
-        let grpc = |calls| anyhow::Ok(Peer::Requests(Requests::Grpc(local_transport()?, calls)));
         let peer = match name {
-            "grpc" => grpc(Calls::Unary)?,
-            "grpc-stream" => grpc(Calls::Stream)?,
-            "grpc-stream-unbatched" => grpc(Calls::UnbatchedStream)?,
-            "tcp" => Peer::Requests(Requests::Tcp),
-            "redis" => Peer::Redis(Redis::start()?),
-            "nats" => Peer::Nats(Nats::start()?),
-            "jetstream" | "jetstream-nosync" => {
-                let syncs = name == "jetstream";
-                let nats = Nats::jetstream(syncs)?;
-                Peer::JetStream { nats, syncs }
-            }
-            "etcd" => Peer::Etcd(Etcd::start(ETCD_MEMBERS)?),
-            "etcd-one" => Peer::Etcd(Etcd::start(1)?),
+            "tcp" => Peer::Tcp,
             "slurm" => Peer::Slurm(Box::new(Slurm::start()?)),
             other => match other.split_once(':') {
                 Some(("ext4", path)) => ext4(path, false)?,
                 Some(("ext4-fsync", path)) => ext4(path, true)?,
                 Some(("bindfs", path)) => bindfs(path, false)?,
                 Some(("bindfs-fsync", path)) => bindfs(path, true)?,
-                _ => return Ok(None),
+                _ => match start_client_peer(other)? {
+                    Some(peer) => peer,
+                    None => return Ok(None),
+                },
             },
         };
         let (nodes, durability) = peer.shape();
@@ -318,8 +274,22 @@ impl Target {
     }
 }
 
+#[cfg(feature = "peer-clients")]
+fn start_client_peer(name: &str) -> anyhow::Result<Option<Peer>> {
+    Ok(ClientPeer::start(name)?.map(Peer::Client))
+}
+
+#[cfg(not(feature = "peer-clients"))]
+fn start_client_peer(name: &str) -> anyhow::Result<Option<Peer>> {
+    anyhow::ensure!(
+        !PEERS.contains(&name),
+        "this quick build has no client for {name}: `make build` makes a binary that has one"
+    );
+    Ok(None)
+}
+
 /// The transport of a private server that can use either.
-fn local_transport() -> anyhow::Result<Transport> {
+pub(crate) fn local_transport() -> anyhow::Result<Transport> {
     Ok(match Transport::selected()? {
         Transport::Tcp => Transport::Tcp,
         Transport::Auto | Transport::Unix => Transport::Unix,

@@ -5,7 +5,7 @@
 # For the tests, services/python is installed as an editable package.
 #
 # usage: clients.sh check|test|long|dist FOLDER
-set -euo pipefail
+set -Eeuo pipefail
 usage='usage: clients.sh check|test|long|dist FOLDER'
 goal=${1:?$usage} folder=${2:?$usage}
 suite=$(cd "$(dirname "$0")/../../kernel-db/tests/clients" && pwd)
@@ -46,6 +46,7 @@ fi
 [ "$(cat "$stamp" 2>/dev/null)" != "$pins" ] || { link_package; exit 0; }
 
 echo "clients: installing $requirements" >&2
+trap 'echo "clients: cannot install $requirements: pip and npm need the network" >&2' ERR
 "$folder/python/bin/python" -m pip install --quiet --disable-pip-version-check -r "$suite/$requirements"
 case $goal in
   check) install_node_packages "$suite/eslint" "$folder/eslint" ;;

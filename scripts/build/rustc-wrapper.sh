@@ -24,7 +24,7 @@ flags=()
 if [[ ($is_test && ! $is_simulator) || ($is_benchmark && $is_ci_profile) ]]; then
   flags+=(-C opt-level=0 -C debug-assertions=off)
 fi
-# A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/ci-cargo.sh).
+# A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/with-rocksdb.sh).
 if [[ ${ROCKSDB_LIB_DIR-} && ! ${ROCKSDB_STATIC-} ]]; then
   flags+=(-C "link-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR")
 fi

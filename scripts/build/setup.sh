@@ -1,19 +1,10 @@
 #!/usr/bin/env bash
-# Checks the Rust toolchain and installs the packages that a build, or the tests, lack.
+# Installs the system packages that a build, or the tests, lack.
 # On Debian and Ubuntu by apt (with sudo when not root); on another system it names what is missing and stops.
 #
 # usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot
 set -euo pipefail
 goal=${1:?usage: setup.sh build|check|test|long|applications|dist|budgets|bench-mount|image|boot}
-here=$(cd "$(dirname "$0")/../.." && pwd)
-
-needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/Cargo.toml")
-command -v cargo >/dev/null || { echo "setup: no cargo in PATH: install Rust $needed or newer (rustup.rs)" >&2; exit 1; }
-have=$(rustc --version | cut -d' ' -f2)
-if [ "$(printf '%s\n%s\n' "$needed" "$have" | sort -V | head -n 1)" != "$needed" ]; then
-  echo "setup: rustc $have is too old: this project needs $needed (rustup update)" >&2
-  exit 1
-fi
 
 # What bindgen loads: libclang.so or libclang-14.so, with or without a version behind. libclang-cpp is another library, which
 # other packages bring alone, as they do the library without its headers.
@@ -40,7 +31,7 @@ has_postgres() {
 }
 
 missing=()
-command -v g++ >/dev/null || missing+=(g++)
+[ -n "${CXX:-}" ] || command -v g++ >/dev/null || missing+=(g++)
 command -v ar >/dev/null || missing+=(binutils)
 has_libclang || missing+=(libclang-dev)
 [[ $goal != @(test|long|applications|budgets) ]] || has_postgres || missing+=(postgresql)
@@ -106,8 +97,12 @@ if [[ " ${missing[*]} " == *" qemu-system-x86 "* && $utils == *~bpo* ]]; then
   $sudo apt-get update -q -o "Dir::Etc::SourceList=$sources" >&2
   install -o "Dir::Etc::SourceList=$sources" -t "$backports" qemu-system-x86
 fi
-$sudo apt-get update -q >&2
-install "${missing[@]}"
+# An unreachable source is no reason to stop: apt may have the packages from another one.
+$sudo apt-get update -q >&2 || true
+if ! install "${missing[@]}"; then
+  echo "setup: missing: ${missing[*]}. apt-get could not install them: it needs root or sudo, and the network." >&2
+  exit 1
+fi
 if [[ $goal == @(test|long) ]] && ! has_postgres; then
   echo "setup: the tests need PostgreSQL 15 or newer, and this system's package is older: apt.postgresql.org has newer ones" >&2
   exit 1

@@ -7,13 +7,10 @@
 //! gRPC and TCP responders run on a thread of their own in this process.
 
 pub(crate) mod bindfs;
+#[cfg(feature = "peer-clients")]
+pub(crate) mod clients;
 pub mod duckdb;
-pub(crate) mod etcd;
 pub(crate) mod ext4;
-pub(crate) mod jetstream;
-pub(crate) mod nats;
-pub(crate) mod redis;
-pub(crate) mod rpc;
 pub(crate) mod slurm;
 pub(crate) mod tcp;
 pub(crate) mod tree_walk;

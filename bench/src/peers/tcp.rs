@@ -6,9 +6,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::Background;
+use crate::messages::{self, Spec, request_rounds};
+use crate::run::Prepared;
+
+/// Rounds of messages to a responder in this process.
+pub(crate) async fn prepare(spec: Spec) -> anyhow::Result<Prepared> {
+    let (address, responder) = responder()?;
+    let connect = async || Link::connect(address, spec.size, spec.per_link()).await;
+    let operation = request_rounds(spec, connect).await?;
+    Ok(Prepared::new(operation, |_| async { Ok(()) }).keep(Some(responder)))
+}
 
 /// Answers on every connection as its first eight bytes say: message size and messages per round.
-pub(crate) fn responder() -> anyhow::Result<(SocketAddr, Background)> {
+fn responder() -> anyhow::Result<(SocketAddr, Background)> {
     let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;
@@ -42,18 +52,14 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
 }
 
 /// A connection to a responder.
-pub(crate) struct Link {
+struct Link {
     stream: TcpStream,
     message: Vec<u8>,
     outstanding: u32,
 }
 
 impl Link {
-    pub async fn connect(
-        address: SocketAddr,
-        size: usize,
-        outstanding: u32,
-    ) -> anyhow::Result<Self> {
+    async fn connect(address: SocketAddr, size: usize, outstanding: u32) -> anyhow::Result<Self> {
         let mut stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         stream.write_u32(u32::try_from(size)?).await?;
@@ -64,9 +70,10 @@ impl Link {
             outstanding,
         })
     }
+}
 
-    /// One round: all messages out, all answers in.
-    pub async fn round(&mut self) -> anyhow::Result<()> {
+impl messages::Link for Link {
+    async fn round(&mut self) -> anyhow::Result<()> {
         for _ in 0..self.outstanding {
             self.stream.write_all(&self.message).await?;
         }

@@ -7,6 +7,7 @@ use cli_cluster::{
     BackupCommand, BranchArgs, BranchFlag, ClusterCommand, DashboardArgs, DebugCommand, DownArgs,
     HistoryArgs, InstallArgs, SnapshotArgs, StatusArgs, UpArgs,
 };
+use cli_console::version::VERSION;
 use cli_console::{TargetArgs, exit};
 use cli_demo::BenchArgs;
 use cli_files::FsCommand;
@@ -20,7 +21,7 @@ use cli_shell::{SqlArgs, TopArgs};
 
 /// A cluster operating system that keeps all its state in one replicated SQL database
 #[derive(Parser)]
-#[command(name = "dbos", version, after_help = exit::CODES)]
+#[command(name = "dbos", version = VERSION, after_help = exit::CODES)]
 pub struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,

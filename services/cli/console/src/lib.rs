@@ -7,6 +7,7 @@ pub mod query;
 mod store;
 pub mod table;
 mod target;
+pub mod version;
 
 use dbos_operation::{Result, cannot};
 use futures::future::LocalBoxFuture;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cli_console::output::spinner;
+use cli_console::version::IS_QUICK_BUILD;
 use dbos_cluster::ClusterSpec;
 
 use crate::benchmark::of_cluster;
@@ -10,6 +11,11 @@ use crate::benchmark::of_cluster;
 const DURATION: Duration = Duration::from_secs(3);
 
 pub async fn run(spec: &ClusterSpec) {
+    if IS_QUICK_BUILD {
+        println!("This quick build is not optimised, so the demo does not compare its speed.");
+        println!("For the comparison, run `make build` and then `target/release/dbos demo`.");
+        return;
+    }
     println!("The same stored procedure assigns tasks to workers, with 64 calls in flight.");
     measure("this cluster, 3 copies", Ok(of_cluster(spec))).await;
     if dbos_client::local_postgres::find_bin().is_err() {

@@ -11,6 +11,7 @@ mod mistake;
 mod own;
 mod pipeline;
 mod questions;
+mod search_path;
 mod web_shop;
 
 use std::time::Duration;
@@ -54,6 +55,9 @@ pub async fn run(json: bool, keep: bool) -> Result<()> {
         if ended.is_ok() {
             println!("`dbos demo --keep` leaves it running, and `dbos up` starts one of your own.");
         }
+    }
+    if ended.is_ok() {
+        search_path::print_advice();
     }
     if let (true, Some(line)) = (json, &mut line) {
         line["kept"] = is_kept.then_some(own.name.as_str()).into();

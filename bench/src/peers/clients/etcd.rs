@@ -6,7 +6,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use tonic::transport::Channel;
 
-use super::{Server, command, free_addresses, program, server_folder, version_of};
+use crate::peers::{Server, command, free_addresses, program, server_folder, version_of};
 use crate::run::{Prepared, expect_equal, operation};
 
 /// Generated from proto/etcd.proto.

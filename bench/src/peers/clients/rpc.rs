@@ -17,7 +17,9 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::Background;
+use crate::messages::{self, Spec, request_rounds};
+use crate::peers::Background;
+use crate::run::Prepared;
 
 /// Generated from proto/echo.proto.
 #[allow(clippy::all, missing_docs)]
@@ -47,6 +49,23 @@ pub(crate) enum Calls {
     Stream,
     /// One stream with one write for each message.
     UnbatchedStream,
+}
+
+/// Rounds of messages to a responder in this process.
+pub(crate) async fn prepare(
+    transport: Transport,
+    calls: Calls,
+    spec: Spec,
+) -> anyhow::Result<Prepared> {
+    let (uri, responder) = responder(transport)?;
+    let connect = async || Link::connect(&uri, spec.size, spec.per_link(), calls).await;
+    let operation = request_rounds(spec, connect).await?;
+    let writes_before = (calls == Calls::UnbatchedStream).then(writes).transpose()?;
+    let check = move |rounds: u64| async move {
+        let messages = rounds * 2 * u64::from(spec.links() * spec.per_link());
+        writes_before.map_or(Ok(()), |before| expect_unbatched(before, messages))
+    };
+    Ok(Prepared::new(operation, check).keep(Some(responder)))
 }
 
 struct Responder;
@@ -94,13 +113,13 @@ async fn write_one<T>(sender: &mut mpsc::Sender<T>, message: T) -> Result<(), mp
 }
 
 /// The write calls of this process so far, including those of threads that have ended.
-pub(crate) fn writes() -> anyhow::Result<u64> {
+fn writes() -> anyhow::Result<u64> {
     let io = procfs::process::Process::myself().and_then(|process| process.io());
     Ok(io.context("counting the stream's writes")?.syscw)
 }
 
 /// Fails unless each of `messages` had its own write since [`writes`] returned `before`.
-pub(crate) fn expect_unbatched(before: u64, messages: u64) -> anyhow::Result<()> {
+fn expect_unbatched(before: u64, messages: u64) -> anyhow::Result<()> {
     let writes = writes()? - before;
     ensure!(
         writes as f64 >= messages as f64 * UNBATCHED_SHARE_MIN,
@@ -110,7 +129,7 @@ pub(crate) fn expect_unbatched(before: u64, messages: u64) -> anyhow::Result<()>
 }
 
 /// One server with any number of connections, on a thread of its own. Returns its URI.
-pub(crate) fn responder(transport: Transport) -> anyhow::Result<(String, Background)> {
+fn responder(transport: Transport) -> anyhow::Result<(String, Background)> {
     if transport == Transport::Tcp {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
@@ -151,7 +170,7 @@ where
 }
 
 /// A connection to a responder.
-pub(crate) struct Link {
+struct Link {
     client: EchoClient<Channel>,
     message: Bytes,
     outstanding: u32,
@@ -160,7 +179,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub async fn connect(
+    async fn connect(
         uri: &str,
         size: usize,
         outstanding: u32,
@@ -188,9 +207,10 @@ impl Link {
             stream,
         })
     }
+}
 
-    /// One round: all messages out, all answers in.
-    pub async fn round(&mut self) -> anyhow::Result<()> {
+impl messages::Link for Link {
+    async fn round(&mut self) -> anyhow::Result<()> {
         let payload = || Payload {
             data: self.message.clone(),
         };
@@ -235,6 +255,7 @@ fn check(answer: &Payload, size: usize) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::messages::Link as _;
 
     const ROUNDS: u64 = 50;
     const OUTSTANDING: u32 = 20;

@@ -9,8 +9,8 @@ use async_nats::{Client, Subscriber};
 use bytes::Bytes;
 use futures::StreamExt;
 
-use super::{Server, command, free_addresses, program, server_folder, version_of};
-use crate::messages::Post;
+use crate::messages::{Office, Post};
+use crate::peers::{Server, command, free_addresses, program, server_folder, version_of};
 
 /// A private server.
 #[derive(Debug)]
@@ -56,7 +56,32 @@ impl Nats {
     }
 }
 
-pub(crate) struct NatsPost {
+pub(crate) struct NatsOffice {
+    url: String,
+}
+
+impl NatsOffice {
+    pub fn new(nats: &Nats) -> Self {
+        Self {
+            url: nats.url.clone(),
+        }
+    }
+}
+
+impl Office for NatsOffice {
+    async fn connect(
+        &self,
+        mailboxes: &[i64],
+        size: usize,
+        _shared: bool,
+    ) -> anyhow::Result<Rc<dyn Post>> {
+        Ok(Rc::new(
+            NatsPost::connect(&self.url, mailboxes, size).await?,
+        ))
+    }
+}
+
+struct NatsPost {
     client: Client,
     subscribers: RefCell<HashMap<i64, Rc<tokio::sync::Mutex<Subscriber>>>>,
     message: Bytes,
@@ -64,7 +89,7 @@ pub(crate) struct NatsPost {
 
 impl NatsPost {
     /// Listens on `mailboxes` from now on.
-    pub async fn connect(url: &str, mailboxes: &[i64], size: usize) -> anyhow::Result<Self> {
+    async fn connect(url: &str, mailboxes: &[i64], size: usize) -> anyhow::Result<Self> {
         let client = async_nats::connect(url).await?;
         let mut subscribers = HashMap::new();
         for mailbox in mailboxes {

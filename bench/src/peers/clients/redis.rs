@@ -8,8 +8,8 @@ use redis::aio::MultiplexedConnection;
 use redis::streams::{StreamReadOptions, StreamReadReply};
 use redis::{AsyncCommands, AsyncConnectionConfig, Client};
 
-use super::{Server, command, free_addresses, program, server_folder, version_of};
-use crate::messages::Post;
+use crate::messages::{Office, Post};
+use crate::peers::{Server, command, free_addresses, program, server_folder, version_of};
 
 /// Entries that a stream keeps, roughly: far more than are ever in flight.
 const STREAM_ENTRIES_MAX: usize = 10_000;
@@ -46,7 +46,34 @@ impl Redis {
 /// Where a mailbox's reader stands, with its connection: a blocking read holds a connection.
 type Reader = Rc<tokio::sync::Mutex<(MultiplexedConnection, String)>>;
 
-pub(crate) struct RedisPost {
+pub(crate) struct RedisOffice {
+    url: String,
+    run: u64,
+}
+
+impl RedisOffice {
+    pub fn new(redis: &Redis) -> Self {
+        Self {
+            url: redis.url.clone(),
+            run: rand::random(),
+        }
+    }
+}
+
+impl Office for RedisOffice {
+    async fn connect(
+        &self,
+        _mailboxes: &[i64],
+        size: usize,
+        _shared: bool,
+    ) -> anyhow::Result<Rc<dyn Post>> {
+        Ok(Rc::new(
+            RedisPost::connect(&self.url, self.run, size).await?,
+        ))
+    }
+}
+
+struct RedisPost {
     client: Client,
     senders: MultiplexedConnection,
     readers: RefCell<HashMap<i64, Reader>>,
@@ -56,7 +83,7 @@ pub(crate) struct RedisPost {
 
 impl RedisPost {
     /// `run` keeps the streams of runs apart.
-    pub async fn connect(url: &str, run: u64, size: usize) -> anyhow::Result<Self> {
+    async fn connect(url: &str, run: u64, size: usize) -> anyhow::Result<Self> {
         let client = Client::open(url)?;
         Ok(Self {
             senders: client.get_multiplexed_async_connection().await?,
