@@ -4,7 +4,7 @@
 //! * [`figures`]: every measurement. [`plan`] says which of them a scale runs.
 //! * [`runner`] runs their points, each when the processors are [`quiet`], and [`record`] keeps what they gave.
 //! * [`systems`]: clusters, PostgreSQL and peers, started when they are needed; [`programs`] keeps what was built at the start.
-//! * [`csv`], [`plot`], [`report`], [`summary`], [`output`]: from records to files; nothing of them measures.
+//! * [`csv`], [`plot`], [`report`], [`output`]: from records to files; nothing of them measures.
 //! * [`published`]: the committed report, rendered from its CSV files and its [`run_info`].
 //! * [`profile`]: the functions that take the most CPU time.
 //! * [`budgets`]: a node's instructions, wake-ups and syncs per operation, for `make bench`.
@@ -33,7 +33,6 @@ mod report;
 mod run_info;
 mod runner;
 mod scale;
-mod summary;
 mod systems;
 mod verify;
 
@@ -76,7 +75,7 @@ struct Args {
     #[arg(long, value_enum, default_value = "default")]
     scale: Scale,
     /// Run only these experiments (comma-separated; see --list), with all their points. The groups
-    /// are paper, beyond, further and costs
+    /// are paper, beyond, further, costs, and published for all that docs/report has
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also measure this `dbos` binary, in alternating pairs, and print the ratios to it
@@ -104,8 +103,8 @@ struct Args {
     /// Do not measure: write the report from the records in the results folder
     #[arg(long)]
     report: bool,
-    /// Do not measure: write the report, and publish it to docs/report and the README. Other
-    /// published figures stay, with their commit and date. With --only, publish only those experiments
+    /// Do not measure: write the report, and copy its figures of the group `published` to
+    /// docs/report and the README. Other published figures stay. With --only, publish only those
     #[arg(long)]
     publish: bool,
     /// Do not measure: render docs/report and the README's figures from the data in docs/report
@@ -297,6 +296,10 @@ fn written_again(
             due = plan::all(args.scale, false);
             due.retain(|e| e.figure.runs_at(args.scale) || recorded(e.name()));
         }
+        due.retain(|e| e.figure.is_published());
+        if due.is_empty() {
+            bail!("cannot publish: docs/report has only the figures of ONLY=published");
+        }
         output::check(&due, repeats, &journal.records)?;
     }
     let faults = write(args.scale, repeats, &origin, &journal, out)?;
@@ -348,7 +351,7 @@ fn write(
     for shown in parts.figures() {
         if let Some(ratios) = &shown.against_base {
             let (name, unit) = (shown.figure.name, shown.figure.unit);
-            println!("{name}, {unit}:\n\n{}", summary::table(ratios));
+            println!("{name}, {unit}:\n\n{}", report::table(ratios));
         }
     }
     for fault in &faults {

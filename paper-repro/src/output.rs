@@ -9,10 +9,9 @@ use anyhow::bail;
 use crate::plan::Experiment;
 use crate::record::{Record, Results, Status};
 use crate::report::{self, Parts};
-use crate::{csv, plot, run_info, summary, verify};
+use crate::{csv, plot, run_info, verify};
 
 pub const REPORT: &str = "report.html";
-pub const SUMMARY: &str = "summary.md";
 const HEADLINES: &str = "headlines.md";
 /// The folder of the CSV files.
 pub const TABLES: &str = "csv";
@@ -35,18 +34,21 @@ pub fn write(parts: &Parts<'_>, out: &Path) -> anyhow::Result<()> {
         out.join(run_info::FILE),
         serde_json::to_string_pretty(parts.run)? + "\n",
     )?;
-    fs::write(out.join(HEADLINES), summary::headlines(parts))?;
+    fs::write(out.join(HEADLINES), report::headlines(parts))?;
     render(parts, out, &figures)
 }
 
-/// Writes the page and the summary to `out`, and the plots to `figures`.
+/// Writes the pages to `out`, and the plots to `figures`.
 pub fn render(parts: &Parts<'_>, out: &Path, figures: &Path) -> anyhow::Result<()> {
     for shown in parts.figures() {
-        let svg = plot::svg(&shown.view.panels);
-        fs::write(figures.join(format!("{}.svg", shown.figure.name)), svg)?;
+        if let Some(file) = shown.plot_file() {
+            fs::write(figures.join(file), plot::svg(&shown.view.panels))?;
+        }
     }
-    fs::write(out.join(REPORT), report::html(parts))?;
-    Ok(fs::write(out.join(SUMMARY), summary::whole(parts))?)
+    for page in report::pages(parts) {
+        fs::write(out.join(page.file), page.text)?;
+    }
+    Ok(fs::write(out.join(REPORT), report::html(parts))?)
 }
 
 /// A committed report has every run of every peer, and none that failed or had errors.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::bail;
 
 use crate::action::{Action, Load};
-use crate::figures::{self, Figure};
+use crate::figures::{self, Figure, PUBLISHED};
 use crate::scale::Scale;
 use crate::systems::System;
 
@@ -26,7 +26,7 @@ pub struct Point {
     pub alone: Option<System>,
     /// Runs once however many repeats there are, because it takes minutes.
     pub once: bool,
-    /// No check needs it, so the default report leaves it out. It runs if its figure is named.
+    /// No check needs it, so the default report and the group `published` leave it out.
     pub is_detail: bool,
     /// The expected time of one run.
     pub planned: Duration,
@@ -125,7 +125,7 @@ pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<E
         if !all.iter().any(|e| e.figure.has_name(name)) {
             let known: Vec<&str> = all.iter().map(Experiment::name).collect();
             bail!(
-                "no experiment {name:?}; choose from paper, beyond, further, costs, {}",
+                "no experiment {name:?}; choose from paper, beyond, further, costs, published, {}",
                 known.join(", ")
             );
         }
@@ -134,8 +134,9 @@ pub fn select(scale: Scale, base: bool, only: &[String]) -> anyhow::Result<Vec<E
         [] => e.figure.runs_at(scale),
         _ => only.iter().any(|name| e.figure.has_name(name)),
     });
-    if only.is_empty() && scale == Scale::Default {
-        for experiment in &mut all {
+    for experiment in &mut all {
+        let names_it = |name: &String| name != PUBLISHED && experiment.figure.has_name(name);
+        if scale == Scale::Default && !only.iter().any(names_it) {
             experiment.points.retain(|point| !point.is_detail);
         }
     }
@@ -210,6 +211,16 @@ mod tests {
             selected(Scale::Default, &both),
             ["figure-8", "figure-11", "disk-share"]
         );
+    }
+
+    #[test]
+    fn the_group_published_has_the_points_of_the_default_report() {
+        let points = |only: &[String]| -> usize {
+            let selected = select(Scale::Default, false, only).unwrap();
+            selected[..9].iter().map(|e| e.points.len()).sum()
+        };
+        assert_eq!(points(&[PUBLISHED.into()]), points(&[]));
+        assert!(points(&["paper".into()]) > points(&[]));
     }
 
     #[test]

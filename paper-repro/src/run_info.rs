@@ -35,7 +35,7 @@ pub struct RunInfo {
 }
 
 /// Another run of some experiments, with the same scale, number of cores and file system.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Update {
     pub commit: String,
     pub date: String,
@@ -118,20 +118,43 @@ impl RunInfo {
     }
 
     /// As "commit 0123 (2026-01-31)".
-    pub fn origin_of(&self, experiment: &str) -> String {
-        match self.update_of(experiment) {
-            Some(update) => update.origin(),
-            None => format!("commit {} ({})", self.machine.commit, self.date),
-        }
+    pub fn origin(&self) -> String {
+        format!("commit {} ({})", self.machine.commit, self.date)
     }
 
-    /// One sentence for each update, each with a space before it.
-    pub fn later_runs(&self) -> String {
-        let sentence = |update: &Update| {
-            let (origin, names) = (update.origin(), update.experiments.join(", "));
-            format!(" Another run, of {origin}, measured {names}.")
+    pub fn origin_of(&self, experiment: &str) -> String {
+        let update = self.update_of(experiment);
+        update.map_or_else(|| self.origin(), Update::origin)
+    }
+
+    /// The report's own run with the experiments that remain of it, and then the updates.
+    pub fn runs(&self) -> Vec<Update> {
+        let names = self.experiments.iter().map(|of| of.name.clone());
+        let first = Update {
+            commit: self.machine.commit.clone(),
+            date: self.date.clone(),
+            processor: None,
+            repeats: self.repeats,
+            experiments: names
+                .filter(|name| self.update_of(name).is_none())
+                .collect(),
         };
-        self.updates.iter().map(sentence).collect()
+        [vec![first], self.updates.clone()].concat()
+    }
+
+    /// The time that all experiments took.
+    pub fn minutes(&self) -> f64 {
+        self.experiments.iter().map(|of| of.seconds).sum::<f64>() / 60.0
+    }
+
+    /// Forgets all experiments but `names`.
+    pub fn retain(&mut self, names: &[&str]) {
+        self.failed_attempts
+            .retain(|line| names.contains(&experiment_of(line)));
+        self.experiments
+            .retain(|of| names.contains(&of.name.as_str()));
+        self.profiles
+            .retain(|of| names.contains(&of.experiment.as_str()));
     }
 
     fn check_setup(&self, later: &Self) -> anyhow::Result<()> {
@@ -151,8 +174,7 @@ impl RunInfo {
 
     fn take_entries(&mut self, other: &mut Self, names: &[&str]) {
         let chosen = |name: &str| names.contains(&name);
-        // A failed attempt's line starts with its experiment.
-        let is_chosen = |line: &String| line.split(':').next().is_some_and(chosen);
+        let is_chosen = |line: &String| chosen(experiment_of(line));
         replace(
             &mut self.failed_attempts,
             &mut other.failed_attempts,
@@ -172,17 +194,7 @@ impl RunInfo {
             return Ok(());
         }
         earlier.check_setup(self)?;
-        let own = names
-            .iter()
-            .filter(|name| earlier.update_of(name).is_none());
-        let own = Update {
-            experiments: own.map(ToString::to_string).collect(),
-            commit: earlier.machine.commit.clone(),
-            date: earlier.date.clone(),
-            processor: None,
-            repeats: earlier.repeats,
-        };
-        for mut run in std::iter::once(own).chain(std::mem::take(&mut earlier.updates)) {
+        for mut run in earlier.runs() {
             run.experiments
                 .retain(|name| names.contains(&name.as_str()));
             let processor = run
@@ -216,6 +228,11 @@ impl RunInfo {
         });
         Ok(())
     }
+}
+
+/// A failed attempt's line starts with its experiment.
+fn experiment_of(line: &str) -> &str {
+    line.split(':').next().unwrap_or_default()
 }
 
 /// Replaces the chosen items of `all` with the chosen items of `other`.

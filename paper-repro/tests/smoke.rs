@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 /// What a report says first if runs are missing.
 const INCOMPLETE: &str = "Not measured yet";
+/// The figures that are rows of the table of costs, and have no plot.
+const COSTS: usize = 16;
 /// Peers that a machine may lack, as their series are named. Mounts and links need rights.
 const MAY_LACK: [&str; 10] = [
     "Redis",
@@ -123,7 +125,7 @@ fn a_figure_of_the_paper_gets_a_verdict() {
     assert!(read("report.html").contains(&read("plots/table-2.svg")));
     let summary = read("summary.md");
     assert!(
-        summary.contains("| Table 2: ") && summary.contains("reproduced**"),
+        summary.contains("| [Table 2: ") && summary.contains("reproduced**"),
         "{summary}"
     );
     let readme = read("headlines.md");
@@ -141,16 +143,16 @@ fn the_analytics_figure_has_both_workloads_on_three_systems() {
     let ran = paper_repro(&[&flags[..], &["--out", out.to_str().unwrap()]].concat());
     assert!(ran.status.success(), "{}", text(&ran));
     check(out, "analytics");
-    let summary = std::fs::read_to_string(out.join("summary.md")).unwrap();
+    let page = std::fs::read_to_string(out.join("comparisons.md")).unwrap();
     for row in [
         "| Q22 |",
         "| TPC-H, geometric mean |",
         "| Cookbook, geometric mean |",
     ] {
-        let row = summary.lines().find(|line| line.starts_with(row));
+        let row = page.lines().find(|line| line.starts_with(row));
         assert!(
             row.is_some_and(|row| row.matches('×').count() == 2),
-            "{summary}"
+            "{page}"
         );
     }
 }
@@ -182,7 +184,7 @@ fn long_every_experiment_runs_and_the_report_shows_it() {
     assert!(!page.contains(INCOMPLETE));
     for name in &names {
         check(&out, name);
-        assert!(page.contains(&format!("id=\"{name}\"")), "{name}");
+        assert!(page.contains(&format!("ONLY={name} ")), "{name}");
     }
     let mut plots = 0;
     for plot in std::fs::read_dir(out.join("plots")).unwrap() {
@@ -194,7 +196,7 @@ fn long_every_experiment_runs_and_the_report_shows_it() {
         );
         plots += 1;
     }
-    assert_eq!(plots, names.len());
+    assert_eq!(plots + COSTS, names.len());
     assert!(
         page.contains("CPU time by thread") && page.contains(" client "),
         "profiles"
@@ -306,6 +308,7 @@ fn shaped_links_name_what_the_machine_lacks() {
         "run it as root"
     };
     let summary = std::fs::read_to_string(out.join("summary.md")).unwrap();
+    let summary = summary.replace("\n  ", " ");
     assert!(
         text(&ran).contains(lack) && summary.contains(lack),
         "{summary}"

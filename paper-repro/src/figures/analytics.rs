@@ -11,8 +11,8 @@ use std::time::Duration;
 use bench::analytics::{Options, QUESTIONS, Report, Workload};
 
 use super::data::{Data, bars, lowest};
-use super::view::{Paired, Topic, cell, times};
-use super::{BEYOND, Comparison, Figure, Part, Plan, Table, View, number, ranged, runs};
+use super::view::{cell, span, times};
+use super::{BEYOND, Figure, Part, Plan, Table, View, number, ranged, runs};
 use crate::action::{Outcome, block_on};
 use crate::plan::Point;
 use crate::plot::Panel;
@@ -39,7 +39,7 @@ const SETUP: &str = "One durable node and PostgreSQL have the same primary keys 
 
 pub const FIGURE: Figure = Figure {
     name: "analytics",
-    title: "Analytics",
+    title: "Analytics, against PostgreSQL and DuckDB",
     differ: "One client runs one query at a time, and each system may use every core. DuckDB runs \
              inside its client, and has no indexes.",
     unit: "ms",
@@ -336,35 +336,25 @@ fn sentence(data: &Data<'_>, suite: Suite) -> Option<String> {
     ))
 }
 
-fn comparison(data: &Data<'_>, suite: Suite, peer: &str) -> Comparison {
-    let x = suite.mean();
-    let paired = data.paired((DBOS, x), (peer, x)).zip(speed(data, peer, x));
-    Comparison {
-        topic: Topic::Analytics,
-        load: format!("{}, geometric mean", suite.title()),
-        against: peer.into(),
-        unit: "ms a query",
-        paired: paired.map(|(paired, ratio)| Paired { ratio, ..paired }),
-    }
-}
-
-/// The first suite gives the headline.
 fn view(data: &Data<'_>, suites: &[Suite]) -> View {
     let sentences: Option<Vec<String>> =
         suites.iter().map(|suite| sentence(data, *suite)).collect();
-    let [postgres, duckdb] = PEERS.map(|peer| times(speed(data, peer, suites[0].mean())));
-    let comparisons = |suite: &Suite| PEERS.map(|peer| comparison(data, *suite, peer));
+    let speeds = |peer| span(suites.iter().map(|suite| speed(data, peer, suite.mean())));
     View {
         summary: sentences.map(|sentences| sentences.join(" ")),
-        headline: postgres.zip(duckdb).map(|(postgres, duckdb)| {
-            format!("TPC-H's queries run at {postgres} PostgreSQL's speed and {duckdb} DuckDB's.")
-        }),
+        headline: speeds(POSTGRES)
+            .zip(speeds(DUCKDB))
+            .map(|(postgres, duckdb)| {
+                format!(
+                    "Analytical workloads run at {postgres} PostgreSQL's speed and {duckdb} \
+                     DuckDB's."
+                )
+            }),
         panels: suites
             .iter()
             .flat_map(|suite| panels(data, *suite))
             .collect(),
         table: Some(table(data, suites)),
-        comparisons: suites.iter().flat_map(comparisons).collect(),
         ..View::default()
     }
 }

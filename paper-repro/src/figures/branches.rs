@@ -47,27 +47,27 @@ const STEPS: [(&str, &str); 3] = [
 
 pub const STATEMENT_COST: Figure = Figure {
     name: "branch-statements",
-    title: "Statements in a branch",
+    title: "Working in a branch",
     unit: "calls/s",
     plan: plan_statements,
-    view: |data| chart::cases(data, &[[BRANCH, TRUNK]]),
+    view: |data| chart::cost(data, &[[BRANCH, TRUNK]]),
     ..COST
 };
 
 pub const SIZE_COST: Figure = Figure {
     name: "branch-size",
-    title: "Branches of a small and a large table",
+    title: "Branching a large table instead of a small one",
     unit: "calls/s",
     plan: plan_sizes,
-    view: |data| chart::cases(data, &[[LARGE, SMALL]]),
+    view: |data| chart::cost(data, &[[LARGE, SMALL]]),
     ..COST
 };
 
 pub const ATOMIC_COST: Figure = Figure {
     name: "atomic-cost",
-    title: "Atomic jobs",
+    title: "Atomic jobs instead of sandboxed ones",
     plan: plan_atomic,
-    view: |data| chart::cases(data, &[[ATOMIC, SANDBOXED]]),
+    view: |data| chart::cost(data, &[[ATOMIC, SANDBOXED]]),
     ..COST
 };
 

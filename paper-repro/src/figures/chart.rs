@@ -1,10 +1,10 @@
 //! The view of a figure that only plots its series, and divides some of them by others.
 
 use super::data::{Data, bars, highest, lowest};
-use super::view::{Table, View, number, ranged, rounded};
+use super::view::{Table, View, number, ranged};
 use crate::plan::BASE;
 use crate::plot::{Panel, XAxis};
-use crate::record::{Metric, Spread};
+use crate::record::Metric;
 
 /// Values that span more than this factor get a logarithmic axis.
 const LINEAR_SPAN_MAX: f64 = 50.0;
@@ -56,60 +56,79 @@ pub fn panel(data: &Data<'_>, names: &[&str], metric: Metric, unit: &'static str
     }
 }
 
-/// One median with its range, or the lowest and the highest of several.
-fn span(all: &[Spread], unit: &str) -> Option<String> {
-    if let [one] = all {
-        return Some(ranged(*one, unit));
-    }
-    let all = || all.iter().copied().map(Some);
-    let [low, high] = [lowest(all())?, highest(all())?].map(|end| rounded(end.median));
-    Some(format!("{low} to {high} {unit}"))
-}
-
+/// The table has the ratios of `pairs`, or the values if there are no pairs.
 fn view(data: &Data<'_>, panels: Vec<Panel>, labels: &[(f64, String)], pairs: &[Pair<'_>]) -> View {
-    let first = data.results.series().into_iter().find_map(|series| {
-        let values = labels.iter().filter_map(|(x, _)| data.value((series, *x)));
-        let values = span(&values.collect::<Vec<_>>(), data.results.unit)?;
-        Some(format!("{series}: {values}."))
-    });
-    let compared = pairs.iter().filter_map(|[ours, theirs]| {
-        let ratios = labels
-            .iter()
-            .filter_map(|(x, _)| data.ratio((ours, *x), (theirs, *x)));
-        let ratios = span(&ratios.collect::<Vec<_>>(), "×")?;
-        Some(format!(
-            " “{ours}” runs at {ratios} the rate of “{theirs}”."
-        ))
-    });
+    let table = if pairs.is_empty() {
+        values(data, labels)
+    } else {
+        ratios(data, labels, pairs, data.results.unit)
+    };
     View {
-        summary: first.map(|first| first + &compared.collect::<String>()),
         panels,
-        table: ratios(data, labels, pairs),
+        table: Some(table),
         ..View::default()
     }
 }
 
-/// The ratio of each pair at each label. `None` if no pair was measured.
-fn ratios(data: &Data<'_>, labels: &[(f64, String)], pairs: &[Pair<'_>]) -> Option<Table> {
+fn values(data: &Data<'_>, labels: &[(f64, String)]) -> Table {
     let mut rows = Vec::new();
-    for [ours, theirs] in pairs {
+    for series in data.results.series() {
         for (x, label) in labels {
-            let Some(paired) = data.paired((ours, *x), (theirs, *x)) else {
-                continue;
-            };
-            let [a, b] = [paired.ours, paired.theirs].map(|value| rounded(value.median));
-            let names = [*ours, *theirs, label.as_str()].map(|name| name.replace('\n', " "));
-            rows.push(
-                [
-                    &names[..],
-                    &[ranged(paired.ratio, "×"), format!("{a} vs {b}")],
-                ]
-                .concat(),
-            );
+            if let Some(value) = data.value((series, *x)) {
+                rows.push(vec![series.into(), label.clone(), ranged(value, "")]);
+            }
         }
     }
-    let head = vec!["Series", "Divided by", "Case", "Ratio", "Medians"];
-    (!rows.is_empty()).then_some(Table { head, rows })
+    let head = vec!["Series", "Case", data.results.unit];
+    Table { head, rows }
+}
+
+/// The ratio of each pair at each label. `medians` heads the column with both medians.
+fn ratios(
+    data: &Data<'_>,
+    labels: &[(f64, String)],
+    pairs: &[Pair<'_>],
+    medians: &'static str,
+) -> Table {
+    let mut rows = Vec::new();
+    for &[ours, theirs] in pairs {
+        for (x, label) in labels {
+            if let Some(paired) = data.paired((ours, *x), (theirs, *x)) {
+                let ratio = ranged(paired.ratio, "×");
+                rows.push(vec![
+                    ours.into(),
+                    theirs.into(),
+                    label.clone(),
+                    ratio,
+                    paired.medians(),
+                ]);
+            }
+        }
+    }
+    let head = vec!["Series", "Divided by", "Case", "Ratio", medians];
+    Table { head, rows }
+}
+
+/// A feature's rows in the table of costs: the load, the ratio and both medians. Each pair is a
+/// series with the feature and the series without it.
+pub fn cost(data: &Data<'_>, pairs: &[Pair<'_>]) -> View {
+    let mut rows = Vec::new();
+    for &[with, without] in pairs {
+        for (x, mut load) in data.labels() {
+            if pairs.len() > 1 {
+                load += with.trim_start_matches("DBOS");
+            }
+            if let Some(paired) = data.paired((with, x), (without, x)) {
+                let medians = format!("{} {}", paired.medians(), data.results.unit);
+                rows.push(vec![load, ranged(paired.ratio, "×"), medians]);
+            }
+        }
+    }
+    let head = Vec::new();
+    View {
+        table: Some(Table { head, rows }),
+        ..View::default()
+    }
 }
 
 /// Each series of DBOS divided by the same series on the base binary, if there is one.
@@ -118,5 +137,6 @@ pub fn against_base(data: &Data<'_>) -> Option<Table> {
     let pairs: Vec<Pair<'_>> = series
         .filter_map(|base| Some([base.strip_suffix(BASE)?, base]))
         .collect();
-    ratios(data, &data.labels(), &pairs)
+    let table = ratios(data, &data.labels(), &pairs, "Medians");
+    (!table.rows.is_empty()).then_some(table)
 }

@@ -19,8 +19,8 @@ const LAG_MAX_S: f64 = 10.0;
 pub const FIGURE: Figure = Figure {
     name: "continuous-cost",
     title: "A continuous backup and the background check",
-    differ: "The client, the node and the backup share the cores and the disk. The backup is killed when \
-             the load ends. A run fails if it was more than ten seconds behind.",
+    differ: "The backup shares the disk with the node, and is killed when the load ends. A run \
+             fails if it was more than ten seconds behind.",
     plan,
     ..COST
 };

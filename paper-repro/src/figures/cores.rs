@@ -3,8 +3,8 @@
 use bench::Kind;
 
 use super::data::{Data, bars};
-use super::view::{Topic, times};
-use super::{BEYOND, Comparison, Figure, Part, Plan, View, runs};
+use super::view::ranged;
+use super::{BEYOND, Figure, Plan, View, runs};
 use crate::scale::Scale;
 use crate::systems::System;
 
@@ -14,7 +14,6 @@ const STEPS: u32 = 5000;
 
 pub const FIGURE: Figure = Figure {
     name: "cores",
-    part: Part::Speed,
     title: "One core and two",
     differ: "On a machine with two cores, the load generator takes its time from the event loops.",
     unit: "calls/s",
@@ -37,18 +36,15 @@ fn plan(scale: Scale) -> Plan {
 }
 
 fn view(data: &Data<'_>) -> View {
-    let paired = data.paired((DBOS, 1.0), (DBOS, 0.0));
+    let ratio = data.ratio((DBOS, 1.0), (DBOS, 0.0));
     View {
-        summary: times(paired.map(|paired| paired.ratio))
-            .map(|ratio| format!("Two event loops run at {ratio} the rate of one.")),
+        summary: ratio.map(|ratio| {
+            format!(
+                "Two event loops run at {} the rate of one.",
+                ranged(ratio, "×")
+            )
+        }),
         panels: vec![bars(&["cores = 1", "cores = 2"], "calls/s", data.values())],
-        comparisons: vec![Comparison {
-            topic: Topic::Cores,
-            load: "A compute-heavy procedure on two cores".into(),
-            against: "DBOS on one core".into(),
-            unit: FIGURE.unit,
-            paired,
-        }],
         ..View::default()
     }
 }

@@ -1,4 +1,6 @@
 //! What a feature costs: the same load with and without it, each side on a node of its own.
+//!
+//! A cost has no plot. Its title names the feature in the report's table of costs.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -29,7 +31,7 @@ const BENCH_ROLE: &str = "CREATE USER bench IN ROLE dbos_worker; GRANT DELETE ON
 
 pub const COST: Figure = Figure {
     part: Part::Cost,
-    view: |data| chart::cases(data, &[[WITH, WITHOUT]]),
+    view: |data| chart::cost(data, &[[WITH, WITHOUT]]),
     ..FURTHER
 };
 
@@ -37,7 +39,7 @@ pub const PROVENANCE: Figure = Figure {
     name: "provenance-cost",
     title: "Capturing provenance",
     plan: plan_provenance,
-    view: |data| chart::cases(data, &[[WRITES, WITHOUT], [CALLS, WITHOUT]]),
+    view: |data| chart::cost(data, &[[WRITES, WITHOUT], [CALLS, WITHOUT]]),
     ..COST
 };
 
@@ -50,14 +52,14 @@ pub const SECURITY: Figure = Figure {
 
 pub const BACKUP: Figure = Figure {
     name: "backup-cost",
-    title: "Backups",
+    title: "Full backups, one after another",
     plan: plan_backup,
     ..COST
 };
 
 pub const REPARTITION: Figure = Figure {
     name: "repartition-cost",
-    title: "Repartitioning",
+    title: "Moving from 4 to 8 partitions",
     differ: "A run fails if the move ends before the benchmark does.",
     plan: plan_repartition,
     ..COST
@@ -87,9 +89,9 @@ pub const IDLE_BRANCHES: Figure = Figure {
 
 pub const AGE: Figure = Figure {
     name: "aged",
-    title: "A node that has been under load",
+    title: "Minutes of earlier load on the node",
     plan: plan_age,
-    view: |data| chart::cases(data, &[[OLD, NEW]]),
+    view: |data| chart::cost(data, &[[OLD, NEW]]),
     ..COST
 };
 

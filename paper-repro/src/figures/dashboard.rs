@@ -8,7 +8,7 @@ use bench::peers::NotInstalled;
 use serde_json::Value;
 
 use super::data::Data;
-use super::{FURTHER, Figure, Plan, Table, View, chart, costs, ranged, runs};
+use super::{FURTHER, Figure, Plan, View, chart, costs, runs};
 use crate::action::Outcome;
 use crate::plan::Point;
 use crate::programs;
@@ -42,7 +42,6 @@ const PAGES: [(&str, &str); 14] = [
 pub const PAGE_TIMES: Figure = Figure {
     name: "dashboard",
     title: "The dashboard's pages",
-    differ: "Chromium shares the cores with the nodes.",
     unit: "ms",
     optional: true,
     plan: plan_pages,
@@ -56,7 +55,7 @@ pub const OPEN_PAGE: Figure = Figure {
     differ: "The cost includes the browser's own work.",
     optional: true,
     plan: plan_open_page,
-    view: |data| chart::cases(data, &[[OPEN, CLOSED]]),
+    view: |data| chart::cost(data, &[[OPEN, CLOSED]]),
     ..costs::COST
 };
 
@@ -116,19 +115,9 @@ fn plan_pages(scale: Scale) -> Plan {
 
 fn view_pages(data: &Data<'_>) -> View {
     let names = PAGES.map(|(name, _)| name);
-    let row = |(x, name): (f64, &str)| {
-        Some(vec![
-            name.replace('\n', " "),
-            ranged(data.value((DBOS, x))?, ""),
-        ])
-    };
     let panel = chart::panel(data, &names, Metric::Value, "ms");
     View {
         panels: panel.split(names.len() / 2),
-        table: Some(Table {
-            head: vec!["Page", "Time, ms"],
-            rows: (0..).map(f64::from).zip(names).filter_map(row).collect(),
-        }),
         ..chart::rows(data, &names, &[])
     }
 }
@@ -152,7 +141,7 @@ fn plan_open_page(scale: Scale) -> Plan {
         let point = Point::new(series, 0.0, action).labelled("FIFO scheduling");
         runs::planned(point, runs::command_duration(scale), 8000)
     });
-    let ours = "`dbos bench sched` on the cluster of the figure `dashboard`, while Chromium shows \
-                the Cluster page or an empty one.";
+    let ours = "`dbos bench sched` on the default `dbos up` with a million jobs and a million \
+                files, while Chromium shows the Cluster page or an empty one.";
     Plan::new(ours, points.into(), 300)
 }

@@ -3,9 +3,7 @@
 use bench::Kind;
 use bench::files::{Layout, Shape};
 
-use super::data::{Data, bars};
-use super::view::Topic;
-use super::{BEYOND, Comparison, Figure, Part, Plan, View, rounded, runs};
+use super::{BEYOND, Figure, Plan, chart, runs};
 use crate::plan::Point;
 use crate::probe;
 use crate::scale::Scale;
@@ -19,13 +17,11 @@ const WRITERS: u32 = 4;
 pub const FIGURE: Figure = Figure {
     name: "disk-share",
     aliases: &["fs-parallel"],
-    part: Part::Speed,
     title: "Parallel writes against the disk",
-    differ: "The node and its clients share the cores.",
     unit: "MiB/s",
     profiled: Some((WRITE, WRITERS as f64)),
     plan,
-    view,
+    view: |data| chart::swept(data, "writers", &[[WRITE, DISK]]),
     ..BEYOND
 };
 
@@ -50,26 +46,4 @@ fn plan(scale: Scale) -> Plan {
         runs::planned(disk, duration, 0),
     ];
     Plan::new(ours, points, 3)
-}
-
-fn view(data: &Data<'_>) -> View {
-    let paired = data.paired((WRITE, f64::from(WRITERS)), (DISK, f64::from(WRITERS)));
-    let mut series = data.values();
-    let points = series.iter_mut().flat_map(|series| &mut series.points);
-    points.for_each(|(x, _)| *x = 0.0);
-    View {
-        summary: paired.map(|paired| {
-            let percent = rounded(paired.ratio.median * 100.0);
-            format!("Durable writes reach {percent} % of the disk's bandwidth.")
-        }),
-        panels: vec![bars(&["4 writers"], "MiB/s", series)],
-        comparisons: vec![Comparison {
-            topic: Topic::Files,
-            load: "Parallel file writes, 1 MiB blocks, fsync".into(),
-            against: "the disk's bandwidth".into(),
-            unit: "MiB/s",
-            paired,
-        }],
-        ..View::default()
-    }
 }

@@ -2,8 +2,8 @@
 
 use super::data::{Data, bars};
 use super::runs::CONNECTIONS;
-use super::view::{Topic, times};
-use super::{BEYOND, Comparison, Figure, Plan, View, rounded, runs};
+use super::view::{ranged, times};
+use super::{BEYOND, Figure, Plan, View, rounded, runs};
 use crate::action::Load;
 use crate::plot::Panel;
 use crate::record::Metric;
@@ -24,8 +24,8 @@ const THREE: f64 = 1.0;
 
 pub const FIGURE: Figure = Figure {
     name: "durability",
-    title: "Durability and replication",
-    differ: "The three nodes share one disk and the same cores.",
+    title: "Scheduling, against PostgreSQL and etcd",
+    differ: "These are peak rates on all cores, without the bound on latency that Figure 5 has.",
     unit: "tasks/s",
     profiled: Some((FSYNC, ONE)),
     plan,
@@ -67,20 +67,29 @@ fn plan(scale: Scale) -> Plan {
 fn view(data: &Data<'_>) -> View {
     let rate = |series| data.value((series, ONE)).map_or(0.0, |rate| rate.median);
     let postgres = POSTGRES[usize::from(rate(POSTGRES[1]) > rate(POSTGRES[0]))];
-    let comparison = |load: &str, against: &str, x| Comparison {
-        topic: Topic::Scheduling,
-        load: format!("FIFO, {load}, 64 in flight"),
-        against: against.into(),
-        unit: "tasks/s",
-        paired: data.paired((FSYNC, x), (postgres, ONE)),
-    };
+    let one = data.paired((FSYNC, ONE), (postgres, ONE));
+    let three = data.paired((FSYNC, THREE), (postgres, ONE));
     let summary = || {
         Some(format!(
-            "With fsync, one node runs at {} its rate in memory. Three replicas run at {} one \
-             durable node, and {} etcd.",
-            times(data.ratio((FSYNC, ONE), (MEMORY, ONE)))?,
-            times(data.ratio((FSYNC, THREE), (FSYNC, ONE)))?,
-            times(data.ratio((FSYNC, THREE), (ETCD, THREE)))?,
+            "Three replicas, the default of `dbos up`, schedule {} tasks/s. That is {} the rate of \
+             PostgreSQL without replicas, and {} that of etcd. One node schedules {} tasks/s, which \
+             is {} PostgreSQL's rate and {} its own rate in memory.",
+            rounded(three?.ours.median),
+            ranged(three?.ratio, "×"),
+            ranged(data.ratio((FSYNC, THREE), (ETCD, THREE))?, "×"),
+            rounded(one?.ours.median),
+            ranged(one?.ratio, "×"),
+            ranged(data.ratio((FSYNC, ONE), (MEMORY, ONE))?, "×"),
+        ))
+    };
+    let headline = || {
+        Some(format!(
+            "At full load, the default three replicas durably schedule {} tasks/s, and one node {}: \
+             {} and {} PostgreSQL's rate.",
+            rounded(three?.ours.median),
+            rounded(one?.ours.median),
+            times(Some(three?.ratio))?,
+            times(Some(one?.ratio))?,
         ))
     };
     let panel = |title, y_label, metric| Panel {
@@ -93,19 +102,10 @@ fn view(data: &Data<'_>) -> View {
     };
     View {
         summary: summary(),
-        headline: data.paired((FSYNC, ONE), (postgres, ONE)).map(|paired| {
-            let [rate, ratio] = [paired.ours.median, paired.ratio.median].map(rounded);
-            format!(
-                "One node durably schedules {rate} tasks a second, {ratio} × PostgreSQL's rate."
-            )
-        }),
+        headline: headline(),
         panels: vec![
             panel("(a) Throughput", "tasks/s", Metric::Value),
             panel("(b) Median latency", "µs", Metric::P50),
-        ],
-        comparisons: vec![
-            comparison("fsync", "PostgreSQL on 16 connections", ONE),
-            comparison("three replicas, fsync", "unreplicated PostgreSQL", THREE),
         ],
         ..View::default()
     }

@@ -107,8 +107,9 @@ fn view(data: &Data<'_>) -> View {
         }),
         headline: pauses.map(|pauses| {
             format!(
-                "Killing one of three nodes pauses commits for {} s.",
-                rounded(pauses.median)
+                "Killing one of three nodes pauses commits for {} to {} s.",
+                rounded(pauses.min),
+                rounded(pauses.max)
             )
         }),
         panels: vec![Panel {

@@ -7,12 +7,9 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 
-use super::data::{Data, bars};
-use super::view::times;
-use super::{BEYOND, Figure, Plan, View, rounded, runs};
+use super::{BEYOND, Figure, Plan, chart, runs};
 use crate::action::Action;
 use crate::plan::Point;
-use crate::plot::Panel;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
@@ -26,12 +23,12 @@ const COMMANDS: [(&str, u32); 3] = [("true", 800), ("sleep 0.01", 640), ("sleep 
 pub const FIGURE: Figure = Figure {
     name: "jobs",
     aliases: &["sched-tasks"],
-    title: "Real jobs",
+    title: "Real processes, against xargs",
     differ: "xargs records nothing and survives nothing. It shows how fast this machine starts \
              processes.",
     unit: "tasks/s",
     plan,
-    view,
+    view: |data| chart::cases(data, &[[DBOS, XARGS]]),
     ..BEYOND
 };
 
@@ -92,29 +89,9 @@ fn plan(scale: Scale) -> Plan {
         }
     }
     let ours = format!(
-        "`dbos run --array` runs processes on one worker with {SLOTS} slots. The time counts \
-         from the submission to the end of the last task, and every state change is durable."
+        "`dbos run --array` runs processes on one worker with {SLOTS} slots. Each case names \
+         their command. The time counts from the submission to the end of the last task, and every \
+         state change is durable."
     );
     Plan::new(ours, points, 2)
-}
-
-fn view(data: &Data<'_>) -> View {
-    let ratio = |x| times(data.ratio((DBOS, x), (XARGS, x)));
-    let summary = || {
-        Some(format!(
-            "Empty processes run at {} per second, or {} xargs. Tasks of 100 ms run at {} xargs.",
-            rounded(data.value((DBOS, 0.0))?.median),
-            ratio(0.0)?,
-            ratio(2.0)?
-        ))
-    };
-    let series = data.values();
-    View {
-        summary: summary(),
-        panels: vec![Panel {
-            x_label: "command of each task",
-            ..bars(&COMMANDS.map(|(command, _)| command), "tasks/s", series)
-        }],
-        ..View::default()
-    }
 }

@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use dbos_client::{Client, Options, first_field};
 
-use super::data::Data;
-use super::view::ranged;
-use super::{FURTHER, Figure, Plan, View, chart, runs};
+use super::{FURTHER, Figure, Plan, chart, runs};
 use crate::action::block_on;
 use crate::plan::Point;
 use crate::scale::Scale;
@@ -33,7 +31,7 @@ pub const FIGURE: Figure = Figure {
     differ: "A node builds its index of accesses for its first question, which is not measured.",
     unit: "questions/s",
     plan,
-    view,
+    view: |data| chart::cases(data, &[[FULL, EMPTY]]),
     ..FURTHER
 };
 
@@ -128,15 +126,4 @@ fn plan(scale: Scale) -> Plan {
                 asks what is downstream of the first file. On the full side, messages have first \
                 filled the journal of their partition to `provenance_bytes_max`.";
     Plan::new(ours, points.into(), 240)
-}
-
-fn view(data: &Data<'_>) -> View {
-    let slower = data.ratio((EMPTY, 0.0), (FULL, 0.0));
-    View {
-        summary: slower.map(|slower| {
-            let slower = ranged(slower, "×");
-            format!("With a full journal, a lineage of ten edges takes {slower} the time.")
-        }),
-        ..chart::cases(data, &[[FULL, EMPTY]])
-    }
 }

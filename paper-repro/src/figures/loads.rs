@@ -44,7 +44,7 @@ pub const POINT_READS: Figure = Figure {
 pub const MESSAGE_PATTERNS: Figure = Figure {
     name: "ipc-patterns",
     aliases: &["ipc-all-to-all", "ipc-fan-out-sizes"],
-    title: "Message patterns against brokers",
+    title: "Messages, against gRPC, Redis and NATS",
     differ: "gRPC replies from a thread of the client's process. The others pass each message \
              through their server.",
     unit: "rounds/s",
@@ -68,7 +68,7 @@ pub const FILE_CLIENTS: Figure = Figure {
     title: "Random blocks by the number of clients",
     claim: "There is no global lock, so writes scale with the number of users.",
     papers: "40 users with one client each.",
-    differ: "Clients and servers share the cores. The cached reads run on one thread.",
+    differ: "The cached reads run on one thread.",
     unit: "blocks/s",
     plan: plan_clients,
     view: |data| chart::swept(data, "clients", &[WRITES, READS, [CACHED, READS[1]]]),
@@ -118,8 +118,9 @@ fn plan_patterns(scale: Scale) -> Plan {
             points.push(runs::point(series, x, load, 0).labelled(label));
         }
     }
-    let ours = "One round at a time. A fan-out has 40 receivers, which reply. In all to all, each \
-                of 8 participants sends to all others. Messages have 64 B unless stated.";
+    let ours = "One round runs at a time. Ping-pong is a message and its reply. A fan-out has 40 \
+                receivers, which reply. In all to all, each of 8 participants sends to all others. \
+                Messages have 64 B unless stated.";
     Plan::new(ours, points, 4)
 }
 

@@ -255,7 +255,7 @@ mod tests {
         let results = &results(vec![run]);
         let view = view(&Data { results, cores: 2 });
         assert_eq!(
-            view.summary(),
+            view.summary.unwrap(),
             "“DBOS, messages” ends with 100 MiB, at 0.50 × its first rate."
         );
         assert_eq!(view.panels[1].series[0].points[1].1.median, 5.0);

@@ -10,8 +10,8 @@ use dbos_client::Transport;
 use super::data::{Data, bars, highest, lowest};
 use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
-use super::view::{Topic, times};
-use super::{Check, Comparison, Figure, Part, Plan, View, rounded, runs};
+use super::view::{span, times};
+use super::{Check, Figure, Part, Plan, View, runs};
 use crate::plot::{Mark, Panel};
 use crate::record::{Metric, Spread};
 use crate::scale::Scale;
@@ -48,9 +48,13 @@ pub const PING_PONG: Figure = Figure {
     name: "figure-6",
     aliases: &["ipc-ping-pong", "ipc-pairs"],
     part: Part::Paper("Figure 6"),
-    title: "Ping-pong",
-    claim: "0.51 to 0.76 × gRPC's throughput.",
-    papers: "One message and its reply; 64 B and 8 KB; 1 and 10 senders; a 25 Gbit/s network.",
+    title: "Messages, one at a time",
+    claim: "0.51 to 0.76 × the throughput of direct calls with gRPC.",
+    papers: "A sender inserts a message into a table, and waits for the receiver's reply. Messages \
+             have 64 B or 8 KB, and there are 1 or 10 senders. The same rounds also run over gRPC \
+             and over raw TCP.",
+    why: "A round through the database takes four hops to gRPC's two, and here they all compete \
+          for the same cores, with no network delay to hide them.",
     differ: "Loopback replaces the network, and senders, receivers and the node share the cores. \
              That hurts a broker, which has four hops to gRPC's two. In DBOS's favour, its sender \
              does not wait for an acknowledgement and its receivers do not poll, as the paper's do.",
@@ -65,15 +69,17 @@ pub const BATCH: Figure = Figure {
     name: "figure-7",
     aliases: &["ipc-batch", "ipc-batch-sizes"],
     part: Part::Paper("Figure 7"),
-    title: "Batches of 20",
-    claim: "Up to 2.7 × gRPC with 64 B, and 0.52 × with 8 KB.",
-    papers: "20 messages, then 20 replies; 64 B and 8 KB; 1 and 10 senders. The paper's artifact \
-             uses a stream of gRPC for C++, with one blocking write per message.",
-    differ: "The checks use a tonic stream that writes each message separately, as the paper's \
-             does; every run counts its writes. tonic's usual stream merges a round into one write \
-             each way, and has no check. In DBOS's favour, a batch is one transaction and one \
-             packed row, where the paper has 20 of each, and receivers do not poll. All sides \
-             share the cores.",
+    title: "Messages in batches",
+    claim: "Up to 2.7 × gRPC's throughput with 64 B, and 0.52 × with 8 KB.",
+    papers: "A sender sends 20 messages, and waits for 20 replies. The cases are those of Figure \
+             6. The paper's gRPC is a stream that writes each message to the socket separately.",
+    why: "The node copies and logs every message on the cores of the senders and receivers, while \
+          a gRPC stream goes straight to its receiver.",
+    differ: "The checks use a tonic stream that writes each message separately, as the blocking \
+             C++ stream of the paper's artifact does. Every run counts its writes. tonic's usual \
+             stream merges a round into one write each way, and has no check. In DBOS's favour, a \
+             batch is one transaction and one packed row, where the paper has 20 of each, and \
+             receivers do not poll.",
     profiled: None,
     plan: |scale| plan(scale, Shape::Batch, 0.0),
     view: batch,
@@ -84,13 +90,16 @@ pub const FAN_OUT: Figure = Figure {
     name: "figure-8",
     aliases: &["ipc-fan-out"],
     part: Part::Paper("Figure 8"),
-    title: "Fan-out",
+    title: "Messages to many receivers",
     claim: "2.3 × gRPC's throughput with 40 receivers, at 0.36 × its median latency.",
-    papers: "One sender sends 64 B to 1, 10 and 40 receivers, which reply. gRPC uses unary calls.",
+    papers: "One sender sends 64 B to 1, 10 or 40 receivers, and waits for all their replies. This \
+             is a fan-out. gRPC makes one call to each receiver.",
+    why: "The paper's database can serve the receivers on many cores at once, while here each \
+          receiver costs a socket write and a wake-up on the shared cores.",
     differ: "In DBOS's favour, a fan-out is one transaction per partition, where the paper has one \
-             per receiver, and receivers do not poll. All sides share the cores. The checks give \
-             each receiver its own connection, as gRPC's have. A second series shares one \
-             connection among them, as the receivers of NATS do.",
+             per receiver, and receivers do not poll. The checks give each receiver its own \
+             connection, as gRPC's have. A second series shares one connection among them, as the \
+             receivers of NATS do.",
     profiled: Some((DBOS_UNIX, FORTY)),
     plan: |scale| plan(scale, Shape::FanOut, FORTY),
     view: fan_out,
@@ -119,7 +128,7 @@ fn specs(shape: Shape) -> Vec<Spec> {
 /// A series, its system and its transport.
 type Side = (&'static str, System, Transport);
 
-/// The series of one case. Only the case of the speed table has the other transports.
+/// The series of one case. Only the compared case has the other transports.
 fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
     let dbos = |series, transport| (series, System::one(Memory), transport);
     let tcp = |series, peer| (series, System::TcpPeer(peer), Transport::Tcp);
@@ -156,7 +165,7 @@ fn is_detail(shape: Shape, series: &str, x: f64, compared: f64) -> bool {
     }
 }
 
-/// The case at `compared` is in the speed table.
+/// The case at `compared` runs over every transport.
 fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     let (duration, mut points) = (runs::duration(scale, 2000), Vec::new());
     for (x, spec) in (0..).map(f64::from).zip(specs(shape)) {
@@ -218,40 +227,21 @@ fn panels(data: &Data<'_>, shape: Shape, peer: &str, paper: &[(f64, f64)]) -> Ve
     ]
 }
 
-/// The rows of the speed table: TCP against `peers`, and the other transports against unary gRPC.
-fn comparisons(data: &Data<'_>, (load, x): (&str, f64), peers: &[&str]) -> Vec<Comparison> {
-    let row = |(series, peer): (&str, &str)| Comparison {
-        topic: Topic::Messages,
-        load: format!("{load}, 64 B, {}", series.trim_start_matches("DBOS, ")),
-        against: peer.into(),
-        unit: "rounds/s",
-        paired: data.paired((series, x), (peer, x)),
-    };
-    let others = [(DBOS_UNIX, GRPC_UNIX), (DBOS_SHARED, GRPC_UNIX)];
-    let pairs = peers.iter().map(|peer| (DBOS, *peer)).chain(others);
-    let has_shared = data.value((DBOS_SHARED, x)).is_some();
-    pairs
-        .filter(|(series, _)| has_shared || *series != DBOS_SHARED)
-        .map(row)
-        .collect()
-}
-
 fn ping_pong(data: &Data<'_>) -> View {
     let cases = |metric, a, b| -> [Option<Spread>; 4] {
         [0.0, 1.0, 2.0, 3.0].map(|x| data.ratio_of(metric, (a, x), (b, x)))
     };
     let rates = cases(Metric::Value, DBOS, GRPC);
-    let ends = lowest(rates).zip(highest(rates));
     let paper = [0.0, 1.0, 2.0, 3.0].map(|x| (x, papers::PING_PONG_OF_GRPC.0));
     View {
-        summary: ends.map(|(low, high)| {
-            let [low, high] = [low.median, high.median].map(rounded);
+        summary: span(rates).map(|span| {
             format!(
-                "{low} to {high} × gRPC's throughput. In DBOS's favour, its receivers do not poll."
+                "DBOS reaches {span} gRPC's throughput. In its favour, each receiver is a standing \
+                 call and does not poll."
             )
         }),
-        headline: times(rates[0])
-            .map(|ratio| format!("A message and its reply travel at {ratio} gRPC's rate.")),
+        headline: span(rates)
+            .map(|span| format!("A message and its reply travel at {span} gRPC's rate.")),
         panels: panels(data, Shape::PingPong, GRPC, &paper),
         checks: vec![
             Check::ratio(
@@ -273,7 +263,6 @@ fn ping_pong(data: &Data<'_>) -> View {
                 highest(cases(Metric::Value, RAW, DBOS)),
             ),
         ],
-        comparisons: comparisons(data, ("Ping-pong", 0.0), &[GRPC, NATS]),
         ..View::default()
     }
 }
@@ -285,16 +274,15 @@ fn batch(data: &Data<'_>) -> View {
     let large = |peer| lowest(cases(peer, [2.0, 3.0]));
     let summary = || {
         Some(format!(
-            "Up to {} the paper's kind of gRPC stream with 64 B, and {} with 8 KB. Against a \
-             stream that merges its writes, {} and {}. In DBOS's favour, a batch is one \
-             transaction and one row, not 20.",
+            "DBOS reaches up to {} the stream's throughput with 64 B, and as little as {} with 8 \
+             KB. Against a stream that merges its writes, it reaches {} and {}. In its favour, a \
+             batch is one transaction and one row, where the paper has 20 of each.",
             times(small(STREAM))?,
             times(large(STREAM))?,
             times(small(MERGED))?,
             times(large(MERGED))?,
         ))
     };
-    let load = ("20 messages and 20 replies", 0.0);
     let (best, worst) = (papers::BATCH_OF_GRPC, LARGE_OF_GRPC);
     let paper = [(0.0, best), (1.0, best), (2.0, worst), (3.0, worst)];
     View {
@@ -314,7 +302,6 @@ fn batch(data: &Data<'_>) -> View {
                 large(STREAM),
             ),
         ],
-        comparisons: comparisons(data, load, &[STREAM, MERGED, GRPC, NATS]),
         ..View::default()
     }
 }
@@ -322,25 +309,17 @@ fn batch(data: &Data<'_>) -> View {
 fn fan_out(data: &Data<'_>) -> View {
     let [rate, p50] =
         [Metric::Value, Metric::P50].map(|of| data.ratio_of(of, (DBOS, FORTY), (GRPC, FORTY)));
-    let shared = data.paired((DBOS_ONE_CONNECTION, FORTY), (GRPC, FORTY));
+    let shared = data.ratio((DBOS_ONE_CONNECTION, FORTY), (GRPC, FORTY));
     let summary = || {
         Some(format!(
-            "{} gRPC's throughput with 40 receivers, at {} its median latency; {} its throughput \
-             if they share one connection. In DBOS's favour, a fan-out is one transaction per \
-             partition, not 40.",
+            "With 40 receivers, DBOS reaches {} gRPC's throughput, at {} its median latency. If the \
+             receivers share one connection, it reaches {}. In its favour, a fan-out is one \
+             transaction per partition, where the paper has 40.",
             times(rate)?,
             times(p50)?,
-            times(Some(shared?.ratio))?,
+            times(shared)?,
         ))
     };
-    let mut rows = comparisons(data, ("Fan-out to 40", FORTY), &[GRPC, NATS]);
-    rows.push(Comparison {
-        topic: Topic::Messages,
-        load: "Fan-out to 40, 64 B, TCP, one connection for all receivers".into(),
-        against: GRPC.into(),
-        unit: "rounds/s",
-        paired: shared,
-    });
     View {
         summary: summary(),
         panels: panels(
@@ -363,7 +342,6 @@ fn fan_out(data: &Data<'_>) -> View {
                 p50,
             ),
         ],
-        comparisons: rows,
         ..View::default()
     }
 }

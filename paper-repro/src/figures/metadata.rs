@@ -36,10 +36,12 @@ pub const CREATE_DELETE: Figure = Figure {
     name: "table-1",
     aliases: &["fs-create", "fs-delete"],
     part: Part::Paper("Table 1"),
-    title: "Create, delete",
-    claim: "About 10 × the rate of touch and rm on ext4, or 7,600 files/s per core.",
-    papers: "40 threads create and delete files. The paper's artifact drives ext4 with touch and \
-             rm, so each operation starts a process.",
+    title: "Files, create and delete",
+    claim: "About 10 × the rate of `touch` and `rm` on ext4, or 7,600 files/s per core.",
+    papers: "Forty clients create or delete empty files. As in the paper's published code, ext4 is \
+             driven by the commands `touch` and `rm`.",
+    why: "`touch` and `rm` start a process for each file, so the ratio depends on how fast a \
+          machine starts processes.",
     differ: "ext4's system calls and the single user are not in the paper, and have no check. The \
              rate per core counts all cores, which also run the clients. Forty threads queue for \
              them, which raises every latency. In DBOS's favour, its procedures set no mode or \
@@ -55,9 +57,13 @@ pub const AGGREGATE: Figure = Figure {
     name: "table-2",
     aliases: &["fs-aggregate"],
     part: Part::Paper("Table 2"),
-    title: "File analytics",
-    claim: "SQL takes 0.65 ms and 2 lines; a C++ walk takes 15 × as long and 98 lines.",
-    papers: "The total size of one user's files of at least 20 KB, among 4,000 files.",
+    title: "Analytics over files",
+    claim: "SQL takes 0.65 ms and 2 lines; a C++ walk of the directories takes 15 × as long and 98 \
+            lines.",
+    papers: "A query sums the sizes of one user's files of at least 20 KB, among 4,000 files. It \
+             competes with a program that walks the same directories on ext4.",
+    why: "The walk here is a Rust function on a warm page cache, not the paper's C++ program, and \
+          a faster walk leaves SQL a smaller lead.",
     differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache. \
              The verdict rests on the times alone: the lines of code have no check.",
     unit: "queries/s",
@@ -191,8 +197,10 @@ fn view_names(data: &Data<'_>) -> View {
     };
     let summary = || {
         Some(format!(
-            "Create runs at {} touch, with {} files/s per core; delete at {} rm, with {}. Against \
-             ext4's system calls, they run at {} and {}. One user creates at {} the rate of 40.",
+            "DBOS creates files at {} the rate of `touch`, with {} files/s per core. It deletes \
+             them at {} the rate of `rm`, with {} per core. Against direct system calls on ext4, \
+             it reaches only {} and {}. If all clients work for one user, it creates files at {} \
+             its rate for 40 users.",
             times(ratio(0.0, PROCESSES))?,
             rounded(per_core(0.0)?.median),
             times(ratio(1.0, PROCESSES))?,
@@ -268,7 +276,8 @@ fn view_aggregate(data: &Data<'_>) -> View {
         summary: ms(DBOS).zip(times(slower)).map(|(ms, slower)| {
             let ms = rounded(ms.median);
             format!(
-                "SQL takes {ms} ms and {sql} lines; a walk takes {slower} as long and {walk} lines."
+                "SQL takes {ms} ms and {sql} lines. The walk takes {slower} as long and {walk} \
+                 lines."
             )
         }),
         panels: vec![Panel {

@@ -2,8 +2,12 @@
 //! the costs of features.
 //!
 //! A [`Figure`]'s `plan` lists the runs, and its `view` turns their records into panels, checks and
-//! ratios. A view reads nothing but the records, so the published CSV files are enough to render it
-//! again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
+//! a table. A view reads nothing but the records, so the published CSV files are enough to render
+//! it again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
+//!
+//! The paper's figures, the costs and those in [`COMPARED`] are published. Together they must run
+//! within 90 minutes, so a new one replaces another. Add a figure only for a claim that a paper or
+//! the manual makes.
 //!
 //! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
 //! list it in [`ALL`] and in docs/performance/benchmarks.md. A point may run the load generator or
@@ -57,21 +61,37 @@ use std::time::Duration;
 
 pub use chart::against_base;
 pub use data::Data;
-pub use view::{Check, Comparison, Table, Verdict, View, number, ranged, rounded};
+pub use view::{Check, Table, Verdict, View, number, ranged, rounded};
 
 use crate::plan::Point;
 use crate::scale::Scale;
 
-/// The section of the report that shows a figure.
+/// The name under which ONLY= selects all that docs/report has.
+pub const PUBLISHED: &str = "published";
+
+/// The figures of the report's second page, in its order.
+pub const COMPARED: [&str; 12] = [
+    durability::FIGURE.name,
+    failover::FIGURE.name,
+    jobs::FIGURE.name,
+    loads::MESSAGE_PATTERNS.name,
+    services::QUEUES.name,
+    mount::FIGURE.name,
+    services::WORKFLOWS.name,
+    services::TRANSFERS.name,
+    tpcb::FIGURE.name,
+    analytics::FIGURE.name,
+    code_size::FIGURE.name,
+    model::FIGURE.name,
+];
+
+/// The kind of a figure, and its group for ONLY=.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// A figure or table of the paper, under its number there. It gets a verdict.
     Paper(&'static str),
     /// What the paper does not measure.
     Beyond,
-    /// Measured only for a row of the speed table.
-    Speed,
-    Model,
     /// A load outside the main comparisons.
     Further,
     /// The same load with and without a feature.
@@ -83,7 +103,7 @@ impl Part {
     pub fn group(self) -> &'static str {
         match self {
             Self::Paper(_) => "paper",
-            Self::Beyond | Self::Speed | Self::Model => "beyond",
+            Self::Beyond => "beyond",
             Self::Further => "further",
             Self::Cost => "costs",
         }
@@ -100,6 +120,8 @@ pub struct Figure {
     /// The paper's result and setup. Each is empty if no paper has one.
     pub claim: &'static str,
     pub papers: &'static str,
+    /// For a figure of the paper: the main reason for a different result, in one sentence.
+    pub why: &'static str,
     /// How this setup differs from the paper's, or what limits the measurement.
     pub differ: &'static str,
     /// What the column `value` of its CSV file counts.
@@ -140,6 +162,7 @@ const BEYOND: Figure = Figure {
     title: "",
     claim: "",
     papers: "",
+    why: "",
     differ: "",
     unit: "tasks/s",
     profiled: None,
@@ -151,7 +174,6 @@ const BEYOND: Figure = Figure {
 /// Default fields for the further loads.
 const FURTHER: Figure = Figure {
     part: Part::Further,
-    differ: "Clients and servers share the cores.",
     ..BEYOND
 };
 
@@ -228,7 +250,12 @@ pub const ALL: [&Figure; 67] = [
 
 impl Figure {
     pub fn has_name(&self, name: &str) -> bool {
-        self.name == name || self.part.group() == name || self.aliases.contains(&name)
+        let is_group = self.part.group() == name || (name == PUBLISHED && self.is_published());
+        self.name == name || is_group || self.aliases.contains(&name)
+    }
+
+    pub fn is_published(&self) -> bool {
+        matches!(self.part, Part::Paper(_) | Part::Cost) || COMPARED.contains(&self.name)
     }
 
     /// Whether a whole report of this scale has the figure.

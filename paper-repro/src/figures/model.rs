@@ -13,10 +13,10 @@ use dbos_client::Transport;
 
 use super::data::{Data, lines};
 use super::view::cell;
-use super::{BEYOND, Figure, Part, Plan, Table, View, disk_share, papers, rounded, runs};
+use super::{BEYOND, Figure, Plan, Table, View, disk_share, rounded, runs};
 use crate::action::{LONGEST, Load, Outcome};
 use crate::plan::Point;
-use crate::plot::{Mark, Panel, Series};
+use crate::plot::{Panel, Series};
 use crate::probe;
 use crate::record::Spread;
 use crate::scale::Scale;
@@ -43,12 +43,12 @@ const DISK: &str = "disk, MiB/s";
 
 pub const FIGURE: Figure = Figure {
     name: "model",
-    part: Part::Model,
-    title: "Model: larger clusters",
+    title: "A model of larger clusters",
     differ: "Nothing here was measured beyond one machine. The model assumes an even load, clients \
              on other machines, and the same cost per operation at every size. It leaves out \
              heartbeats and connections between all pairs of nodes, hot keys, and compaction in \
-             long runs, so its rates are upper bounds.",
+             long runs, so its rates are upper bounds. It sets no bound on latency, so they cannot \
+             be compared with the paper's rates or with Figure 5.",
     unit: "CPU µs at x=0; event loop µs at 1; network bytes at 2; disk bytes at 3",
     plan,
     view,
@@ -237,11 +237,6 @@ fn panel(costs: &[(&str, Cost)], disk_bytes_s: f64) -> Panel {
     Panel {
         title: "Projected throughput (a model, not a measurement)",
         log_y: true,
-        marks: vec![Mark::At(
-            80.0,
-            papers::FIFO_PER_S,
-            "paper: scheduling, measured",
-        )],
         ..lines(
             ("cores, 40 per node", &cores),
             "operations/s",
@@ -258,19 +253,14 @@ fn view(data: &Data<'_>) -> View {
     let Some(costs) = costs.filter(|_| disk.is_some()) else {
         return View::default();
     };
-    let [small, medium, large] = MACHINES.map(|machines| {
-        let (rate, limit) = costs[0].1.projected(machines, disk_bytes_s);
-        format!("{} tasks/s (first bottleneck: {limit})", rounded(rate))
-    });
     let rows = costs
         .iter()
         .map(|(name, cost)| row(name, *cost, disk_bytes_s));
     View {
         summary: Some(format!(
-            "The model projects scheduling in memory to {small} on 80 cores, where the paper \
-             measured 750,000; to {medium} on 320 cores; and to {large} on 1,000 nodes. Each \
-             projection in the table gives the rate, the first bottleneck, and the price of a \
-             billion operations. The disk writes {} MiB/s.",
+            "The table has the measured cost of one operation, and three projections. Each gives \
+             the rate, the first bottleneck, and the price of a billion operations. The disk \
+             writes {} MiB/s.",
             cell(disk)
         )),
         panels: vec![panel(&costs, disk_bytes_s)],

@@ -2,10 +2,9 @@
 
 use bench::files::{Layout, Shape};
 
-use super::data::{Data, bars};
-use super::view::times;
-use super::{BEYOND, Figure, Plan, View, runs};
-use crate::plot::Panel;
+use super::data::Data;
+use super::view::span;
+use super::{BEYOND, Figure, Plan, View, chart, runs};
 use crate::scale::Scale;
 use crate::systems::{Mount, System};
 
@@ -25,9 +24,10 @@ const SHAPES: [(&str, Shape); 4] = [
 
 pub const FIGURE: Figure = Figure {
     name: "mount",
-    title: "The mount",
-    differ: "bindfs cannot sync a directory, so it has no durable create. Reads may come from the \
-             page cache. The figure `mount-peers` compares with MooseFS and SeaweedFS.",
+    title: "The mounted file system, against ext4 and bindfs",
+    differ: "bindfs passes every call through FUSE to ext4, so it shows what FUSE alone costs. It \
+             cannot sync a directory, so it has no durable create. Reads may come from the page \
+             cache.",
     unit: "operations/s",
     optional: true,
     plan,
@@ -65,36 +65,12 @@ fn plan(scale: Scale) -> Plan {
 }
 
 fn view(data: &Data<'_>) -> View {
-    let ratio = |x, peer| times(data.ratio((DBOS, x), (peer, x)));
-    let summary = || {
-        Some(format!(
-            "The mount creates files at {} ext4. Against bindfs it writes 4 KiB at {}, reads 4 \
-             KiB at {} and writes 1 MiB at {}.",
-            ratio(0.0, EXT4)?,
-            ratio(1.0, BINDFS)?,
-            ratio(2.0, BINDFS)?,
-            ratio(3.0, BINDFS)?,
-        ))
-    };
-    let others = [
-        (WRITE_BACK, "With write-back"),
-        (UP, "On the default cluster"),
-    ];
-    let others = others.into_iter().filter_map(|(series, setup)| {
-        let ratio = times(data.ratio((series, 0.0), (EXT4, 0.0)))?;
-        Some(format!(" {setup}, it creates files at {ratio} ext4."))
-    });
-    let others: String = others.collect();
-    let series = data.values();
+    let of_ext4 = (0..SHAPES.len()).map(|x| data.ratio((UP, x as f64), (EXT4, x as f64)));
+    let pairs = [[UP, EXT4], [DBOS, EXT4], [WRITE_BACK, EXT4], [DBOS, BINDFS]];
     View {
-        summary: summary().map(|summary| summary + &others),
-        headline: ratio(0.0, EXT4).map(|ratio| {
-            format!("The mounted file system creates and syncs files at {ratio} ext4's rate.")
+        headline: span(of_ext4).map(|span| {
+            format!("The default cluster's mount reads, writes and creates at {span} ext4's rate.")
         }),
-        panels: vec![Panel {
-            log_y: true,
-            ..bars(&SHAPES.map(|(label, _)| label), "operations/s", series)
-        }],
-        ..View::default()
+        ..chart::cases(data, &pairs)
     }
 }

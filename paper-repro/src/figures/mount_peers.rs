@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::data::Data;
 use super::mount::{DBOS, UP, WRITE_BACK};
-use super::view::{Topic, cell, ranged, times};
-use super::{Comparison, FURTHER, Figure, Plan, Table, View, chart, number, runs};
+use super::view::{cell, ranged};
+use super::{FURTHER, Figure, Plan, Table, View, chart, number, runs};
 use crate::plan::Point;
 use crate::record::Metric;
 use crate::scale::Scale;
@@ -30,32 +30,20 @@ const SYSTEMS: [(&str, &str, u64); 7] = [
     (LOCAL, "local", 2),
 ];
 
-/// The peer of a measure's row in the speed table.
-#[derive(Clone, Copy)]
-enum Against {
-    /// The faster of MooseFS and SeaweedFS.
-    Faster,
-    Local,
-}
-
 /// Each label with the driver's name for its measure. The measures in MiB come last.
-const MEASURES: [(&str, &str, Option<Against>); 12] = [
-    ("create", "create 4 KiB, files/s", None),
-    ("stat", "stat, files/s", Some(Against::Faster)),
-    ("rename", "rename, files/s", Some(Against::Faster)),
-    ("delete", "delete, files/s", Some(Against::Faster)),
-    ("create,\nfsync", "create and fsync, files/s", None),
-    ("unpack", "unpack, files/s", Some(Against::Faster)),
-    ("cached\nstat", "cached stat, files/s", Some(Against::Local)),
-    ("git\nstatus", "git status, files/s", Some(Against::Local)),
-    ("cached\nread", "cached read of 4 KiB, files/s", None),
-    (
-        "large write",
-        "write and fsync, MiB/s",
-        Some(Against::Faster),
-    ),
-    ("large cold read", "cold read, MiB/s", Some(Against::Faster)),
-    ("large cached read", "cached read, MiB/s", None),
+const MEASURES: [(&str, &str); 12] = [
+    ("create", "create 4 KiB, files/s"),
+    ("stat", "stat, files/s"),
+    ("rename", "rename, files/s"),
+    ("delete", "delete, files/s"),
+    ("create,\nfsync", "create and fsync, files/s"),
+    ("unpack", "unpack, files/s"),
+    ("cached\nstat", "cached stat, files/s"),
+    ("git\nstatus", "git status, files/s"),
+    ("cached\nread", "cached read of 4 KiB, files/s"),
+    ("large write", "write and fsync, MiB/s"),
+    ("large cold read", "cold read, MiB/s"),
+    ("large cached read", "cached read, MiB/s"),
 ];
 const MEASURES_PER_PANEL: usize = 3;
 const DIRECTORY_CASES: [&str; 4] = [
@@ -121,7 +109,7 @@ fn plan_peers(scale: Scale) -> Plan {
             let samples = turn(systems, system, &arguments)?;
             let rates = MEASURES
                 .iter()
-                .map(|(_, measure, _)| rate(&samples["systems"], measure, system));
+                .map(|(_, measure)| rate(&samples["systems"], measure, system));
             let rates = rates.collect::<anyhow::Result<Vec<f64>>>()?;
             Ok(runs::outcome(1, (0..).map(f64::from).zip(rates), ""))
         };
@@ -152,7 +140,7 @@ fn faster_peer(data: &Data<'_>, x: f64) -> &'static str {
 /// Each kind of mount divided by the peers.
 fn ratios(data: &Data<'_>) -> Table {
     let mut rows = Vec::new();
-    for (x, (_, measure, _)) in (0..).map(f64::from).zip(MEASURES) {
+    for (x, (_, measure)) in (0..).map(f64::from).zip(MEASURES) {
         for peer in [faster_peer(data, x), UNSYNCED, LOCAL] {
             let Some(rate) = data.value((peer, x)) else {
                 continue;
@@ -175,39 +163,9 @@ fn view_peers(data: &Data<'_>) -> View {
     if let Some(large) = panels.last_mut() {
         large.y_label = "MiB/s";
     }
-    let (mut comparisons, mut sentences) = (Vec::new(), [Vec::new(), Vec::new()]);
-    for (x, (label, measure, against)) in (0..).map(f64::from).zip(MEASURES) {
-        let (peer, sentence) = match against {
-            Some(Against::Faster) => (faster_peer(data, x), &mut sentences[0]),
-            Some(Against::Local) => (LOCAL, &mut sentences[1]),
-            None => continue,
-        };
-        let (label, paired) = (label.replace('\n', " "), data.paired((DBOS, x), (peer, x)));
-        let ratio = times(paired.map(|paired| paired.ratio));
-        sentence.extend(ratio.map(|ratio| format!("{label} {ratio}")));
-        comparisons.push(Comparison {
-            topic: Topic::Files,
-            load: format!("The mount: {label}"),
-            against: peer.into(),
-            unit: measure.rsplit(' ').next().unwrap_or_default(),
-            paired,
-        });
-    }
-    let peers = [
-        "the faster of MooseFS and SeaweedFS",
-        "the local file system",
-    ];
-    let sentences = peers
-        .iter()
-        .zip(sentences)
-        .filter(|(_, ratios)| !ratios.is_empty());
-    let sentences =
-        sentences.map(|(peer, ratios)| format!("Against {peer}: {}.", ratios.join(", ")));
     View {
-        summary: sentences.reduce(|first, second| format!("{first} {second}")),
         panels,
         table: Some(ratios(data)),
-        comparisons,
         ..View::default()
     }
 }

@@ -42,13 +42,18 @@ pub const BY_CLIENTS: Figure = Figure {
     name: "figure-11",
     aliases: &["fs-parallel"],
     part: Part::Paper("Figure 11"),
-    title: "Parallel files",
+    title: "Files, many clients",
     claim: "Reads fill the network with 4 clients, and writes fill it too.",
-    papers: "1 to 16 clients read or write files of 128 MB in blocks of 8 KB, over 25 Gbit/s. \
-             Lustre also fills the network with writes, and reaches 70 % with 16 readers.",
-    differ: "MooseFS stands in for Lustre, and has no check. Unlike the paper's, the clients and \
-             the network use the server's cores, and DBOS encrypts its traffic. The share of an \
-             unshaped loopback, which is a memory copy, has no check either.",
+    papers: "Up to 16 clients each read or write a file of 128 MB, whose blocks are spread over \
+             all partitions. The server's network link is limited, or shaped, to the paper's \
+             bandwidth per core. The distributed file system MooseFS stands in for the paper's \
+             Lustre.",
+    why: "The clients, the network and its encryption all use the server's cores here, and each \
+          write must also commit on several partitions.",
+    differ: "In the paper, Lustre also fills the network with writes, and reaches 70 % with 16 \
+             readers. MooseFS has no check. Unlike the paper's, the clients and the network use \
+             the server's cores, and DBOS encrypts its traffic. The share of an unshaped loopback, \
+             which is a memory copy, has no check either.",
     unit: "MiB/s",
     profiled: None,
     optional: true,
@@ -60,13 +65,18 @@ pub const BY_NODES: Figure = Figure {
     name: "figure-12",
     aliases: &[],
     part: Part::Paper("Figure 12"),
-    title: "More nodes",
+    title: "Files, more nodes",
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
-    papers: "The load of Figure 11 on 1, 2, 4 and 8 machines of 40 cores.",
+    papers: "The paper runs the load of Figure 11 on 1 to 8 machines. Here each node gets its own \
+             shaped link, but no further cores. The checks therefore also require a nearly \
+             constant processor time per MiB.",
+    why: "The nodes share one machine's cores, and a writer's node forwards the other nodes' \
+          blocks over its own link.",
     differ: "More nodes add links, but no cores. Growth on separate machines also needs a constant \
              processor time per MiB, so that is checked too. A reader of DBOS asks each block's \
              node. A writer uses one node, which forwards the other nodes' blocks over the same \
-             link. Full links therefore give eight nodes 3.2 × the write rate of two. The drop to two nodes and MooseFS have no check.",
+             link. Full links therefore give eight nodes 3.2 × the write rate of two. The \
+             drop to two nodes and MooseFS have no check.",
     plan: plan_nodes,
     view: view_nodes,
     ..BY_CLIENTS
@@ -202,7 +212,12 @@ fn view_clients(data: &Data<'_>) -> View {
         percent(shares(MOOSEFS))
             .map(|[read, write]| format!(" MooseFS fills {read} % and {write} %.")),
         percent(UNSHAPED.map(|series| data.ratio((series, few), (LOOPBACK, few)))).map(
-            |[read, write]| format!(" Of an unshaped loopback, DBOS fills {read} % and {write} %."),
+            |[read, write]| {
+                format!(
+                    " Without the limit, DBOS fills {read} % and {write} % of the machine's \
+                     loopback network."
+                )
+            },
         ),
     ];
     let others: String = others.into_iter().flatten().collect();

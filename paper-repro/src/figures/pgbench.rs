@@ -8,9 +8,9 @@ use bench::Kind;
 use bench::sched::Spec;
 use dbos_client::{Client, first_field};
 
-use super::data::{Data, lines};
-use super::view::{Topic, times};
-use super::{BEYOND, Comparison, Figure, Part, Plan, View, runs};
+use super::data::Data;
+use super::view::ranged;
+use super::{BEYOND, Figure, Plan, View, chart, runs};
 use crate::action::{Outcome, block_on};
 use crate::pgbench::{self, reported};
 use crate::plan::Point;
@@ -29,7 +29,6 @@ const COUNT: &str = "SELECT count(*) FROM task WHERE p_key = $1 AND task_id >= $
 
 pub const FIGURE: Figure = Figure {
     name: "pgbench",
-    part: Part::Speed,
     title: "Scheduling through pgbench",
     differ: "pgbench neither pipelines calls nor knows which event loop owns a key.",
     unit: "tasks/s",
@@ -119,20 +118,16 @@ fn plan(scale: Scale) -> Plan {
 
 fn view(data: &Data<'_>) -> View {
     let best = data.best(DBOS).zip(data.best(POSTGRES));
-    let paired = best.and_then(|(ours, theirs)| data.paired(ours, theirs));
-    let ratio = times(paired.map(|paired| paired.ratio));
+    let summary = || {
+        let (ours, theirs) = best?;
+        let ratio = ranged(data.ratio(ours, theirs)?, "×");
+        Some(format!(
+            "DBOS with {} clients runs at {ratio} PostgreSQL with {}.",
+            ours.1, theirs.1
+        ))
+    };
     View {
-        summary: best.zip(ratio).map(|(((_, ours), (_, theirs)), ratio)| {
-            format!("DBOS with {ours} clients runs at {ratio} PostgreSQL with {theirs}.")
-        }),
-        panels: vec![lines(("clients", &CLIENTS), "tasks/s", data.values())],
-        comparisons: vec![Comparison {
-            topic: Topic::Scheduling,
-            load: "FIFO through pgbench, fsync".into(),
-            against: "PostgreSQL, each at its best client count".into(),
-            unit: FIGURE.unit,
-            paired,
-        }],
-        ..View::default()
+        summary: summary(),
+        ..chart::swept(data, "clients", &[[DBOS, POSTGRES]])
     }
 }

@@ -32,14 +32,17 @@ pub const FIGURE: Figure = Figure {
     name: "figure-10",
     aliases: &["fs-mixes"],
     part: Part::Paper("Figure 10"),
-    title: "Random I/O",
-    claim: "Writes match or exceed ext4. Reads are well behind, less so across 20 files.",
-    papers: "40 users, each with 100 files of 128 blocks of 2 KB. An operation covers 20 random \
-             blocks of one file, or one block in each of 20 files. Neither side syncs.",
-    differ: "The paper's database has 40 cores per host and keeps its rows only in memory. This \
-             node also writes to the disk, on the cores that it shares with the clients. Reads and \
-             synced writes have no check: across 20 files, ext4's 20 opens or syncs would \
-             decide it.",
+    title: "Files, random blocks",
+    claim: "Writes match or exceed ext4, the local file system. Reads are well behind, less so \
+            across 20 files.",
+    papers: "Each of 40 users has 100 files of 128 blocks of 2 KB. An operation reads or writes 20 \
+             random blocks of one file, or one block in each of 20 files. As in the paper, the \
+             checks let neither DBOS nor ext4 sync.",
+    why: "The paper's database has 40 cores and keeps its rows only in memory, while this node \
+          shares its cores with the clients and also writes each block to the disk.",
+    differ: "Reads and synced writes have no check. Across 20 files, ext4 must open or sync each \
+             file, while DBOS runs one transaction. A check would then measure that handicap, and \
+             not the speed of DBOS.",
     unit: "operations of 20 blocks/s",
     profiled: None,
     optional: false,
@@ -143,8 +146,8 @@ fn view(data: &Data<'_>) -> View {
     let synced = |x| times(data.ratio((DBOS_SYNCED, x), (EXT4_SYNCED, x)));
     let summary = || {
         Some(format!(
-            "Writes run at {} ext4 in one file and {} across 20; reads at {} and {}. If both sides \
-             sync, writes run at {} and {}.",
+            "Writes run at {} ext4's rate in one file, and {} across 20 files. Reads run at {} and \
+             {}. If both sides sync, writes run at {} and {}.",
             ratio(1.0)?,
             ratio(3.0)?,
             ratio(0.0)?,

@@ -14,7 +14,7 @@ use super::data::{Data, bars};
 use super::papers;
 use super::view::Bound::{AtLeast, AtMost};
 use super::view::{NEARLY, times};
-use super::{Check, Figure, Part, Plan, View, rounded, runs};
+use super::{Check, Figure, Part, Plan, View, number, rounded, runs};
 use crate::action::{Load, Outcome};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series, XAxis};
@@ -46,10 +46,13 @@ pub const FIGURE: Figure = Figure {
     name: "figure-5",
     aliases: &[],
     part: Part::Paper("Figure 5"),
-    title: "Scheduling",
-    claim: "750,000 tasks/s with p99 under 1 ms on 80 cores, or 9,375 per core.",
-    papers: "FIFO and least-loaded; 40 schedulers; two database hosts of 40 cores; VoltDB in \
-             memory. Tasks are placed, not run.",
+    title: "Scheduling tasks",
+    claim: "750,000 tasks/s on 80 cores, or 9,375 per core, with 99 % of the calls under 1 ms.",
+    papers: "Schedulers place tasks on workers, with one transaction for each task. The tasks do \
+             not run. The paper has 40 schedulers, and a database on two hosts of 40 cores. Here \
+             the node gets one core, and must reach the paper's rate per core.",
+    why: "The node's work on its log and disk shares its one core, and a virtual machine sometimes \
+          pauses, so the slowest calls wait longer.",
     differ: "As in the paper, only the database's cores count. In DBOS's favour, one core need not \
              scale to 80, a Unix socket replaces the network, and calls arrive at even intervals. \
              Against it, each call also inserts the task's row and is written to a log.",
@@ -179,21 +182,33 @@ fn panel(data: &Data<'_>, title: &'static str, metric: Metric, mark: Mark) -> Pa
 fn view(data: &Data<'_>) -> View {
     let under_tail = data.value((SEARCH, 0.0));
     let least_loaded = data.ratio((LEAST_LOADED_PEAK, 0.0), (FIFO_PEAK, 0.0));
-    let summary = under_tail.zip(times(least_loaded)).map(|(rate, ratio)| {
-        let tail = if rate.median > 0.0 {
+    let bounded = under_tail.map(|rate| {
+        let tasks = if rate.median > 0.0 {
             format!("{} tasks/s", rounded(rate.median))
         } else {
-            "No rate".into()
+            "no tasks".into()
         };
         format!(
-            "{tail} with p99 under 1 ms on one core. Least-loaded runs at {ratio} FIFO. In DBOS's \
-             favour, there is no network, and one core need not scale to 80."
+            "With 99 % of the calls under 1 ms and no syncs, one core schedules {tasks}, against \
+             the paper's {}.",
+            number(UNDER_TAIL_PER_S)
         )
     });
+    let summary = || {
+        Some(format!(
+            "{} Without that bound, it reaches {} tasks/s with FIFO, and {} as many with \
+             least-loaded. In DBOS's favour, there is no network, and one core need not scale to \
+             80.",
+            bounded.as_ref()?,
+            rounded(data.value((FIFO_PEAK, 0.0))?.median),
+            times(least_loaded)?
+        ))
+    };
     let median = Mark::Level(papers::FIFO_P50_US, "paper: about 200 µs");
     let tail = Mark::Level(TAIL_US, "paper: under 1 ms");
     View {
-        summary,
+        summary: summary(),
+        headline: bounded,
         panels: vec![
             panel(data, "(a) Median latency", Metric::P50, median),
             panel(data, "(b) p99 latency", Metric::P99, tail),

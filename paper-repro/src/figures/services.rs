@@ -2,13 +2,10 @@
 
 use bench::{Kind, queues, workflow};
 
-use super::data::{Data, bars};
-use super::view::times;
+use super::data::Data;
 use super::{BEYOND, FURTHER, Figure, Plan, View, chart, runs};
 use crate::action::Load;
 use crate::plan::Point;
-use crate::plot::Panel;
-use crate::record::Metric;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
@@ -37,7 +34,7 @@ const WORKFLOW_SHAPES: [(&str, workflow::Shape); 3] = [
 pub const TRANSFERS: Figure = Figure {
     name: "cross-partition",
     aliases: &["transfers", "transfers-few"],
-    title: "Transactions across partitions",
+    title: "Transactions across partitions, against PostgreSQL",
     differ: "PostgreSQL has no partitions, so the share does not matter to it.",
     unit: "transfers/s",
     plan: plan_transfers,
@@ -48,12 +45,17 @@ pub const TRANSFERS: Figure = Figure {
 pub const QUEUES: Figure = Figure {
     name: "queues",
     aliases: &[],
-    title: "Queues",
+    title: "Queues, against PostgreSQL and JetStream",
     differ: "JetStream runs with its default, a sync every two minutes, so it promises less than \
              the two databases. A sync per write needs nats-server 2.10, which Debian 12 lacks.",
     unit: "batches of 100 messages/s",
     plan: plan_queues,
-    view: view_queues,
+    view: |data| {
+        chart::cases(
+            data,
+            &[[DBOS, POSTGRES], [DBOS, JETSTREAM], [PACKED, JETSTREAM]],
+        )
+    },
     ..TRANSFERS
 };
 
@@ -74,20 +76,20 @@ pub const BACKLOG: Figure = Figure {
 pub const WORKFLOWS: Figure = Figure {
     name: "workflows",
     aliases: &[],
-    title: "Durable workflows",
+    title: "Durable workflows, against PostgreSQL",
     differ: "The load replays the library's statements. The library itself would limit the rate.",
     unit: "operations/s",
     plan: plan_workflows,
-    view: view_workflows,
+    view: |data| chart::cases(data, &[[DBOS, POSTGRES]]),
     ..TRANSFERS
 };
 
 pub const WORKFLOW_HISTORY: Figure = Figure {
     name: "workflow-history",
-    title: "Workflows beside many stored ones",
+    title: "Many stored workflows",
     unit: "operations/s",
     plan: plan_workflow_history,
-    view: |data| super::chart::cases(data, &[[MANY_STORED, NONE_STORED]]),
+    view: |data| chart::cost(data, &[[MANY_STORED, NONE_STORED]]),
     ..super::costs::COST
 };
 const MANY_STORED: &str = "DBOS, with stored workflows";
@@ -123,33 +125,18 @@ fn plan_transfers(scale: Scale) -> Plan {
         }
     }
     let ours = format!(
-        "Transfers among 10,000 accounts, with 64 calls in flight. A share of them spans two \
-         of the node's {} partitions, and uses two-phase commit. The sum of all balances is \
-         checked after each run.",
+        "Clients transfer money among 10,000 accounts, with 64 calls in flight. Each case is the \
+         share of the transfers that spans two of the node's {} partitions, and so uses two-phase \
+         commit. The sum of all balances is checked after each run.",
         scale.partitions()
     );
     Plan::new(ours, points, 4)
 }
 
 fn view_transfers(data: &Data<'_>) -> View {
-    let summary = || {
-        Some(format!(
-            "With 1 % of the transfers across partitions, the rate is {} that with none. With \
-             all of them it is {}, or {} PostgreSQL.",
-            times(data.ratio((DBOS, 2.0), (DBOS, 0.0)))?,
-            times(data.ratio((DBOS, 4.0), (DBOS, 0.0)))?,
-            times(data.ratio((DBOS, 4.0), (POSTGRES, 4.0)))?,
-        ))
-    };
-    let series = data.values();
-    View {
-        summary: summary(),
-        panels: vec![Panel {
-            x_label: "transfers that span two partitions",
-            ..bars(&SHARES.map(|(label, _)| label), "transfers/s", series)
-        }],
-        ..View::default()
-    }
+    let mut view = chart::cases(data, &[[DBOS, POSTGRES]]);
+    view.panels[0].x_label = "transfers that span two partitions";
+    view
 }
 
 /// Batches through queues that begin with `stored` messages in all.
@@ -214,28 +201,6 @@ fn plan_queues(scale: Scale) -> Plan {
     Plan::new(ours, points, 4)
 }
 
-fn view_queues(data: &Data<'_>) -> View {
-    let summary = || {
-        Some(format!(
-            "Sixteen durable queues run at {} the same SQL on PostgreSQL, and at {} JetStream \
-             without syncs. Packed, they run at {} JetStream.",
-            times(data.ratio((DBOS, 1.0), (POSTGRES, 1.0)))?,
-            times(data.ratio((DBOS, 1.0), (JETSTREAM, 1.0)))?,
-            times(data.ratio((PACKED, 1.0), (JETSTREAM, 1.0)))?,
-        ))
-    };
-    let series = data.all(Metric::Value, |_| queues::BATCH as f64);
-    View {
-        summary: summary(),
-        panels: vec![bars(
-            &QUEUE_COUNTS.map(|(label, _)| label),
-            "messages/s",
-            series,
-        )],
-        ..View::default()
-    }
-}
-
 fn plan_workflows(scale: Scale) -> Plan {
     let mut points = Vec::new();
     for (x, (label, shape)) in (0..).map(f64::from).zip(WORKFLOW_SHAPES) {
@@ -265,29 +230,9 @@ fn plan_workflow_history(scale: Scale) -> Plan {
         }
     }
     let ours = format!(
-        "64 clients run the load of the figure `workflows` on two durable nodes in turn. One stores {many} finished workflows."
+        "64 clients run the load of the figure `workflows` on two durable nodes in turn. One stores \
+         {} finished workflows.",
+        super::number(many.into())
     );
     Plan::new(&ours, points, 200)
-}
-
-fn view_workflows(data: &Data<'_>) -> View {
-    let ratio = |x| times(data.ratio((DBOS, x), (POSTGRES, x)));
-    let summary = || {
-        Some(format!(
-            "Steps run at {} PostgreSQL, workflows at {}, and queued workflows at {}.",
-            ratio(0.0)?,
-            ratio(1.0)?,
-            ratio(2.0)?
-        ))
-    };
-    let series = data.values();
-    View {
-        summary: summary(),
-        panels: vec![bars(
-            &WORKFLOW_SHAPES.map(|(label, _)| label),
-            "per second",
-            series,
-        )],
-        ..View::default()
-    }
 }

@@ -4,9 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-use super::data::Data;
-use super::view::ranged;
-use super::{FURTHER, Figure, Plan, View, chart, number, runs};
+use super::{FURTHER, Figure, Plan, chart, number, runs};
 use crate::action::block_on;
 use crate::plan::Point;
 use crate::scale::Scale;
@@ -21,7 +19,7 @@ pub const FIGURE: Figure = Figure {
     title: "Point reads at a snapshot",
     unit: "reads/s",
     plan,
-    view,
+    view: |data| chart::cases(data, &[[SNAPSHOT, PRESENT]]),
     ..FURTHER
 };
 
@@ -88,15 +86,4 @@ fn plan(scale: Scale) -> Plan {
         number(updates.into())
     );
     Plan::new(ours, points.into(), 15)
-}
-
-fn view(data: &Data<'_>) -> View {
-    let slower = data.ratio((PRESENT, 0.0), (SNAPSHOT, 0.0));
-    View {
-        summary: slower.map(|slower| {
-            let slower = ranged(slower, "×");
-            format!("A read at the snapshot takes {slower} the time of a read of the present.")
-        }),
-        ..chart::cases(data, &[[SNAPSHOT, PRESENT]])
-    }
 }

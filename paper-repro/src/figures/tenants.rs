@@ -35,10 +35,10 @@ const HEAVY: [(&str, &str); 2] = [
 
 pub const FAIRNESS: Figure = Figure {
     name: "fair-shares",
-    title: "Short calls beside another role's queries",
+    title: "Short calls beside 64 queries of another role",
     unit: "calls/s",
     plan: plan_fairness,
-    view: |data| chart::cases(data, &[[BESIDE, ALONE]]),
+    view: |data| chart::cost(data, &[[BESIDE, ALONE]]),
     ..COST
 };
 
@@ -46,7 +46,7 @@ pub const SANDBOX: Figure = Figure {
     name: "sandbox-cost",
     title: "The sandbox",
     plan: plan_sandbox,
-    view: |data| chart::cases(data, &[[INSIDE, OUTSIDE]]),
+    view: |data| chart::cost(data, &[[INSIDE, OUTSIDE]]),
     ..COST
 };
 

@@ -16,6 +16,7 @@ fn records(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> Vec<R
     for point in (figure.plan)(Scale::Default).points {
         for repeat in 1..=point.runs(5) {
             let mut run = record(&point.series, point.x, repeat, 0.0, 100);
+            run.label = point.label.clone();
             // One run of these figures gives a row for each query or cost.
             let rows = match figure.name {
                 "analytics" | "analytics-scale-1" if point.x == 0.0 => 23,
@@ -59,7 +60,17 @@ fn view_of(figure: &Figure, results: &Results) -> View {
 }
 
 fn view(figure: &Figure, measured: impl Fn(&str, f64) -> (f64, u64)) -> View {
-    view_of(figure, &results(records(figure, measured)))
+    let mut results = results(records(figure, measured));
+    results.unit = figure.unit;
+    view_of(figure, &results)
+}
+
+fn summary(view: &View) -> &str {
+    view.summary.as_deref().unwrap()
+}
+
+fn has_result(view: &View) -> bool {
+    view.summary.is_some() || view.table.iter().any(|table| !table.rows.is_empty())
 }
 
 #[test]
@@ -81,7 +92,12 @@ fn names_are_unique_and_the_manual_lists_them() {
     assert_eq!(names.len(), ALL.len());
     for figure in ALL {
         assert!(figure.aliases.iter().all(|alias| !names.contains(alias)));
-        let start = format!("| `{}` |", figure.name);
+        let bold = if COMPARED.contains(&figure.name) {
+            "**"
+        } else {
+            ""
+        };
+        let start = format!("| {bold}`{}`{bold} |", figure.name);
         let row = manual.lines().find(|line| line.starts_with(&start));
         let row = row.unwrap_or_else(|| panic!("benchmarks.md lacks {}", figure.name));
         assert!(
@@ -117,8 +133,12 @@ fn a_cost_is_the_rate_with_the_feature_divided_by_the_rate_without() {
         )
     });
     assert_eq!(
-        view.table.unwrap().rows[0][3..],
-        ["0.75 × [0.75–0.75]", "150 vs 200"]
+        view.table.unwrap().rows,
+        [[
+            "FIFO scheduling",
+            "0.75 × [0.75–0.75]",
+            "150 vs 200 tasks/s"
+        ]]
     );
 }
 
@@ -148,23 +168,17 @@ fn points_can_be_told_apart_in_a_csv_file() {
 fn every_view_is_complete_with_its_planned_runs_and_empty_without() {
     for figure in ALL {
         let (name, view) = (figure.name, view(figure, |_, _| (5000.0, 300)));
-        assert!(view.summary.is_some() && !view.panels.is_empty(), "{name}");
-        assert!(
-            view.comparisons.iter().all(|row| row.paired.is_some()),
-            "{name}"
-        );
+        assert!(has_result(&view), "{name}");
+        assert_eq!(view.panels.is_empty(), figure.part == Part::Cost, "{name}");
         let judged = view.verdict() != Verdict::NotMeasured;
         assert_eq!(judged, matches!(figure.part, Part::Paper(_)), "{name}");
+        assert_eq!(judged, figure.why.ends_with('.'), "{name}");
         assert!(!plot::svg(&view.panels).contains("NaN"), "{name}");
 
         let empty = view_of(figure, &Results::default());
         assert_eq!(
             (&empty.summary, empty.verdict()),
             (&None, Verdict::NotMeasured),
-            "{name}"
-        );
-        assert!(
-            empty.comparisons.iter().all(|row| row.paired.is_none()),
             "{name}"
         );
         assert!(!plot::svg(&empty.panels).contains("NaN"), "{name}");
@@ -241,7 +255,7 @@ fn a_shared_connection_is_shown_but_not_judged() {
     };
     let view = view(&messages::FAN_OUT, |series, _| (rate(series), 1));
     assert_eq!(view.verdict(), Verdict::Not);
-    assert!(view.summary().contains("9 × its throughput if they share"));
+    assert!(summary(&view).contains("share one connection, it reaches 9 ×"));
 }
 
 #[test]
@@ -292,7 +306,7 @@ fn parallel_files_are_judged_by_the_link_of_the_papers_bandwidth_per_core() {
         _ => (5000.0, 1),
     });
     assert_eq!(passed(&view), [false, true]);
-    assert!(view.summary().contains("a link of 1,250 Mbit/s"));
+    assert!(summary(&view).contains("a link of 1,250 Mbit/s"));
 }
 
 #[test]
@@ -345,9 +359,9 @@ fn analytical_speed_is_the_peers_time_divided_by_ours() {
         _ => (10.0, 1),
     });
     let tpch = "4 × PostgreSQL's speed and 0.80 × DuckDB's. The worst query runs at 0.50 ×";
-    assert!(view.summary().contains(tpch), "{}", view.summary());
-    assert!(view.summary().ends_with("runs at 4 × PostgreSQL's."));
-    assert_eq!(view.comparisons[0].ratio(), "4 × [4–4]");
+    assert!(summary(&view).contains(tpch), "{}", summary(&view));
+    assert!(summary(&view).ends_with("runs at 4 × PostgreSQL's."));
+    assert!(view.headline.unwrap().contains("4 to 4 × PostgreSQL's"));
 }
 
 #[test]
@@ -356,13 +370,14 @@ fn the_mount_is_compared_with_the_faster_peer_of_each_measure() {
         (mount_peers::MOOSEFS, 1.0) | (mount_peers::SEAWEEDFS, 2.0) => (200.0, 1),
         _ => (100.0, 1),
     });
-    for (row, peer) in view.comparisons.iter().zip(["MooseFS", "SeaweedFS"]) {
-        assert_eq!([&row.against, &row.ratio()], [peer, "0.50 × [0.50–0.50]"]);
+    let rows = view.table.unwrap().rows;
+    for (measure, peer) in [
+        ("stat, files/s", "MooseFS"),
+        ("rename, files/s", "SeaweedFS"),
+    ] {
+        let row = rows.iter().find(|row| row[0] == measure).unwrap();
+        assert_eq!([&row[1], &row[3]], [peer, "0.50 × [0.50–0.50]"]);
     }
-    assert!(
-        view.summary()
-            .contains("stat 0.50 ×, rename 0.50 ×, delete 1 ×")
-    );
 }
 
 #[test]
@@ -395,7 +410,7 @@ fn postgres_is_compared_at_its_best() {
             _ => 50.0,
         };
         let view = view(&durability::FIGURE, |series, _| (rate(series), 1));
-        assert_eq!(view.comparisons[0].ratio(), "6 × [6–6]", "{best}");
+        assert!(summary(&view).contains("6 × [6–6] PostgreSQL's"), "{best}");
     }
 }
 

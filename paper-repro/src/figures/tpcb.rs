@@ -23,7 +23,7 @@ const IMBALANCE: &str = "SELECT (SELECT sum(bbalance) FROM pgbench_branches) - s
 
 pub const FIGURE: Figure = Figure {
     name: "tpcb",
-    title: "pgbench's built-in workload",
+    title: "pgbench's transactions, against PostgreSQL",
     unit: "transactions/s",
     plan,
     view: |data| chart::cases(data, &[[ONE, POSTGRES]]),
@@ -84,7 +84,8 @@ fn plan(scale: Scale) -> Plan {
     }
     let ours = format!(
         "{CLIENTS} clients run the TPC-B-like transaction at scale {} for {} s, over Unix sockets. \
-         Both servers run it at READ COMMITTED. The history and the branches' balances are checked afterwards.",
+         Both servers run it at READ COMMITTED. The cases are pgbench's query modes. The history \
+         and the branches' balances are checked afterwards.",
         branches(scale),
         duration.as_secs()
     );

@@ -1,24 +1,21 @@
 //! What a figure shows, and the rule that turns its checks into a verdict.
 
+use super::data::{highest, lowest};
 use crate::plot::Panel;
 use crate::record::Spread;
 
 /// Where the paper says "slightly", "match", "fill" or "almost", this share of the value counts.
 pub const NEARLY: f64 = 0.8;
-const NOT_MEASURED: &str = "not measured";
 
 #[derive(Default)]
 pub struct View {
-    /// The result in one sentence. `None` if a run that it needs is missing.
+    /// The result in words. `None` if the table says it all, or if a needed run is missing.
     pub summary: Option<String>,
     /// One result in plain words, for the README.
     pub headline: Option<String>,
-    /// The overview shows the last one.
     pub panels: Vec<Panel>,
     pub checks: Vec<Check>,
     pub table: Option<Table>,
-    /// Rows for the speed table.
-    pub comparisons: Vec<Comparison>,
 }
 
 pub struct Table {
@@ -40,7 +37,7 @@ impl Verdict {
             Self::Reproduced => "reproduced",
             Self::Partly => "partly reproduced",
             Self::Not => "not reproduced",
-            Self::NotMeasured => NOT_MEASURED,
+            Self::NotMeasured => "not measured",
         }
     }
 }
@@ -55,10 +52,6 @@ impl View {
             Some(passed) if passed.contains(&true) => Verdict::Partly,
             Some(_) => Verdict::Not,
         }
-    }
-
-    pub fn summary(&self) -> &str {
-        self.summary.as_deref().unwrap_or("Not measured.")
     }
 }
 
@@ -121,16 +114,6 @@ impl Check {
     }
 }
 
-/// Orders the speed table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Topic {
-    Scheduling,
-    Messages,
-    Cores,
-    Analytics,
-    Files,
-}
-
 /// Two rates and the ratios of their pairs.
 #[derive(Clone, Copy)]
 pub struct Paired {
@@ -139,26 +122,14 @@ pub struct Paired {
     pub ratio: Spread,
 }
 
-/// One row of the speed table.
-pub struct Comparison {
-    pub topic: Topic,
-    pub load: String,
-    pub against: String,
-    pub unit: &'static str,
-    pub paired: Option<Paired>,
-}
-
-impl Comparison {
-    pub fn ratio(&self) -> String {
-        let ratio = self.paired.map(|paired| ranged(paired.ratio, "×"));
-        ratio.unwrap_or(NOT_MEASURED.into())
-    }
-
-    pub fn rates(&self) -> String {
-        self.paired.map_or(String::new(), |paired| {
-            let [ours, theirs] = [paired.ours, paired.theirs].map(|rate| rounded(rate.median));
-            format!("{ours} vs {theirs} {}", self.unit)
-        })
+impl Paired {
+    /// As "150 vs 200".
+    pub fn medians(self) -> String {
+        format!(
+            "{} vs {}",
+            rounded(self.ours.median),
+            rounded(self.theirs.median)
+        )
     }
 }
 
@@ -222,6 +193,12 @@ pub fn ranged(spread: Spread, unit: &str) -> String {
 /// The median of a ratio, as "1.25 ×".
 pub fn times(ratio: Option<Spread>) -> Option<String> {
     Some(format!("{} ×", rounded(ratio?.median)))
+}
+
+/// The lowest and the highest median, as "0.25 to 0.55 ×". `None` if any is missing.
+pub fn span(ratios: impl IntoIterator<Item = Option<Spread>> + Clone) -> Option<String> {
+    let low = rounded(lowest(ratios.clone())?.median);
+    Some(format!("{low} to {}", times(highest(ratios))?))
 }
 
 /// A table cell with a median.

@@ -9,7 +9,6 @@ use std::fmt::Write as _;
 
 use self::axis::Axis;
 use crate::record::Spread;
-use crate::report::escaped;
 
 /// Pixels of one panel, and of its margins.
 const WIDTH: f64 = 460.0;
@@ -336,6 +335,13 @@ fn curve(svg: &mut String, series: &Series, colour: &str, (x, y): (&Scale, &Scal
             tooltip(series, value)
         );
     }
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }
 
 fn tooltip(series: &Series, value: &Spread) -> String {

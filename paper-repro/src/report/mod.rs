@@ -1,40 +1,32 @@
-//! The report: one HTML file that needs nothing else.
+//! The report: three pages of Markdown, one HTML page made from them, and the README's headlines.
 //!
-//! It shows what was measured, beside the papers' values and the peers. It has no targets, and each
-//! figure names the commit that it is of.
+//! [`paper`] has the verdicts, [`comparisons`] all other results, and [`details`] the setups and
+//! the numbers of each point. Every measured number comes from the run's records. Links between
+//! the pages resolve everywhere, and links to other files resolve in the published folder.
 
-mod cpu;
-mod figures;
-mod method;
+mod comparisons;
+mod details;
+mod headlines;
+mod html;
+mod markdown;
+mod paper;
 #[cfg(test)]
 mod tests;
 
-use std::fmt::Write as _;
-
-pub use self::figures::RULE;
-use crate::figures::{Comparison, Data, Figure, Table, View, against_base, ranged};
+pub use self::headlines::headlines;
+pub use self::html::html;
+pub use self::markdown::table;
+use self::markdown::{Page, literal};
+use crate::figures::{Data, Figure, Part, Table, Verdict, View, against_base};
 use crate::plan::Experiment;
-use crate::record::{Metric, Results, Status};
+use crate::record::Results;
 use crate::run_info::RunInfo;
 use crate::scale::Scale;
 
-const STYLE: &str = include_str!("style.css");
-const TITLE: &str = "The DBOS paper, measured again";
-
-/// The ids of the page's headings, and their links at the top.
-const SECTIONS: [(&str, &str); 7] = [
-    ("speed", "Speed"),
-    ("paper", "The paper's figures"),
-    ("beyond", "What the paper lacks"),
-    ("projection", "Projection"),
-    ("further", "Further loads"),
-    ("costs", "What features cost"),
-    ("method", "Method"),
-];
-
-/// The label of failures whose runs were repeated.
-pub const FAILED_BEFORE: &str = "Failed attempts that were repeated";
-pub const SMOKE_WARNING: &str = "This is a smoke test: its numbers say nothing about speed.";
+/// The file names of the pages.
+pub const SUMMARY: &str = "summary.md";
+pub const COMPARISONS: &str = "comparisons.md";
+pub const DETAILS: &str = "details.md";
 
 /// What a report is made of.
 pub struct Parts<'a> {
@@ -58,9 +50,36 @@ pub struct Shown<'a> {
     pub against_base: Option<Table>,
 }
 
+/// The Markdown pages, in reading order.
+pub fn pages(parts: &Parts<'_>) -> [Page; 3] {
+    let shown = parts.figures();
+    let (of_paper, others): (Vec<_>, Vec<_>) = shown.iter().partition(|of| of.is_of_paper());
+    [
+        paper::page(parts, &of_paper),
+        comparisons::page(parts, &others),
+        details::page(parts, &shown),
+    ]
+}
+
+/// As "1 fully, 3 partly and 5 not at all".
+fn tally(shown: &[&Shown<'_>]) -> String {
+    let count = |verdict| {
+        shown
+            .iter()
+            .filter(|of| of.view.verdict() == verdict)
+            .count()
+    };
+    format!(
+        "{} fully, {} partly and {} not at all",
+        count(Verdict::Reproduced),
+        count(Verdict::Partly),
+        count(Verdict::Not)
+    )
+}
+
 impl Shown<'_> {
-    pub fn tables(&self) -> impl Iterator<Item = &Table> {
-        self.view.table.iter().chain(&self.against_base)
+    fn is_of_paper(&self) -> bool {
+        matches!(self.figure.part, Part::Paper(_))
     }
 
     /// One line for each series that could not run, with the reason.
@@ -68,16 +87,22 @@ impl Shown<'_> {
         let gap = |series| Some(format!("{series}: {}", self.results.missing(series)?));
         self.results.series().into_iter().filter_map(gap).collect()
     }
-}
 
-/// The rows of the speed table, each with the name of its figure.
-pub fn comparisons<'a>(shown: &'a [Shown<'_>]) -> Vec<(&'static str, &'a Comparison)> {
-    let mut rows = Vec::new();
-    for Shown { figure, view, .. } in shown {
-        rows.extend(view.comparisons.iter().map(|row| (figure.name, row)));
+    /// The file name of the plot. A feature's cost has none.
+    pub fn plot_file(&self) -> Option<String> {
+        (!self.view.panels.is_empty()).then(|| format!("{}.svg", self.figure.name))
     }
-    rows.sort_by_key(|(_, row)| row.topic);
-    rows
+
+    /// Adds the series that could not run, the plot, and the ratios to the base binary.
+    fn show(&self, page: &mut Page) {
+        page.list(self.gaps().iter().map(|gap| literal(gap)));
+        if let Some(file) = self.plot_file() {
+            page.paragraph(format!("![{}]({file})", self.figure.title));
+        }
+        if let Some(ratios) = &self.against_base {
+            page.table(ratios);
+        }
+    }
 }
 
 impl Parts<'_> {
@@ -101,7 +126,7 @@ impl Parts<'_> {
     }
 
     /// How many runs a median is of.
-    pub fn runs(&self) -> String {
+    fn runs(&self) -> String {
         let all = self.experiments.iter().zip(self.results);
         // What is run once has no median.
         let repeated = all.filter(|(experiment, _)| !experiment.points.iter().all(|p| p.once));
@@ -113,152 +138,25 @@ impl Parts<'_> {
             (least, most) => format!("{least} to {most} runs"),
         }
     }
-}
 
-/// The whole page.
-pub fn html(parts: &Parts<'_>) -> String {
-    let mut page = format!(
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width\"><title>{TITLE}</title>\
-         <style>{STYLE}</style></head><body><h1>{TITLE}</h1>\n"
-    );
-    overview(&mut page, parts);
-    let (shown, mut body) = (parts.figures(), String::new());
-    figures::verdicts(&mut body, &shown);
-    figures::sections(&mut body, parts, &shown);
-    method::write(&mut body, parts);
-    page += "<nav>";
-    for (id, name) in SECTIONS {
-        if body.contains(&format!("<h2 id=\"{id}\">")) {
-            let _ = write!(page, "<a href=\"#{id}\">{name}</a>");
+    /// Says how often, where and at which commits the figures `shown` were measured.
+    fn origin(&self, shown: &[&Shown<'_>]) -> String {
+        let names = shown.iter().map(|of| of.figure.name);
+        let mut commits = markdown::distinct(names.map(|name| self.run.origin_of(name)));
+        if commits.is_empty() {
+            commits.push(self.run.origin());
         }
+        let warning = if self.run.scale == Scale::Smoke {
+            "**This is a smoke test: its numbers say nothing about speed.** "
+        } else {
+            ""
+        };
+        format!(
+            "{warning}Values are medians of {} on {} cores ({}), at {}.",
+            self.runs(),
+            self.run.machine.cores,
+            literal(&self.run.machine.processor),
+            literal(&commits.join(" or "))
+        )
     }
-    page + "</nav>" + &body + "</body></html>\n"
-}
-
-fn overview(page: &mut String, parts: &Parts<'_>) {
-    if parts.run.scale == Scale::Smoke {
-        let _ = write!(page, "<p><b>{SMOKE_WARNING}</b></p>");
-    }
-    let machine = &parts.run.machine;
-    let _ = write!(
-        page,
-        "<p class=\"quiet\">Section 4 of “DBOS: A DBMS-oriented Operating System” (PVLDB 15(1)) \
-         used up to 8 machines of 40 cores. This run is of commit <code>{}</code> ({}), on one \
-         machine with {} cores ({}). Values are medians of {} <small>[min–max]</small>.{}</p>",
-        escaped(&machine.commit),
-        escaped(&parts.run.date),
-        machine.cores,
-        escaped(&machine.processor),
-        parts.runs(),
-        escaped(&parts.run.later_runs()),
-    );
-    if !parts.missing.is_empty() {
-        let missing = escaped(&parts.missing.join(", "));
-        let _ = write!(page, "<p class=\"error\">Not measured yet: {missing}.</p>");
-    }
-    faults(page, "Failed runs", parts.faults);
-    faults(page, FAILED_BEFORE, &parts.run.failed_attempts);
-    absent(page, parts);
-}
-
-fn faults(page: &mut String, what: &str, all: &[String]) {
-    if all.is_empty() {
-        return;
-    }
-    let _ = write!(
-        page,
-        "<p class=\"error\">{what}: {}</p><ul class=\"error\">",
-        all.len()
-    );
-    for fault in all {
-        let _ = write!(page, "<li>{}</li>", escaped(fault));
-    }
-    *page += "</ul>";
-}
-
-/// Spreads in small letters: medians are what is read first.
-fn small(text: &str) -> String {
-    text.replace('[', "<small>[").replace(']', "]</small>")
-}
-
-/// Systems that are not on this machine.
-fn absent(page: &mut String, parts: &Parts<'_>) {
-    let mut found: Vec<String> = Vec::new();
-    for results in parts.results {
-        for record in &results.records {
-            if let Status::NotInstalled(why) = &record.status {
-                let line = format!("{}: {why}", record.series);
-                if !found.contains(&line) {
-                    found.push(line);
-                }
-            }
-        }
-    }
-    if !found.is_empty() {
-        let _ = write!(
-            page,
-            "<p>Not installed on this machine: {}.</p>",
-            escaped(&found.join("; "))
-        );
-    }
-}
-
-/// The command that measures one experiment again, and its data file.
-fn rerun(scale: Scale, name: &str) -> String {
-    let flag = match scale {
-        Scale::Smoke => " SMOKE=1",
-        Scale::Default => "",
-        Scale::Full => " FULL=1",
-    };
-    format!("<code>make repro{flag} ONLY={name} AGAIN=1</code> · data: <code>{name}.csv</code>")
-}
-
-fn table(page: &mut String, experiment: &Experiment, results: &Results) {
-    // Such a record is a time line, or has a row for each query or cost.
-    if results.records.iter().any(|r| r.rows.len() > 1) {
-        return;
-    }
-    let _ = write!(
-        page,
-        "<details><summary>Numbers</summary><table><tr><th>Series</th><th>x</th><th>{}</th><th>p50 µs</th><th>p99 µs</th><th>Runs</th></tr>",
-        escaped(experiment.figure.unit)
-    );
-    for series in results.series() {
-        if let Some(why) = results.missing(series) {
-            let _ = writeln!(
-                page,
-                "<tr><td>{}</td><td colspan=\"5\">{}</td></tr>",
-                escaped(series),
-                escaped(&why)
-            );
-        }
-        for (x, value) in results.spreads(series, Metric::Value) {
-            let label = results.records.iter().find(|r| r.is_of(series, x));
-            let label = label.map_or_else(|| x.to_string(), |r| r.label.clone());
-            let at = |metric| {
-                results
-                    .at(series, x, metric)
-                    .map_or("–".to_string(), |of| small(&ranged(of, "")))
-            };
-            let _ = writeln!(
-                page,
-                "<tr><td>{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td><td class=\"n\">{}</td></tr>",
-                escaped(series),
-                escaped(&label),
-                small(&ranged(value, "")),
-                at(Metric::P50),
-                at(Metric::P99),
-                value.runs
-            );
-        }
-    }
-    *page += "</table></details>";
-}
-
-pub fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
 }

@@ -5,10 +5,10 @@ use bench::{Latency, Processors, Thread};
 use super::*;
 use crate::figures::number;
 use crate::machine::tests::machine;
+use crate::output;
 use crate::plan::{self, Point};
 use crate::record::Record;
 use crate::record::tests::record;
-use crate::{output, summary};
 
 /// A run in which every rate, time and size is `value`.
 fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
@@ -35,7 +35,7 @@ fn uniform(experiment: &Experiment, point: &Point, value: u64) -> Record {
     record
 }
 
-/// The page and the summary of such a run of the figures that repeat no number of the paper in
+/// The page and the headlines of such a run of the figures that repeat no number of the paper in
 /// their views, and the descriptions of setups, papers and cases in them.
 fn rendered(value: u64) -> (String, Vec<String>) {
     let mut all = plan::all(Scale::Default, false);
@@ -59,7 +59,7 @@ fn rendered(value: u64) -> (String, Vec<String>) {
         faults: &[],
         missing: &[],
     };
-    let mut described = Vec::from(method::RULES.map(|(_, text)| text.to_string()));
+    let mut described = Vec::new();
     for e in &all {
         described
             .extend([e.figure.claim, e.figure.papers, &e.ours, e.figure.differ].map(String::from));
@@ -67,7 +67,8 @@ fn rendered(value: u64) -> (String, Vec<String>) {
     }
     // The descriptions have their code in backticks.
     let page = html(&parts).replace("<code>", "`").replace("</code>", "`");
-    let text = page + &summary::whole(&parts) + &summary::headlines(&parts);
+    // The Markdown wraps its lines.
+    let text = (page + &headlines(&parts)).replace('\n', " ");
     (text, described)
 }
 
@@ -104,5 +105,34 @@ fn every_figure_comes_from_the_run_on_a_slow_and_on_a_fast_machine() {
         for figure in found {
             assert_eq!(figure, own, "not measured by this run");
         }
+    }
+}
+
+#[test]
+fn text_from_outside_stays_text() {
+    let message = "<script>a</script> *b* [c](d) ![e](f) `g` &lt; \\\n\n# h\n| i |\n|---|";
+    let mut machine = machine();
+    machine.processor = message.into();
+    let html = html(&Parts {
+        run: &RunInfo::new((Scale::Default, 1), (&machine, ""), &[], &[], Vec::new()),
+        experiments: &[],
+        results: &[],
+        faults: &[format!("jobs: {message}")],
+        missing: &["<b>".into()],
+    });
+    let text = "&lt;script&gt;a&lt;/script&gt; *b* [c](d) ![e](f) `g` &amp;lt; \\ # h | i | |---|";
+    let words: Vec<&str> = html.split_whitespace().collect();
+    assert_eq!(words.join(" ").matches(text).count(), 2, "{html}");
+    assert!(html.contains("Not measured yet: &lt;b&gt;."), "{html}");
+}
+
+#[test]
+fn every_link_of_the_html_page_leads_to_a_heading() {
+    let (html, _) = rendered(7);
+    let links: Vec<&str> = html.split("href=\"#").skip(1).collect();
+    assert!(links.len() > 16);
+    for link in links {
+        let (id, _) = link.split_once('"').unwrap();
+        assert_eq!(html.matches(&format!("id=\"{id}\"")).count(), 1, "{id}");
     }
 }
