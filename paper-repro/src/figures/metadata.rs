@@ -264,14 +264,6 @@ fn view_aggregate(data: &Data<'_>) -> View {
             .map(|us| us.times(1e-3))
     };
     let slower = data.ratio_of(Metric::P50, (WALK, 0.0), (DBOS, 0.0));
-    let row = |series: &'static str, lines: f64, paper: &str| {
-        vec![
-            series.into(),
-            cell(ms(series)),
-            rounded(lines),
-            paper.into(),
-        ]
-    };
     View {
         summary: ms(DBOS).zip(times(slower)).map(|(ms, slower)| {
             let ms = rounded(ms.median);
@@ -294,13 +286,6 @@ fn view_aggregate(data: &Data<'_>) -> View {
             AtLeast(papers::AGGREGATE_US.1 / papers::AGGREGATE_US.0),
             slower,
         )],
-        table: Some(Table {
-            head: vec!["System", "Time, ms", "Lines of code", "Paper"],
-            rows: vec![
-                row(DBOS, sql, "0.65 ms, 2 lines"),
-                row(WALK, walk, "9.90 ms, 98 lines"),
-            ],
-        }),
         ..View::default()
     }
 }

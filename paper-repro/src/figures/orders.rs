@@ -5,12 +5,10 @@ use std::time::Duration;
 use anyhow::Context;
 use bench::analytics::{Options, Workload};
 
-use super::data::{Data, bars};
-use super::view::times;
-use super::{FURTHER, Figure, Plan, View, number, runs};
+use super::data::Data;
+use super::{FURTHER, Figure, Plan, View, chart, number, runs};
 use crate::action::{Action, block_on};
 use crate::plan::Point;
-use crate::plot::Panel;
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
@@ -21,7 +19,6 @@ const SMALL: &str = "DBOS, base table";
 const LARGE: &str = "DBOS, ten times the rows";
 /// A query's index is the x of its row. The geometric mean follows them.
 const QUERIES: [&str; 5] = ["count", "group-by", "join", "top-10", "window"];
-const MEAN: f64 = QUERIES.len() as f64;
 
 pub const FIGURE: Figure = Figure {
     name: "analytics-orders",
@@ -29,7 +26,7 @@ pub const FIGURE: Figure = Figure {
     differ: "One client runs one query at a time, and both servers may use every core.",
     unit: "million rows/s",
     plan,
-    view,
+    view: |data| view(data, [DBOS, POSTGRES]),
     ..FURTHER
 };
 
@@ -38,7 +35,7 @@ pub const GROWTH: Figure = Figure {
     title: "The five queries on ten times the rows",
     differ: "Loading the larger table takes minutes, so this is one pair of runs, not five.",
     plan: plan_growth,
-    view: view_growth,
+    view: |data| view(data, [LARGE, SMALL]),
     ..FIGURE
 };
 
@@ -92,30 +89,6 @@ fn plan(scale: Scale) -> Plan {
     Plan::new(ours, points.into(), 20)
 }
 
-fn panel(data: &Data<'_>) -> Panel {
-    let names = [&QUERIES[..], &["geometric\nmean"]].concat();
-    bars(&names, "million rows/s", data.values())
-}
-
-fn view(data: &Data<'_>) -> View {
-    let ratios = (0..).map(f64::from).zip(QUERIES).map(|(x, name)| {
-        let ratio = times(data.ratio((DBOS, x), (POSTGRES, x)))?;
-        Some(format!("{name} {ratio}"))
-    });
-    let ratios: Option<Vec<String>> = ratios.collect();
-    let mean = times(data.ratio((DBOS, MEAN), (POSTGRES, MEAN)));
-    View {
-        summary: mean.zip(ratios).map(|(mean, ratios)| {
-            format!(
-                "Queries run at {mean} PostgreSQL's speed: {}.",
-                ratios.join(", ")
-            )
-        }),
-        panels: vec![panel(data)],
-        ..View::default()
-    }
-}
-
 fn plan_growth(scale: Scale) -> Plan {
     let point = |(series, rows, seconds)| {
         let action = queries(System::one(Fsync), rows, runs::duration(scale, 1000));
@@ -136,11 +109,7 @@ fn plan_growth(scale: Scale) -> Plan {
     Plan::new(ours, points.into(), 3)
 }
 
-fn view_growth(data: &Data<'_>) -> View {
-    View {
-        summary: times(data.ratio((LARGE, MEAN), (SMALL, MEAN)))
-            .map(|ratio| format!("Ten times the rows are scanned at {ratio} the rate per row.")),
-        panels: vec![panel(data)],
-        ..View::default()
-    }
+fn view(data: &Data<'_>, pair: chart::Pair<'_>) -> View {
+    let names = [&QUERIES[..], &["geometric\nmean"]].concat();
+    chart::rows(data, &names, &[pair])
 }

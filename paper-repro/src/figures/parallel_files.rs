@@ -11,8 +11,8 @@ use dbos_client::Transport;
 
 use super::data::{Data, bars, lines};
 use super::view::Bound::{AtLeast, AtMost};
-use super::view::{NEARLY, cell, times};
-use super::{Check, Figure, Part, Plan, Table, View, number, rounded, runs};
+use super::view::{NEARLY, times};
+use super::{Check, Figure, Part, Plan, View, rounded, runs};
 use crate::plan::Point;
 use crate::plot::{Mark, Panel, Series};
 use crate::probe;
@@ -300,23 +300,6 @@ fn plan_nodes(scale: Scale) -> Plan {
     Plan::new(ours, points, 110)
 }
 
-fn nodes_table(data: &Data<'_>) -> Table {
-    let mut rows = Vec::new();
-    for series in [DBOS, MOOSEFS].concat() {
-        for (nodes, rate) in data.results.spreads(series, Metric::Value) {
-            let cpu_us = data.get((series, nodes), Metric::Cpu);
-            rows.push(vec![
-                series.into(),
-                number(nodes),
-                cell(Some(rate.times(MB_PER_OPERATION))),
-                cell(cpu_us.map(|us| us.times(1e-3))),
-            ]);
-        }
-    }
-    let head = vec!["Series", "Nodes", "MB/s", "Processor time per MiB, ms"];
-    Table { head, rows }
-}
-
 fn view_nodes(data: &Data<'_>) -> View {
     let growth = |metric, sides: Sides| {
         sides.map(|series| data.ratio_of(metric, (series, NODES_MAX.into()), (series, 2.0)))
@@ -362,7 +345,6 @@ fn view_nodes(data: &Data<'_>) -> View {
                 costs[1],
             ),
         ],
-        table: Some(nodes_table(data)),
         ..View::default()
     }
 }
