@@ -22,15 +22,13 @@ const CREATE_RECORD: &str = include_str!("../sql/migration.sql");
 /// The tests check the bodies. A node compiles each one when it is first called.
 const UNCHECKED_BODIES: &str = "SET LOCAL check_function_bodies = off;\n";
 const DEFINITION: &str = "CREATE OR REPLACE FUNCTION ";
-/// Those of the names in `$1` that exist. A name may have a schema.
-const TABLES: &str = "SELECT relname::text FROM pg_class \
-    WHERE relname::text = ANY ($1) AND pg_table_is_visible(oid) \
-    UNION ALL SELECT nspname || '.' || relname FROM pg_class c, pg_namespace n \
-    WHERE n.oid = relnamespace AND nspname || '.' || relname = ANY ($1)";
-const PROCEDURES: &str = "SELECT proname::text FROM pg_proc \
-    WHERE proname::text = ANY ($1) AND pg_function_is_visible(oid) \
-    UNION ALL SELECT nspname || '.' || proname FROM pg_proc p, pg_namespace n \
-    WHERE n.oid = pronamespace AND nspname || '.' || proname = ANY ($1)";
+/// The objects whose names are in `$1`: the name, the schema, and whether the search path finds it.
+const TABLES: &str = "SELECT relname::text, \
+    (SELECT nspname::text FROM pg_namespace n WHERE n.oid = relnamespace), \
+    pg_table_is_visible(oid) FROM pg_class WHERE relname::text = ANY ($1)";
+const PROCEDURES: &str = "SELECT proname::text, \
+    (SELECT nspname::text FROM pg_namespace n WHERE n.oid = pronamespace), \
+    pg_function_is_visible(oid) FROM pg_proc WHERE proname::text = ANY ($1)";
 /// Failed attempts at one migration that may be due to another installer.
 const CONFLICTS_MAX: u32 = 5;
 /// How long one migration is repeated while leaders change or its statements time out.
@@ -224,10 +222,25 @@ impl Service {
     }
 }
 
-/// Those of `names` that `query` finds.
+/// The names by which the objects of `names` that exist can be written. A name may have a schema.
 async fn existing(client: &Client, query: &str, names: &[&str]) -> Result<Vec<String>> {
-    let rows = client.read_all(query, &[&names]).await?;
-    rows.iter().map(|row| field(row, 0)).collect()
+    let mut found = Vec::new();
+    if names.is_empty() {
+        return Ok(found);
+    }
+    let unqualified: Vec<&str> = (names.iter())
+        .map(|name| name.split_once('.').map_or(*name, |(_, last)| last))
+        .collect();
+    for row in client.read_all(query, &[&unqualified]).await? {
+        let name: String = field(&row, 0)?;
+        let schema: String = field(&row, 1)?;
+        found.push(format!("{schema}.{name}"));
+        // PostgreSQL returns NULL for an object that has just been dropped.
+        if field::<Option<bool>>(&row, 2)? == Some(true) {
+            found.push(name);
+        }
+    }
+    Ok(found)
 }
 
 /// The name and the text of each procedure in a file.

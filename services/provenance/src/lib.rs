@@ -5,7 +5,7 @@
 
 pub mod statements;
 
-use dbos_client::{Client, Error, Result, ServerKind, Service};
+use dbos_client::{Client, Error, Result, ServerKind, Service, first_field};
 
 macro_rules! sql_file {
     ($name:literal) => {
@@ -20,6 +20,9 @@ pub mod alerts;
 pub mod forget;
 pub mod governance;
 pub mod undo;
+
+const LACKS_SCHEMA: &str =
+    "SELECT NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'provenance')";
 
 /// The views and functions that answer questions.
 pub const SERVICE: Service = Service {
@@ -52,6 +55,19 @@ const RENEWAL: Service = Service {
     ..SERVICE
 };
 
+/// [`SERVICE`] for a database without the schema. Its functions are the newest, so the same
+/// transaction records [`RENEWAL`], which would only load them a second time.
+const FIRST_INSTALLATION: Service = Service {
+    migrations: &[(
+        SERVICE.migrations[0].0,
+        concat!(
+            include_str!("../sql/0001_accesses.sql"),
+            include_str!("../sql/record_renewal.sql")
+        ),
+    )],
+    ..SERVICE
+};
+
 /// Fails with 0A000 unless the server captures events.
 pub fn require_kernel(client: &Client) -> Result<()> {
     if client.kind() == ServerKind::KernelDb {
@@ -66,6 +82,8 @@ pub fn require_kernel(client: &Client) -> Result<()> {
 /// Brings the schema up to date. Returns false if it was.
 pub async fn install(client: &Client) -> Result<bool> {
     require_kernel(client)?;
-    let questions = SERVICE.migrate(client).await? | RENEWAL.migrate(client).await?;
+    let is_new = first_field(&client.read_all(LACKS_SCHEMA, &[]).await?)?;
+    let service = if is_new { FIRST_INSTALLATION } else { SERVICE };
+    let questions = service.migrate(client).await? | RENEWAL.migrate(client).await?;
     Ok(alerts::SERVICE.migrate(client).await? || questions)
 }

@@ -9,7 +9,10 @@ const DEFAULTS: Service = Service {
     tables: &["provenance.default_capture"],
     migrations: &[(
         "services/cluster/src/install/0001_capture.sql",
-        include_str!("0001_capture.sql"),
+        concat!(
+            include_str!("lock_captured.sql"),
+            include_str!("0001_capture.sql")
+        ),
     )],
     procedures: &[],
     replaceable: &[],

@@ -1,0 +1,5 @@
+-- A first installation loads the newest functions, so it needs no renewal.
+INSERT INTO service_migration (service, version, file) VALUES
+    ('provenance index', 1, 'services/provenance/sql/0001_accesses.sql'),
+    ('provenance index', 2, 'services/provenance/sql/0002_procedures.sql')
+ON CONFLICT DO NOTHING;
