@@ -14,7 +14,7 @@
 #   make quick       unit, SQL-logic and golden tests and a few seeds, on the quick build
 #   make test        every feature, real clusters, PostgreSQL as oracle, each injected bug [TEST_PROFILE=release]
 #   make test-long   the long tier on the release build, in parts [MINUTES=10]
-#                    [PARTS='lint release simulator torture kernel clients applications transact mount services slurm upgrade boot report']
+#                    [PARTS='lint quick release simulator torture kernel clients applications transact mount services slurm upgrade boot report']
 #   make torture     kill, pause and cut off nodes under load, and check the histories [MINUTES=10]
 #   make sim         run the seeded simulator: SEED=0 RUNS=100 [MUTATION=name]
 #   make sim-mutations   count the seeds that it takes to find each injected bug
@@ -22,7 +22,8 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       the paper's nine results within 30 minutes; ONLY=beyond,further,costs runs the others (docs/performance/benchmarks.md)
+#   make repro       the paper's nine results within 30 minutes; ONLY=published measures all of docs/report within 90,
+#                    and ONLY=beyond,further,costs runs every other figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
 #   make bench-budgets   count a node's instructions, wake-ups and syncs per operation [ARGS=--help]
@@ -210,7 +211,7 @@ test: setup-history setup-test setup-nextest $(if $(filter ci,$(TEST_PROFILE)),a
 	$(NO_WARNINGS) $(BUILD_TESTS) $(SIMULATOR)
 	$(RUN_TESTS) $(SIMULATOR)
 
-LONG_PARTS = lint release simulator torture kernel clients applications transact mount services slurm upgrade boot report
+LONG_PARTS = lint quick release simulator torture kernel clients applications transact mount services slurm upgrade boot report
 PARTS ?= $(LONG_PARTS)
 LONG = $(TEST) --release --no-fail-fast
 RUSTDOC = RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" $(CI_CARGO) doc --no-deps --document-private-items
@@ -225,6 +226,11 @@ long-lint: setup
 	$(RUSTDOC) --profile ci --locked --workspace
 	$(RUSTDOC) $(HISTORY_CRATE) --lib --examples
 	$(CARGO) clippy $(TRANSACT_CRATE) -- -D warnings
+
+# What a new user does first, on the binary that `make demo` builds.
+long-quick: setup-test demo quick
+	$(QUICK_CARGO) test $(QUICK) --test commands --test mount -- --test-threads 1 \
+	  quick_build:: the_first_example_of_the_readme the_tutorial
 
 long-release:
 	$(MAKE) test TEST_PROFILE=release
@@ -304,8 +310,8 @@ repro: setup-test build
 	  "$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) $(if $(ONLY),--only "$(ONLY)") $(if $(AGAIN),--again) \
 	  $(if $(REPEATS),--repeats $(REPEATS)) $(if $(BUDGET),--minutes $(BUDGET)) $(if $(BASE),--base "$(BASE)")
 
-# Copies the last report of that scale to docs/report and its short summary into the README. Published figures
-# that it lacks stay. With ONLY=, it replaces only those figures.
+# Copies the group `published` of the last report of that scale to docs/report, and its headlines into the README.
+# Published figures that it lacks stay. With ONLY=, it replaces only those figures.
 repro-publish:
 	"$(CARGO_TARGET_DIR)/release/paper-repro" --scale $(SCALE) --publish $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(REPEATS),--repeats $(REPEATS))
@@ -326,7 +332,7 @@ check: setup-history setup-check any-rocksdb
 	$(STEP) 'Compiling the workspace with clippy'
 	$(NO_WARNINGS) $(CI_TEST) --no-run
 	$(NO_WARNINGS) $(CI_TEST) --no-run --benches
-	$(CI_TEST) --test docs --test licences --test rules
+	$(CI_TEST) --test build --test docs --test licences --test rules
 
 fuzz: setup
 	@CARGO="$(CARGO)" scripts/build/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)

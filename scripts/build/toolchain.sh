@@ -9,7 +9,8 @@ shift
 cargo=${CARGO:-cargo}
 
 fail() {
-  printf 'setup: %s\n' "$@" >&2
+  echo "setup: $1" >&2
+  [ -z "${2:-}" ] || echo "$2" >&2
   exit 1
 }
 

@@ -49,4 +49,4 @@ pub use postgres::{postgres, postgres_programs};
 pub use processes::{NodeProcesses, Program, child_config};
 pub use rustix::process::Signal;
 pub use thread::{NodeThread, Stop};
-pub use wait::{PATIENCE, wait_until};
+pub use wait::{PATIENCE, wait_for, wait_until, wait_within};

@@ -1,4 +1,4 @@
-//! The cost of large jobs. docs/performance/method.md takes its figures from the long test.
+//! The cost of large jobs.
 
 use std::time::Instant;
 

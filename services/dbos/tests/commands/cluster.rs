@@ -3,19 +3,18 @@
 mod live_upgrade;
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use dbos_client::{Client, Options};
 use ipc::Messages;
 use rustix::process::{Pid, Signal, kill_process};
 use scheduler::{Policy, Registration, Scheduler};
 use serde_json::Value;
-use testkit::LocalCluster;
+use testkit::{LocalCluster, wait_for};
 use tokio::task::JoinHandle;
 
 /// The clients' threads; the test's own thread waits for commands.
@@ -31,26 +30,10 @@ fn status(cluster: &LocalCluster) -> Value {
     serde_json::from_str(&cluster.dbos(&["cluster", "status", "--json"]).unwrap()).unwrap()
 }
 
-/// What happens by itself has happened by then, on a machine that stands still for seconds too.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// The first value that is `wanted`. A node that is late is shown as one that is dead, without what it holds.
-fn eventually<T: Debug>(mut ask: impl FnMut() -> T, wanted: impl Fn(&T) -> bool) -> T {
-    let start = Instant::now();
-    loop {
-        let value = ask();
-        if wanted(&value) {
-            return value;
-        }
-        assert!(start.elapsed() < PATIENCE, "still {value:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 /// A cluster is ready when a majority is: a node may not listen yet.
 fn sql(cluster: &LocalCluster, node: u16, text: &str) -> Result<Vec<Value>, String> {
     let said = |answer: &Result<_, String>| !matches!(answer, Err(error) if error.contains("cannot connect"));
-    eventually(|| sql_once(cluster, node, text), said)
+    wait_for(|| sql_once(cluster, node, text), said)
 }
 
 fn sql_once(cluster: &LocalCluster, node: u16, text: &str) -> Result<Vec<Value>, String> {
@@ -72,9 +55,9 @@ fn a_cluster_lives_stops_and_starts_on_its_data() {
         ["nodes", "dbos.partitions", "dbos.replicas"]
             .map(|of| status[of].as_array().map_or(0, Vec::len))
     };
-    eventually(shown, |shown| *shown == [3, 2, 6]);
+    wait_for(shown, |shown| *shown == [3, 2, 6]);
     let log = || cluster.dbos(&["cluster", "logs", "1"]).unwrap();
-    eventually(log, |log| log.contains("INFO"));
+    wait_for(log, |log| log.contains("INFO"));
     let list = |name| cluster.dbos(&["cluster", "list", "--json", "--name", name]);
     assert!(list("default").unwrap().contains(&cluster.url(1)));
     assert!(list("other").is_err());
@@ -143,7 +126,7 @@ fn tables_go_back_by_one_command_and_forth_by_another() {
     let count = || run("SELECT count(*) AS n FROM note")[0]["n"].clone();
     run("CREATE TABLE note (id int4 PRIMARY KEY, text text NOT NULL)");
     run("INSERT INTO note SELECT g, 'note ' || g FROM generate_series(1, 10) g");
-    let clock = eventually(|| run("SELECT stamp FROM dbos.clock"), |c| !c.is_empty());
+    let clock = wait_for(|| run("SELECT stamp FROM dbos.clock"), |c| !c.is_empty());
     let stamp = &clock[0]["stamp"].to_string();
     run("DELETE FROM note WHERE id < 10");
     run("INSERT INTO note VALUES (11, 'new')");
@@ -328,7 +311,7 @@ fn the_shell_does_not_go_on_with_a_transaction_that_was_lost() {
             let behind = text.split_once(answer);
             behind.is_some_and(|(_, behind)| behind.contains("dbos=> "))
         };
-        eventually(text, prompts);
+        wait_for(text, prompts);
         shown.lock().unwrap().clear();
     };
     says("", "dbos sql: ");
@@ -362,6 +345,13 @@ impl Told {
             refused.is_empty() && unknown.is_empty(),
             "{refused:?} {unknown:?}"
         );
+    }
+
+    /// Waits until each key has had several more requests acknowledged.
+    fn await_progress(&self) {
+        let acknowledged = || self.acknowledged.lock().unwrap().len();
+        let before = acknowledged();
+        wait_for(acknowledged, |now| *now >= before + 16 * KEYS as usize);
     }
 
     fn note<T>(&self, number: i64, result: dbos_client::Result<T>) {
@@ -400,6 +390,8 @@ async fn work(client: Client, told: Arc<Told>) {
         } else {
             told.note(number, messages.send(key, 0, &number.to_be_bytes()).await);
         }
+        // The nodes need the processors to move replicas, too.
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
@@ -433,17 +425,14 @@ fn what_was_acknowledged_is_there_once_after_every_node_was_killed() {
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
         for node in ["1", "2", "3"] {
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            told.await_progress();
             cluster.dbos(&["cluster", "kill", node]).unwrap();
-            let acknowledged = || told.acknowledged.lock().unwrap().len();
-            let at_kill = acknowledged();
-            tokio::time::sleep(Duration::from_secs(4)).await;
             // Work goes on with a node down.
-            eventually(acknowledged, |done| *done > at_kill);
+            told.await_progress();
             let output = cluster.dbos(&["cluster", "restart", node]).unwrap();
             assert!(output.contains("is running"), "{output}");
         }
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        told.await_progress();
         end(&told, workers).await;
         check(&first, &told).await;
     });
@@ -460,7 +449,7 @@ async fn end(told: &Told, workers: Vec<JoinHandle<()>>) {
 fn has_replicas(cluster: &LocalCluster, asked: u16, node: u16, replicas: u64) {
     let text = format!("SELECT count(*) AS n FROM dbos.replicas WHERE node_id = {node}");
     let count = || sql(cluster, asked, &text).unwrap()[0]["n"].clone();
-    eventually(count, |count| *count == replicas);
+    wait_for(count, |count| *count == replicas);
 }
 
 #[test]
@@ -468,7 +457,7 @@ fn nodes_come_and_go_while_clients_work() {
     let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "4"]).unwrap();
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        told.await_progress();
         let refused = |args: &[&str]| cluster.dbos(args).unwrap_err().to_string();
         let error = refused(&["cluster", "add", "2"]);
         assert!(error.contains("node 2 already exists"), "{error}");
@@ -490,7 +479,7 @@ fn nodes_come_and_go_while_clients_work() {
         cluster.dbos(&["cluster", "add"]).unwrap();
         cluster.dbos(&["cluster", "remove", "2"]).unwrap();
         has_replicas(&cluster, 3, 5, 4);
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        told.await_progress();
         end(&told, workers).await;
         let after = told.acknowledged.lock().unwrap().len();
         assert!(after > before, "work went on");
@@ -521,7 +510,7 @@ fn a_rolling_restart_fails_nothing() {
         assert_eq!(output.matches("restarted in").count(), 3, "{output}");
         let transfers = transfers.wait_with_output().unwrap();
         assert!(transfers.status.success(), "{transfers:?}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        told.await_progress();
         end(&told, workers).await;
         told.nothing_failed();
         check(&first, &told).await;

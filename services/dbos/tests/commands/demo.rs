@@ -1,10 +1,14 @@
 //! The demo, to its end. `home.rs` tests how it ends early.
 
+use std::path::Path;
+use std::process::Command;
+
 use serde_json::{Value, json};
 use testkit::Home;
 
 use crate::dashboard::Dashboard;
 use crate::home::demo;
+use crate::quick_build::is_quick_build;
 
 /// The only row of a query on the cluster `demo`.
 fn row(home: &Home, sql: &str) -> Value {
@@ -38,6 +42,13 @@ fn the_demo_finds_what_was_acknowledged_once() {
     assert_eq!(report["kept"], Value::Null);
     let left = std::fs::read_dir(home.path()).unwrap().count();
     assert_eq!(left, 0, "{shown}");
+    assert_eq!(shown.contains("tasks/s"), !is_quick_build(), "{shown}");
+
+    let advice = shown.lines().rev().nth(1).unwrap();
+    let script = format!("{advice}; command -v dbos");
+    let found = Command::new("sh").args(["-c", &script]).output().unwrap();
+    let found = String::from_utf8(found.stdout).unwrap();
+    assert_eq!(Path::new(found.trim()), testkit::binary().unwrap());
 }
 
 #[test]

@@ -27,6 +27,7 @@ mod own_schema;
 mod package;
 mod problems;
 mod provenance;
+mod quick_build;
 mod recover;
 mod repartition;
 mod replay;

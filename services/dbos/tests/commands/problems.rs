@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
-use testkit::{Home, tls};
+use testkit::{Home, tls, wait_for};
 
 fn json(home: &Home, args: &[&str]) -> Value {
     let ended = home.output(&[args, &["--json"]].concat());
@@ -21,18 +21,6 @@ fn sql(home: &Home, text: &str) -> String {
     ended.stdout
 }
 
-fn until<T: std::fmt::Debug>(get: impl Fn() -> T, is_done: impl Fn(&T) -> bool) -> T {
-    let began = Instant::now();
-    loop {
-        let got = get();
-        if is_done(&got) {
-            return got;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{got:?}");
-        std::thread::sleep(Duration::from_millis(300));
-    }
-}
-
 /// Waits until the problems have exactly these kinds. The machine's own disk may be nearly full.
 fn problems(home: &Home, kinds: &[&str]) -> Vec<Value> {
     let get = || {
@@ -43,7 +31,7 @@ fn problems(home: &Home, kinds: &[&str]) -> Vec<Value> {
         all.retain(|own| !own["kind"].as_str().unwrap().contains("disk"));
         all
     };
-    until(get, |all| {
+    wait_for(get, |all| {
         all.iter()
             .map(|own| own["kind"].as_str().unwrap())
             .eq(kinds.iter().copied())
@@ -88,7 +76,7 @@ fn the_services_report_problems_whose_fixes_work() {
 
     let worker_log = log_of(&json(&home, &["cluster", "status"])["worker"]);
     fill(&worker_log);
-    until(
+    wait_for(
         || worker_log.metadata().unwrap().len(),
         |bytes| *bytes < 1 << 20,
     );
@@ -211,7 +199,7 @@ fn a_log_rotates_and_a_bundle_has_no_data_of_users() {
     for _ in 0..4 {
         fill(&log);
         home.dbos(&["cluster", "restart", "1"]);
-        until(|| log.metadata().unwrap().len(), |bytes| *bytes < 1 << 20);
+        wait_for(|| log.metadata().unwrap().len(), |bytes| *bytes < 1 << 20);
     }
     assert_eq!(
         ["1", "3", "4"].map(|n| log.with_added_extension(n).exists()),

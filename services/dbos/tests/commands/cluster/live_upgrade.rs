@@ -36,7 +36,7 @@ fn assert_versions(cluster: &LocalCluster, expected: [[i64; 3]; 3]) {
         json!({"newest": base + newest, "floor": base + floor, "active": base + active})
     });
     let query = "SELECT newest, floor, active FROM dbos.versions ORDER BY node_id";
-    eventually(|| sql(cluster, 1, query).unwrap(), |found| *found == rows);
+    wait_for(|| sql(cluster, 1, query).unwrap(), |found| *found == rows);
 }
 
 /// Waits until the clients have done more work, for longer than the nodes need for a switch.
@@ -44,7 +44,7 @@ fn keep_working(told: &Told) {
     std::thread::sleep(Duration::from_secs(4));
     let acknowledged = || told.acknowledged.lock().unwrap().len();
     let before = acknowledged();
-    eventually(acknowledged, |done| *done > before + 100);
+    wait_for(acknowledged, |done| *done > before + 100);
 }
 
 #[test]

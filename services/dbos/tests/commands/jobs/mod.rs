@@ -88,7 +88,13 @@ impl Site {
     #[track_caller]
     fn sh(&self, script: &str) -> String {
         let binaries = testkit::binary().unwrap().parent().unwrap().to_owned();
-        let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
+        // Debian's /usr/bin/psql is a Perl script, which takes longer to start than psql.
+        let path = format!(
+            "{}:{}:{}",
+            binaries.display(),
+            testkit::postgres_programs().display(),
+            std::env::var("PATH").unwrap()
+        );
         let mut bash = Command::new("bash");
         bash.args(["-ec", &format!("exec 2>&1; {script}")]);
         bash.envs(self.home.environment()).env("PATH", path);

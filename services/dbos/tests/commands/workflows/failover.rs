@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -16,12 +16,8 @@ const EXECUTORS: [&str; 2] = ["flow-0", "flow-1"];
 const PATIENCE: Duration = Duration::from_secs(300);
 
 #[track_caller]
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+fn wait_until(what: &str, condition: impl FnMut() -> bool) {
+    testkit::wait_within(PATIENCE, what, condition);
 }
 
 /// One execution of a step, as `executor.py` logs it.
