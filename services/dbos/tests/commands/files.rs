@@ -7,12 +7,20 @@ use rustix::process::{Pid, Signal, kill_process};
 use testkit::LocalCluster;
 
 #[test]
-fn a_file_is_replaced_where_that_is_asked_for() {
+fn files_are_replaced_whole_or_not_at_all() {
     let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    cluster.dbos(&["fs", "install"]).unwrap();
+    an_interrupted_put_leaves_nothing(&cluster);
+    a_file_is_replaced_where_that_is_asked_for(&cluster);
+    cluster.dbos(&["fs", "rm", "/a"]).unwrap();
+    a_file_that_is_replaced_meanwhile_is_no_end_and_gets_no_rest(&cluster);
+    what_cannot_be_removed_is_in_no_files_way(&cluster);
+}
+
+fn a_file_is_replaced_where_that_is_asked_for(cluster: &LocalCluster) {
     let run = |line: &str| cluster.dbos(&line.split(' ').collect::<Vec<_>>());
     let [passwd, group] =
         ["/etc/passwd", "/etc/group"].map(|path| std::fs::read_to_string(path).unwrap());
-    run("fs install").unwrap();
     run("fs put --block-size 1000 /etc/passwd /a").unwrap();
     let stat = run("fs stat /a").unwrap();
     assert!(stat.contains("in blocks of 1000,"), "{stat}");
@@ -35,10 +43,7 @@ fn a_file_is_replaced_where_that_is_asked_for() {
     assert_eq!(left.lines().count(), 1, "{left}");
 }
 
-#[test]
-fn an_interrupted_put_leaves_nothing() {
-    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
-    cluster.dbos(&["fs", "install"]).unwrap();
+fn an_interrupted_put_leaves_nothing(cluster: &LocalCluster) {
     let files = || cluster.dbos(&["fs", "ls", "--all", "--json"]).unwrap();
     let mut put = cluster.command(&["fs", "put", "-", "/file"]);
     let mut put = put.stdin(Stdio::piped()).spawn().unwrap();
@@ -52,12 +57,9 @@ fn an_interrupted_put_leaves_nothing() {
     assert_eq!(files(), "");
 }
 
-#[test]
-fn a_file_that_is_replaced_meanwhile_is_no_end_and_gets_no_rest() {
-    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+fn a_file_that_is_replaced_meanwhile_is_no_end_and_gets_no_rest(cluster: &LocalCluster) {
     let run = |line: &str| cluster.dbos(&line.split(' ').collect::<Vec<_>>());
     let group = std::fs::read_to_string("/etc/group").unwrap();
-    run("fs install").unwrap();
     run("fs put /etc/group /big").unwrap();
     run("fs truncate /big 3000000").unwrap();
     run("fs put /etc/group /a").unwrap();
@@ -85,11 +87,8 @@ fn a_file_that_is_replaced_meanwhile_is_no_end_and_gets_no_rest() {
     assert_eq!(run("fs cat /big").unwrap(), group);
 }
 
-#[test]
-fn what_cannot_be_removed_is_in_no_files_way() {
-    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+fn what_cannot_be_removed_is_in_no_files_way(cluster: &LocalCluster) {
     let run = |args: &[&str]| cluster.dbos(args).unwrap();
-    run(&["fs", "install"]);
     run(&["fs", "mkdir", "/d"]);
     // No program knows what this is.
     run(&["sql", "-c", "UPDATE directory SET kind = 9"]);

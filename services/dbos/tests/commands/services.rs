@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::Value;
-use testkit::LocalCluster;
+use testkit::{LocalCluster, wait_until};
 
 fn cluster(service: &str) -> LocalCluster {
     let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "2"]).unwrap();
@@ -28,18 +28,19 @@ fn fails(cluster: &LocalCluster, args: &[&str]) -> (i32, String) {
     (status.code().unwrap(), String::from_utf8(stderr).unwrap())
 }
 
-/// Waits for something that a killed command's server side may still be about to do.
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(60), "never: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+/// The first scenario needs an empty tree, and the last one changes the block size.
+#[test]
+fn file_commands_survive_mistakes_and_interruptions() {
+    let cluster = cluster("fs");
+    a_put_that_is_killed_leaves_nothing_to_be_seen(&cluster);
+    file_commands_say_what_is_wrong(&cluster);
+    a_wrong_path_is_told_before_the_file_is_read(&cluster);
+    what_is_printed_is_of_one_file(&cluster);
+    what_is_interrupted_ends_at_the_server_too(&cluster);
+    a_parallel_file_of_small_blocks_is_written_in_smaller_pieces(&cluster);
 }
 
-#[test]
-fn a_put_that_is_killed_leaves_nothing_to_be_seen() {
-    let cluster = cluster("fs");
+fn a_put_that_is_killed_leaves_nothing_to_be_seen(cluster: &LocalCluster) {
     for flags in [&[][..], &["--parallel"]] {
         let mut args = vec!["fs", "put", "-", "/file"];
         args.extend(flags);
@@ -53,7 +54,7 @@ fn a_put_that_is_killed_leaves_nothing_to_be_seen() {
         input.write_all(&vec![7; 5 << 21]).unwrap();
         let parts = || json(&cluster.dbos(&["fs", "ls", "--all", "--json"]).unwrap());
         let written = |entry: &Value| entry["size"].as_u64().unwrap() >= 8 << 20;
-        until("two pieces are there", || parts().iter().any(written));
+        wait_until("two pieces are there", || parts().iter().any(written));
         put.kill().unwrap();
         put.wait().unwrap();
         drop(input);
@@ -62,8 +63,8 @@ fn a_put_that_is_killed_leaves_nothing_to_be_seen() {
             "",
             "{flags:?}"
         );
-        assert_eq!(fails(&cluster, &["fs", "stat", "/file"]).0, 4);
-        assert_eq!(fails(&cluster, &["fs", "cat", "/file"]).0, 4);
+        assert_eq!(fails(cluster, &["fs", "stat", "/file"]).0, 4);
+        assert_eq!(fails(cluster, &["fs", "cat", "/file"]).0, 4);
         // The name is free, and clean-up can remove what is left.
         let again = cluster
             .command(&["fs", "put", "/etc/passwd", "/file"])
@@ -103,9 +104,7 @@ fn a_put_that_is_killed_leaves_nothing_to_be_seen() {
     }
 }
 
-#[test]
-fn file_commands_say_what_is_wrong() {
-    let cluster = cluster("fs");
+fn file_commands_say_what_is_wrong(cluster: &LocalCluster) {
     for args in [
         ["fs", "mkdir", "/d"].as_slice(),
         &["fs", "put", "/etc/passwd", "/a"],
@@ -143,7 +142,7 @@ fn file_commands_say_what_is_wrong() {
             "`dbos msg install`",
         ),
     ] {
-        let (found, stderr) = fails(&cluster, args);
+        let (found, stderr) = fails(cluster, args);
         assert!(
             found == code && stderr.contains(text),
             "{args:?}: {found}: {stderr}"
@@ -158,18 +157,14 @@ fn file_commands_say_what_is_wrong() {
     );
 }
 
-#[test]
-fn a_wrong_path_is_told_before_the_file_is_read() {
-    let cluster = cluster("fs");
+fn a_wrong_path_is_told_before_the_file_is_read(cluster: &LocalCluster) {
     cluster.dbos(&["fs", "mkdir", "/directory"]).unwrap();
     let mut put = cluster.command(&["fs", "put", "-", "/directory/"]);
     let mut put = put.stdin(Stdio::piped()).spawn().unwrap();
-    until("it is refused", || put.try_wait().unwrap().is_some());
+    wait_until("it is refused", || put.try_wait().unwrap().is_some());
 }
 
-#[test]
-fn what_is_printed_is_of_one_file() {
-    let cluster = cluster("fs");
+fn what_is_printed_is_of_one_file(cluster: &LocalCluster) {
     let local = tempfile::NamedTempFile::new().unwrap();
     for (path, byte) in [("/f", 1), ("/new", 2)] {
         std::fs::write(&local, vec![byte; 3 << 20]).unwrap();
@@ -195,9 +190,16 @@ fn what_is_printed_is_of_one_file() {
     );
 }
 
+/// Only the last scenario leaves tasks behind.
 #[test]
-fn a_long_list_of_tasks_is_cut_and_says_so() {
+fn task_tables_are_described_cleaned_and_listed() {
     let cluster = cluster("task");
+    psql_describes_tables_and_points_at_errors(&cluster);
+    a_finished_benchmark_leaves_nothing_in_the_tables(&cluster);
+    a_long_list_of_tasks_is_cut_and_says_so(&cluster);
+}
+
+fn a_long_list_of_tasks_is_cut_and_says_so(cluster: &LocalCluster) {
     let mut newest_first = Vec::new();
     for _ in 0..3 {
         let task = json(&cluster.dbos(&["task", "submit", "--json", "true"]).unwrap());
@@ -229,8 +231,13 @@ fn tasks(cluster: &LocalCluster) -> Vec<Value> {
 }
 
 #[test]
-fn tasks_of_a_killed_worker_are_run_by_another() {
+fn tasks_outlast_killed_and_interrupted_workers() {
     let cluster = cluster("task");
+    tasks_of_a_killed_worker_are_run_by_another(&cluster);
+    ctrl_c_lets_tasks_end_and_a_second_one_ends_them(&cluster);
+}
+
+fn tasks_of_a_killed_worker_are_run_by_another(cluster: &LocalCluster) {
     let worker = |id: &str| {
         let mut command = cluster.command(&["worker", "--key", "5", "--id", id, "--json"]);
         command
@@ -240,23 +247,30 @@ fn tasks_of_a_killed_worker_are_run_by_another() {
             .unwrap()
     };
     let mut first = worker("1");
-    for command in ["sleep 8; exit 3", "sleep 8; exit 4"] {
+    let folder = tempfile::tempdir().unwrap();
+    let end = folder.path().join("end");
+    for code in [3, 4] {
+        let command = format!(
+            "until [ -e {} ]; do sleep 0.1; done; exit {code}",
+            end.display()
+        );
         cluster
-            .dbos(&["task", "submit", "--key", "5", command])
+            .dbos(&["task", "submit", "--key", "5", &command])
             .unwrap();
     }
-    until("both run on worker 1", || {
+    wait_until("both run on worker 1", || {
         let running = |task: &&Value| task["state"] == "running" && task["worker_id"] == 1;
-        tasks(&cluster).iter().filter(running).count() == 2
+        tasks(cluster).iter().filter(running).count() == 2
     });
     first.kill().unwrap();
     first.wait().unwrap();
+    std::fs::write(&end, "").unwrap();
     let second = worker("2");
-    until("both are done", || {
-        tasks(&cluster).iter().all(|task| task["state"] == "done")
+    wait_until("both are done", || {
+        tasks(cluster).iter().all(|task| task["state"] == "done")
     });
     let mut codes = Vec::new();
-    for task in tasks(&cluster) {
+    for task in tasks(cluster) {
         assert_eq!(
             (&task["worker_id"], &task["attempts"]),
             (&2.into(), &2.into())
@@ -275,16 +289,14 @@ fn tasks_of_a_killed_worker_are_run_by_another() {
     assert_eq!(cluster.dbos(&["task", "workers", "--json"]).unwrap(), "");
 }
 
-#[test]
-fn ctrl_c_lets_tasks_end_and_a_second_one_ends_them() {
-    let cluster = cluster("task");
+fn ctrl_c_lets_tasks_end_and_a_second_one_ends_them(cluster: &LocalCluster) {
     let folder = tempfile::tempdir().unwrap();
     let end = folder.path().join("end");
     let command = format!("until [ -e {} ]; do sleep 0.1; done; exit 3", end.display());
     // As a terminal does: everything that it has started gets the signal.
     let interrupt = |worker: &Child| {
         kill_process_group(Pid::from_child(worker), Signal::INT).unwrap();
-        until("it takes no more", || {
+        wait_until("it takes no more", || {
             let workers = json(&cluster.dbos(&["task", "workers", "--json"]).unwrap());
             workers.iter().all(|worker| worker["slots"] == 0)
         });
@@ -294,10 +306,8 @@ fn ctrl_c_lets_tasks_end_and_a_second_one_ends_them() {
         cluster.dbos(&submit).unwrap();
         let mut worker = cluster.command(&["worker", "--key", "5"]);
         let worker = worker.process_group(0).stdout(Stdio::null()).spawn();
-        until("it runs", || {
-            tasks(&cluster)
-                .iter()
-                .any(|task| task["state"] == "running")
+        wait_until("it runs", || {
+            tasks(cluster).iter().any(|task| task["state"] == "running")
         });
         worker.unwrap()
     };
@@ -305,7 +315,7 @@ fn ctrl_c_lets_tasks_end_and_a_second_one_ends_them() {
     interrupt(&worker);
     std::fs::write(&end, "").unwrap();
     assert!(worker.wait().unwrap().success());
-    assert_eq!(tasks(&cluster)[0]["exit_code"], 3);
+    assert_eq!(tasks(cluster)[0]["exit_code"], 3);
 
     std::fs::remove_file(&end).unwrap();
     let mut worker = with_a_task();
@@ -313,17 +323,15 @@ fn ctrl_c_lets_tasks_end_and_a_second_one_ends_them() {
     interrupt(&worker);
     assert_eq!(worker.wait().unwrap().code(), Some(130));
     let waits = |task: &Value| task["state"] == "pending" && task["worker_id"] == -1;
-    assert_eq!(tasks(&cluster).iter().filter(|task| waits(task)).count(), 1);
-    until("nothing of it runs on", || {
+    assert_eq!(tasks(cluster).iter().filter(|task| waits(task)).count(), 1);
+    wait_until("nothing of it runs on", || {
         let processes = std::fs::read_dir("/proc").unwrap().flatten();
         let mut lines = processes.filter_map(|p| std::fs::read(p.path().join("cmdline")).ok());
         !lines.any(|line| String::from_utf8_lossy(&line).contains(&command))
     });
 }
 
-#[test]
-fn a_parallel_file_of_small_blocks_is_written_in_smaller_pieces() {
-    let cluster = cluster("fs");
+fn a_parallel_file_of_small_blocks_is_written_in_smaller_pieces(cluster: &LocalCluster) {
     let small = "UPDATE fs_user SET block_size = 1024";
     cluster.dbos(&["sql", "-c", small]).unwrap();
     let mut put = cluster.command(&["fs", "put", "--parallel", "-", "/small"]);
@@ -336,8 +344,13 @@ fn a_parallel_file_of_small_blocks_is_written_in_smaller_pieces() {
 }
 
 #[test]
-fn a_submission_that_waits_tells_how_the_task_ended() {
+fn submissions_wait_for_a_worker_and_for_the_result() {
     let cluster = cluster("task");
+    a_worker_and_a_task_meet_without_being_told_where(&cluster);
+    a_submission_that_waits_tells_how_the_task_ended(&cluster);
+}
+
+fn a_submission_that_waits_tells_how_the_task_ended(cluster: &LocalCluster) {
     let submit = |wait, command| {
         let to = ["task", "submit", "--name", "default", "--key", "5"];
         let args = [&to[..], &["--wait", wait, "--json", command]].concat();
@@ -366,9 +379,7 @@ fn a_submission_that_waits_tells_how_the_task_ended() {
         command.spawn().unwrap()
     };
     let mut idle = worker("1");
-    until("the first is done", || {
-        tasks(&cluster)[0]["state"] == "done"
-    });
+    wait_until("the first is done", || tasks(cluster)[0]["state"] == "done");
     std::thread::sleep(Duration::from_millis(300));
     idle.kill().unwrap();
     idle.wait().unwrap();
@@ -382,16 +393,14 @@ fn a_submission_that_waits_tells_how_the_task_ended() {
     assert_eq!((status, code), (1, 7.into()));
     assert!(said.contains("exit code 7"), "{said}");
     assert_eq!(submit("25s", "true").0, 0);
-    for task in tasks(&cluster) {
+    for task in tasks(cluster) {
         assert_eq!(task["attempts"], 1, "{task}");
     }
     second.kill().unwrap();
     second.wait().unwrap();
 }
 
-#[test]
-fn a_worker_and_a_task_meet_without_being_told_where() {
-    let cluster = cluster("task");
+fn a_worker_and_a_task_meet_without_being_told_where(cluster: &LocalCluster) {
     let place = "task submit --policy least-loaded --wait 25s --json";
     let place: Vec<&str> = place.split(' ').chain(["exit 3"]).collect();
     let place = || cluster.command(&place).output().unwrap();
@@ -399,7 +408,7 @@ fn a_worker_and_a_task_meet_without_being_told_where() {
     let said = String::from_utf8(refused.stderr).unwrap();
     assert_eq!(refused.status.code(), Some(6), "{said}");
     let shard = ["task", "submit", "--policy", "fifo", "--shard", "3", "true"];
-    assert_eq!(fails(&cluster, &shard).0, 2);
+    assert_eq!(fails(cluster, &shard).0, 2);
     assert!(
         said.contains("no worker of key 0 has a free slot"),
         "{said}"
@@ -423,8 +432,14 @@ fn a_worker_and_a_task_meet_without_being_told_where() {
 }
 
 #[test]
-fn messages_that_could_not_be_printed_are_still_there() {
+fn messages_and_statements_report_what_happened() {
     let cluster = cluster("msg");
+    messages_that_could_not_be_printed_are_still_there(&cluster);
+    a_full_mailbox_is_told_at_once_with_a_code_of_its_own(&cluster);
+    sql_tells_types_and_notices(&cluster);
+}
+
+fn messages_that_could_not_be_printed_are_still_there(cluster: &LocalCluster) {
     for text in ["one", "two"] {
         cluster.dbos(&["msg", "send", "--to", "7", text]).unwrap();
     }
@@ -449,9 +464,7 @@ fn messages_that_could_not_be_printed_are_still_there() {
     assert!(line.contains(r#""hex":"ff00""#), "{line}");
 }
 
-#[test]
-fn sql_tells_types_and_notices() {
-    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+fn sql_tells_types_and_notices(cluster: &LocalCluster) {
     let run = |args: &[&str]| {
         let output = cluster.command(args).output().unwrap();
         [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
@@ -470,9 +483,7 @@ fn sql_tells_types_and_notices() {
     );
 }
 
-#[test]
-fn psql_describes_tables_and_points_at_errors() {
-    let cluster = cluster("task");
+fn psql_describes_tables_and_points_at_errors(cluster: &LocalCluster) {
     let installed = dbos_client::local_postgres::find_bin().unwrap();
     // What is on PATH may be links to some of the programs.
     let psql = installed.join("initdb").canonicalize().unwrap();
@@ -504,9 +515,7 @@ fn psql_describes_tables_and_points_at_errors() {
     assert_eq!(mark.find('^'), source.find("nonsense"), "{said}");
 }
 
-#[test]
-fn a_finished_benchmark_leaves_nothing_in_the_tables() {
-    let cluster = cluster("task");
+fn a_finished_benchmark_leaves_nothing_in_the_tables(cluster: &LocalCluster) {
     cluster.dbos(&["fs", "install"]).unwrap();
     let time = ["--duration", "200ms", "--in-flight", "4"];
     for of in [
@@ -530,29 +539,25 @@ fn a_finished_benchmark_leaves_nothing_in_the_tables() {
     }
 }
 
-#[test]
-fn a_full_mailbox_is_told_at_once_with_a_code_of_its_own() {
-    let cluster = cluster("msg");
+fn a_full_mailbox_is_told_at_once_with_a_code_of_its_own(cluster: &LocalCluster) {
     let send = ["msg", "send", "--to", "7", "hello"];
     cluster.dbos(&send).unwrap();
     let full = "UPDATE mailbox SET message_limit = 1 WHERE receiver_id = 7";
     cluster.dbos(&["sql", "-c", full]).unwrap();
-    let (code, stderr) = fails(&cluster, &send);
+    let (code, stderr) = fails(cluster, &send);
     assert_eq!(code, 6, "{stderr}");
     let told = stderr.contains("mailbox of 7 is full") && stderr.contains("hint: ");
     assert!(told && stderr.contains("53400"), "{stderr}");
     let again = r"SELECT msg_send(7, 0, '\x00')";
-    assert_eq!(fails(&cluster, &["sql", "-c", again]).0, 6);
+    assert_eq!(fails(cluster, &["sql", "-c", again]).0, 6);
     // The table is there.
     let after = format!("CREATE TABLE made (k int4 PRIMARY KEY); {again}");
-    assert_eq!(fails(&cluster, &["sql", "-c", &after]).0, 1);
+    assert_eq!(fails(cluster, &["sql", "-c", &after]).0, 1);
     cluster.dbos(&["msg", "receive", "7"]).unwrap();
     cluster.dbos(&send).unwrap();
 }
 
-#[test]
-fn what_is_interrupted_ends_at_the_server_too() {
-    let cluster = cluster("fs");
+fn what_is_interrupted_ends_at_the_server_too(cluster: &LocalCluster) {
     let end = |child: Child, signal| {
         kill_process(Pid::from_child(&child), signal).unwrap();
         child.wait_with_output().unwrap()
@@ -562,7 +567,7 @@ fn what_is_interrupted_ends_at_the_server_too() {
     let start = Instant::now();
     let mut spin = cluster.command(&["sql", "-c", "SELECT spin()"]);
     let spin = spin.stderr(Stdio::piped()).spawn().unwrap();
-    until("the statement runs", || {
+    wait_until("the statement runs", || {
         sql("SELECT query FROM dbos.statements").contains("SELECT spin()")
     });
     let ended = end(spin, Signal::INT);
@@ -576,7 +581,7 @@ fn what_is_interrupted_ends_at_the_server_too() {
     let before = left();
     let mut bench = cluster.command(&["bench", "fs", "--in-flight", "64", "--duration", "10m"]);
     let bench = bench.stderr(Stdio::null()).spawn().unwrap();
-    until("there are files", || files() != before.0);
+    wait_until("there are files", || files() != before.0);
     assert_eq!(end(bench, Signal::TERM).status.code(), Some(130));
     assert_eq!(left(), before);
 }

@@ -17,10 +17,17 @@ use crate::harness::{
 use crate::tree;
 
 #[test]
-fn a_mount_sees_the_names_and_attributes_that_another_changes() {
+fn mounts_see_the_changes_of_each_other() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    a_mount_sees_the_names_and_attributes_that_another_changes(&system);
+    system.clear();
+    an_open_file_shows_what_another_mount_has_synced(&system);
+    appends_from_two_mounts_all_arrive_in_their_order(&system);
+}
+
+fn a_mount_sees_the_names_and_attributes_that_another_changes(system: &FileSystem) {
     let (a, b) = (system.mount(), system.mount());
     assert!(names(b.root()).is_empty());
     assert_errno(fs::metadata(b.join("f")), Errno::NOENT);
@@ -57,11 +64,7 @@ fn a_mount_sees_the_names_and_attributes_that_another_changes() {
     system.check();
 }
 
-#[test]
-fn an_open_file_shows_what_another_mount_has_synced() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn an_open_file_shows_what_another_mount_has_synced(system: &FileSystem) {
     let (a, b) = (system.mount(), system.mount());
     for length in [10_000, LARGE] {
         let mut expected = pattern(length);
@@ -92,12 +95,8 @@ fn an_open_file_shows_what_another_mount_has_synced() {
     system.check();
 }
 
-#[test]
-fn appends_from_two_mounts_all_arrive_in_their_order() {
+fn appends_from_two_mounts_all_arrive_in_their_order(system: &FileSystem) {
     const LINES: usize = 100;
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
     let (a, b) = (system.mount(), system.mount());
     let append = |path: &Path, writer: char| {
         let file = OpenOptions::new().append(true).create(true).open(path);
@@ -126,10 +125,16 @@ fn appends_from_two_mounts_all_arrive_in_their_order() {
 }
 
 #[test]
-fn an_open_file_survives_its_unlink_by_another_client() {
+fn mounts_see_the_changes_of_commands() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    commands_and_queries_share_the_mounted_tree(&system);
+    system.clear();
+    an_open_file_survives_its_unlink_by_another_client(&system);
+}
+
+fn an_open_file_survives_its_unlink_by_another_client(system: &FileSystem) {
     let (a, b) = (system.mount(), system.mount());
     let removals: [&dyn Fn(); 3] = [
         &|| fs::remove_file(a.join("f")).unwrap(),
@@ -155,11 +160,7 @@ fn an_open_file_survives_its_unlink_by_another_client() {
     system.check();
 }
 
-#[test]
-fn commands_and_queries_share_the_mounted_tree() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn commands_and_queries_share_the_mounted_tree(system: &FileSystem) {
     let mount = system.mount();
     assert!(!mount.join("d").exists());
     system.run(&["mkdir", "/d"]);

@@ -11,9 +11,23 @@ use crate::tree;
 
 const PATHS: &str = "SELECT path FROM fs.files WHERE path <> '/' ORDER BY path";
 
+/// The last scenario damages the tables.
 #[test]
-fn a_tree_comes_back_with_its_modes_times_and_links() {
+fn files_are_copied_moved_and_measured() {
     let system = FileSystem::start(1);
+    a_tree_comes_back_with_its_modes_times_and_links(&system);
+    a_put_beyond_the_quota_leaves_nothing(&system);
+    system.clear();
+    a_directory_as_destination_receives_the_file(&system);
+    system.clear();
+    names_that_are_not_utf8_are_copied(&system);
+    system.clear();
+    cat_reports_a_full_disk(&system);
+    system.clear();
+    du_df_and_check_report_on_the_tables(&system);
+}
+
+fn a_tree_comes_back_with_its_modes_times_and_links(system: &FileSystem) {
     let local = public_dir();
     let [source, copy] = ["source", "copy"].map(|name| local.path().join(name));
     tree::create(&source);
@@ -32,9 +46,7 @@ fn a_tree_comes_back_with_its_modes_times_and_links() {
     system.check();
 }
 
-#[test]
-fn a_directory_as_destination_receives_the_file() {
-    let system = FileSystem::start(1);
+fn a_directory_as_destination_receives_the_file(system: &FileSystem) {
     let local = public_dir();
     let file = local.path().join("f");
     fs::write(&file, "stored").unwrap();
@@ -56,9 +68,7 @@ fn a_directory_as_destination_receives_the_file() {
     assert_eq!(read(&file), "stored");
 }
 
-#[test]
-fn cat_reports_a_full_disk() {
-    let system = FileSystem::start(1);
+fn cat_reports_a_full_disk(system: &FileSystem) {
     system.put("/abc", b"abc");
     let full = File::options().write(true).open("/dev/full").unwrap();
     let output = system.command(&["cat", "/abc"]).stdout(full).output();
@@ -68,9 +78,7 @@ fn cat_reports_a_full_disk() {
     assert!(stderr.contains("No space left on device"), "{stderr}");
 }
 
-#[test]
-fn names_that_are_not_utf8_are_copied() {
-    let system = FileSystem::start(1);
+fn names_that_are_not_utf8_are_copied(system: &FileSystem) {
     let local = public_dir();
     let [source, copy] = ["source", "copy"].map(|name| local.path().join(name));
     let file = source.join(OsStr::from_bytes(b"R\xe9sa"));
@@ -88,9 +96,7 @@ fn names_that_are_not_utf8_are_copied() {
     assert_eq!(system.sql(PATHS).len(), 3);
 }
 
-#[test]
-fn a_put_beyond_the_quota_leaves_nothing() {
-    let system = FileSystem::start(1);
+fn a_put_beyond_the_quota_leaves_nothing(system: &FileSystem) {
     let local = public_dir();
     let file = local.path().join("f");
     fs::write(&file, pattern(2 * MIB)).unwrap();
@@ -104,9 +110,7 @@ fn a_put_beyond_the_quota_leaves_nothing() {
     system.run(&["put", text(&file), "/f"]);
 }
 
-#[test]
-fn du_df_and_check_report_on_the_tables() {
-    let system = FileSystem::start(1);
+fn du_df_and_check_report_on_the_tables(system: &FileSystem) {
     let json = |args: &[&str]| serde_json::from_str::<Value>(&system.run(args)).unwrap();
     system.run(&["mkdir", "-p", "/d/e"]);
     for (path, length) in [("/a", 1), ("/d/b", 20), ("/d/e/c", 300)] {

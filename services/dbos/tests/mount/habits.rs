@@ -20,10 +20,18 @@ const DEFAULT: &str = "system.posix_acl_default";
 const GUEST: u32 = 4321;
 
 #[test]
-fn a_subdirectory_is_mounted_and_followed() {
+fn the_habits_of_a_local_file_system_work() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    a_subdirectory_is_mounted_and_followed(&system);
+    system.clear();
+    the_call_for_a_line_of_fstab_mounts_in_the_background_with_a_log(&system);
+    access_control_lists_are_enforced_inherited_and_coherent(&system);
+    watch_reports_the_changes_below_a_directory(&system);
+}
+
+fn a_subdirectory_is_mounted_and_followed(system: &FileSystem) {
     system.run(&["mkdir", "-p", "/a/b/c"]);
     system.put("/outside", b"outside");
     let part = system.mount_with(&["--subdirectory", "/a/b"]);
@@ -43,11 +51,7 @@ fn a_subdirectory_is_mounted_and_followed() {
     }
 }
 
-#[test]
-fn the_call_for_a_line_of_fstab_mounts_in_the_background_with_a_log() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn the_call_for_a_line_of_fstab_mounts_in_the_background_with_a_log(system: &FileSystem) {
     system.run(&["mkdir", "-p", "/a/b"]);
     let (point, url) = (MountPoint::new(), system.cluster.url(1));
     let call = |options: &str| {
@@ -86,11 +90,7 @@ fn stored_list(path: &Path, name: &str) -> Vec<u8> {
     bytes[..length].to_vec()
 }
 
-#[test]
-fn access_control_lists_are_enforced_inherited_and_coherent() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn access_control_lists_are_enforced_inherited_and_coherent(system: &FileSystem) {
     if !is_root() {
         return skip("acting as another user needs root");
     }
@@ -137,11 +137,7 @@ fn access_control_lists_are_enforced_inherited_and_coherent() {
     system.check();
 }
 
-#[test]
-fn watch_reports_the_changes_below_a_directory() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn watch_reports_the_changes_below_a_directory(system: &FileSystem) {
     system.run(&["mkdir", "/w"]);
     assert!(system.refuse(&["watch", "/w"]).contains("dbos.provenance"));
     system.sql("ALTER TABLE directory SET (dbos.provenance = 'write_data')");

@@ -75,6 +75,15 @@ impl FileSystem {
         self.run(&["put", "--force", text(local.path()), path]);
     }
 
+    /// Removes every file and directory, so that the next scenario finds an empty tree.
+    #[track_caller]
+    pub fn clear(&self) {
+        for line in self.run(&["ls", "--all", "--json"]).lines() {
+            let entry: Value = line.parse().unwrap();
+            self.run(&["rm", "-r", &format!("/{}", entry["name"].as_str().unwrap())]);
+        }
+    }
+
     /// The rows of a query, each with its values joined by commas.
     #[track_caller]
     pub fn sql(&self, query: &str) -> Vec<String> {

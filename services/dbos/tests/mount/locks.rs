@@ -21,10 +21,16 @@ pub fn conflicts(attempt: Result<(), TryLockError>) -> bool {
 }
 
 #[test]
-fn flock_is_shared_or_exclusive_across_mounts() {
+fn locks_exclude_holders_on_other_mounts() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    flock_is_shared_or_exclusive_across_mounts(&system);
+    a_counter_under_flock_loses_no_increment(&system);
+    fcntl_locks_cover_byte_ranges_across_mounts(&system);
+}
+
+fn flock_is_shared_or_exclusive_across_mounts(system: &FileSystem) {
     let (a, b) = (system.mount(), system.mount());
     let first = File::create(a.join("f")).unwrap();
     let second = File::open(b.join("f")).unwrap();
@@ -41,12 +47,8 @@ fn flock_is_shared_or_exclusive_across_mounts() {
     system.check();
 }
 
-#[test]
-fn a_counter_under_flock_loses_no_increment() {
+fn a_counter_under_flock_loses_no_increment(system: &FileSystem) {
     const INCREMENTS: u64 = 40;
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
     let (a, b) = (system.mount(), system.mount());
     fs::write(a.join("counter"), "0000").unwrap();
     let count = |path: &Path| {
@@ -127,14 +129,13 @@ impl Drop for Locker {
     }
 }
 
-#[test]
-fn fcntl_locks_cover_byte_ranges_across_mounts() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn fcntl_locks_cover_byte_ranges_across_mounts(system: &FileSystem) {
     let (a, b) = (system.mount(), system.mount());
-    fs::write(a.join("f"), "").unwrap();
-    let (mut first, mut second) = (Locker::start(&a.join("f")), Locker::start(&b.join("f")));
+    fs::write(a.join("ranges"), "").unwrap();
+    let (mut first, mut second) = (
+        Locker::start(&a.join("ranges")),
+        Locker::start(&b.join("ranges")),
+    );
     assert!(first.granted("write 0 100"));
     assert!(!second.granted("read 99 1"));
     assert!(second.granted("write 100 0"));
@@ -147,11 +148,11 @@ fn fcntl_locks_cover_byte_ranges_across_mounts() {
     assert!(first.granted("read 0 10"));
     assert!(second.granted("read 0 10"));
     assert!(!second.granted("write 0 10"));
-    let independent = File::open(b.join("f")).unwrap().try_lock();
+    let independent = File::open(b.join("ranges")).unwrap().try_lock();
     assert!(!conflicts(independent), "flock ignores fcntl locks");
 
     // A process that is killed while it waits must end, and must leave no lock behind.
-    let mut killed = Locker::start(&b.join("f"));
+    let mut killed = Locker::start(&b.join("ranges"));
     assert!(killed.granted("read 0 1"));
     killed.send("wait 20 1");
     assert!(!second.granted("write 20 1"));

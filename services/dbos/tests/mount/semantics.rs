@@ -22,13 +22,19 @@ const NOBODY: u32 = 65_534;
 const CAPABILITY: &str = "security.capability";
 
 #[test]
-fn writes_drop_privileges_and_a_temporary_file_inherits_its_group() {
-    if !is_root() {
-        return skip("it needs root");
-    }
+fn writes_change_privileges_and_times() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    writes_drop_privileges_and_a_temporary_file_inherits_its_group(&system);
+    system.clear();
+    modification_times_follow_the_changes(&system);
+}
+
+fn writes_drop_privileges_and_a_temporary_file_inherits_its_group(system: &FileSystem) {
+    if !is_root() {
+        return skip("it needs root");
+    }
     let (a, b) = (system.mount_with(&["--allow-other"]), system.mount());
     let mode = |mount: &Mount| fs::metadata(mount.join("s")).unwrap().mode() & 0o7777;
     fs::write(a.join("s"), "x").unwrap();
@@ -70,8 +76,7 @@ fn writes_drop_privileges_and_a_temporary_file_inherits_its_group() {
     system.check();
 }
 
-#[test]
-fn modification_times_follow_the_changes() {
+fn modification_times_follow_the_changes(system: &FileSystem) {
     const MAPPED: &str = "
 import mmap, os, sys
 for path, order in zip(sys.argv[1:], [1, -1]):
@@ -82,9 +87,6 @@ for path, order in zip(sys.argv[1:], [1, -1]):
         step()
     memory.close()
     os.close(file)";
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
     let (a, b) = (system.mount(), system.mount());
     let time = |name: &str| fs::metadata(a.join(name)).unwrap().mtime();
     python(MAPPED, &[a.join("set last"), a.join("set first")]);

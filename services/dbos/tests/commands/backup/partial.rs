@@ -74,38 +74,43 @@ fn a_dropped_table_and_a_dropped_database_come_back_as_they_were() {
 }
 
 #[test]
-fn deleted_rows_come_back_beside_their_table_or_in_it() {
+fn a_table_is_restored_only_where_it_fits() {
     let site = backed_up_shop();
+    deleted_rows_come_back_beside_their_table_or_in_it(&site);
+    bad_requests_change_nothing(&site);
+}
+
+fn deleted_rows_come_back_beside_their_table_or_in_it(site: &Site) {
     let insert = "INSERT INTO customer DEFAULT VALUES RETURNING id";
-    assert_eq!(shop(&site, insert), "4");
+    assert_eq!(shop(site, insert), "4");
     shop(
-        &site,
+        site,
         "DELETE FROM customer WHERE id = 2; CREATE SCHEMA past",
     );
     site.run(&format!("{SHOP} --table customer --as customer_old"));
-    assert_eq!(shop(&site, &format!("{MAILS}_old")), "abc");
+    assert_eq!(shop(site, &format!("{MAILS}_old")), "abc");
     site.refused(
         &format!("{SHOP} --table orders --replace"),
         1,
         "violates foreign key",
     );
-    assert_eq!(shop(&site, "SELECT count(*) FROM orders"), "1");
+    assert_eq!(shop(site, "SELECT count(*) FROM orders"), "1");
     let ended = site.output(&format!("{SHOP} --table orders --as past.\"O*\""));
     assert!(
         ended.stderr.contains("orders_customer_fkey is NOT VALID"),
         "{ended:?}"
     );
-    assert_eq!(shop(&site, "SELECT count(*) FROM past.\"O*\""), "2");
+    assert_eq!(shop(site, "SELECT count(*) FROM past.\"O*\""), "2");
 
-    let definitions = dump(&site, "--schema-only");
+    let definitions = dump(site, "--schema-only");
     assert_eq!(
         site.json(&format!("{SHOP} --table customer --replace"))["replaced"],
         true
     );
-    assert_eq!(dump(&site, "--schema-only"), definitions);
-    assert_eq!(shop(&site, MAILS), "abc");
-    assert_eq!(shop(&site, "SELECT count(*) FROM orders"), "1");
-    assert_eq!(shop(&site, insert), "5");
+    assert_eq!(dump(site, "--schema-only"), definitions);
+    assert_eq!(shop(site, MAILS), "abc");
+    assert_eq!(shop(site, "SELECT count(*) FROM orders"), "1");
+    assert_eq!(shop(site, insert), "5");
 }
 
 #[test]
@@ -147,14 +152,12 @@ fn a_table_comes_back_as_of_a_moment() {
     assert_eq!(site.sql("default", DIGEST), rows);
 }
 
-#[test]
-fn bad_requests_change_nothing() {
-    let site = backed_up_shop();
+fn bad_requests_change_nothing(site: &Site) {
     shop(
-        &site,
+        site,
         "ALTER TABLE orders ADD note text; DROP FUNCTION shout CASCADE",
     );
-    let before = dump(&site, "--create");
+    let before = dump(site, "--create");
     for (flags, code, cause) in [
         ("--json", 1, "exists already"),
         ("--replace", 2, "needs --table or --path"),
@@ -181,8 +184,8 @@ fn bad_requests_change_nothing() {
         .env("PATH", site.path("b"))
         .output();
     assert!(String::from_utf8_lossy(&output.unwrap().stderr).contains("cannot run pg_dump"));
-    assert_eq!(dump(&site, "--create"), before);
-    assert_eq!(shop(&site, "SELECT count(*) FROM pg_database"), "2");
+    assert_eq!(dump(site, "--create"), before);
+    assert_eq!(shop(site, "SELECT count(*) FROM pg_database"), "2");
 }
 
 #[test]

@@ -118,6 +118,8 @@ fn check(dashboard: &Dashboard, (name, params, expected): &Case, at: Option<&str
 fn every_panel_shows_its_data_and_every_button_works() {
     let home = Home::new();
     let dashboard = up(&home, "1");
+    the_buttons_merge_and_drop_a_branch(&home, &dashboard);
+    home.dbos(&["fs", "rm", "/made"]);
     populate(&home);
     home.dbos(&["sql", "-c", "SELECT dbos_provenance_ack('peek', 0, 0)"]);
     home.dbos(&["snapshot", "create", "populated"]);
@@ -189,10 +191,8 @@ fn use_the_buttons(dashboard: &Dashboard) {
     workflow("cancel_workflow", HOSTILE, "paid").fails(422, "has no workflows");
 }
 
-#[test]
-fn the_buttons_merge_and_drop_a_branch() {
-    let home = Home::new();
-    let dashboard = up(&home, "1");
+/// Needs a cluster without branches.
+fn the_buttons_merge_and_drop_a_branch(home: &Home, dashboard: &Dashboard) {
     for branch in ["first", "second"] {
         home.dbos(&["branch", "create", branch]);
         home.dbos(&["fs", "mkdir", "--branch", branch, "/made"]);

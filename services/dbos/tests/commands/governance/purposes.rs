@@ -31,9 +31,16 @@ fn for_ads(sql: &str) -> String {
     format!("SET dbos.purpose = 'Ads'; {sql}")
 }
 
+/// The first scenario needs the rows unchanged, and the last one withdraws the opt-out.
 #[test]
-fn no_query_with_a_purpose_sees_a_withheld_value() {
+fn a_purpose_withholds_the_values_of_those_who_opted_out() {
     let site = started();
+    no_query_with_a_purpose_sees_a_withheld_value(&site);
+    a_write_with_a_purpose_neither_reveals_nor_destroys_a_value(&site);
+    opt_outs_are_private_and_refuse_a_misspelling(&site);
+}
+
+fn no_query_with_a_purpose_sees_a_withheld_value(site: &Site) {
     for (sql, expected) in [
         ("SELECT * FROM person ORDER BY id", "1,a,free;2,null,paid"),
         ("SELECT mail FROM person WHERE id = 2", "null"),
@@ -72,23 +79,21 @@ fn no_query_with_a_purpose_sees_a_withheld_value() {
         ),
         ("RESET dbos.purpose; SELECT count(mail) FROM v", "2"),
     ] {
-        assert_eq!(rows(&site, DEFAULT, &for_ads(sql)), expected, "{sql}");
+        assert_eq!(rows(site, DEFAULT, &for_ads(sql)), expected, "{sql}");
     }
     for sql in [
         "SELECT for_ads(2)",
         "SELECT switching(2)",
         "PREPARE p AS SELECT mail FROM person WHERE id = 2; SET dbos.purpose = ads; EXECUTE p",
     ] {
-        assert_eq!(rows(&site, DEFAULT, sql), "null", "{sql}");
+        assert_eq!(rows(site, DEFAULT, sql), "null", "{sql}");
     }
 }
 
-#[test]
-fn opt_outs_are_private_and_refuse_a_misspelling() {
-    let site = started();
+fn opt_outs_are_private_and_refuse_a_misspelling(site: &Site) {
     let locking = "GRANT UPDATE ON person TO analyst; SET ROLE analyst; \
                    SELECT mail FROM person ORDER BY id FOR UPDATE";
-    assert_eq!(rows(&site, DEFAULT, &for_ads(locking)), "a;null");
+    assert_eq!(rows(site, DEFAULT, &for_ads(locking)), "a;null");
     for (sql, cause) in [
         (
             "SET ROLE outsider; SELECT id FROM person",
@@ -109,12 +114,10 @@ fn opt_outs_are_private_and_refuse_a_misspelling() {
     site.refused("governance opt-out 2 adds", 1, "unknown purpose");
     assert_eq!(site.json("governance status")["purposes"][0]["opt_outs"], 1);
     site.run("governance opt-in 2 ads");
-    assert_eq!(rows(&site, DEFAULT, "SELECT for_ads(2)"), "b");
+    assert_eq!(rows(site, DEFAULT, "SELECT for_ads(2)"), "b");
 }
 
-#[test]
-fn a_write_with_a_purpose_neither_reveals_nor_destroys_a_value() {
-    let site = started();
+fn a_write_with_a_purpose_neither_reveals_nor_destroys_a_value(site: &Site) {
     for sql in [
         "UPDATE person SET plan = mail",
         "UPDATE person p SET plan = (SELECT p.mail)",
@@ -137,7 +140,7 @@ fn a_write_with_a_purpose_neither_reveals_nor_destroys_a_value() {
         &for_ads("UPDATE person SET plan = 'x'; ALTER TABLE person ADD n serial"),
     );
     assert_eq!(
-        rows(&site, DEFAULT, "SELECT mail, plan FROM person ORDER BY id"),
+        rows(site, DEFAULT, "SELECT mail, plan FROM person ORDER BY id"),
         "a,x;b,x"
     );
 }

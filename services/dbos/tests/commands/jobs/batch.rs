@@ -7,10 +7,17 @@ use serde_json::json;
 
 use super::{Process, Site};
 
+/// The first scenario expects the first job ids.
 #[test]
-fn a_task_runs_as_its_submitter_would_run_it() {
+fn commands_scripts_and_graphs_run_and_keep_their_output() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 2 --resource gpu=2");
+    a_task_runs_as_its_submitter_would_run_it(&site);
+    output_is_exact_bounded_and_kept_per_attempt(&site);
+    scripts_and_graph_files_work_as_windows_saves_them(&site);
+}
+
+fn a_task_runs_as_its_submitter_would_run_it(site: &Site) {
     let line = "echo $DBOS_JOB_ID $DBOS_TASK_INDEX $DBOS_ATTEMPT $SUBMITTER $WORKER $A; ls";
     site.write("here", "");
     let print = |flags: &str| site.ok(&format!("run {flags} --env A=b=c -- sh -c '{line}'"));
@@ -76,10 +83,7 @@ fn a_task_runs_as_its_submitter_would_run_it() {
     assert!(!(site.ok("job list") + &site.ok(&format!("job show {job}"))).contains('\x1b'));
 }
 
-#[test]
-fn output_is_exact_bounded_and_kept_per_attempt() {
-    let site = Site::new(1);
-    let _worker = site.worker("--cpus 2");
+fn output_is_exact_bounded_and_kept_per_attempt(site: &Site) {
     let binary = site
         .command(r"run -- printf 'a\0\377\303'")
         .output()
@@ -118,9 +122,16 @@ fn output_is_exact_bounded_and_kept_per_attempt() {
     );
 }
 
+/// The first scenario needs a cluster without pools, and the second one without workers.
 #[test]
-fn ctrl_c_cancels_the_job_and_its_whole_process_tree() {
+fn jobs_are_replayed_explained_and_cancelled() {
     let site = Site::new(1);
+    a_trace_is_replayed_through_the_policy(&site);
+    a_session_in_the_past_sees_why_a_cancelled_job_waited(&site);
+    ctrl_c_cancels_the_job_and_its_whole_process_tree(&site);
+}
+
+fn ctrl_c_cancels_the_job_and_its_whole_process_tree(site: &Site) {
     let _worker = site.worker("--cpus 1");
     site.ok("run -- sh -c 'setsid sleep 600 & (sleep 600 &)'");
     assert_eq!(
@@ -129,29 +140,31 @@ fn ctrl_c_cancels_the_job_and_its_whole_process_tree() {
         "a task's processes end with its first"
     );
 
-    let stubborn = "trap \"\" TERM; setsid sleep 600 & echo up >> started; wait";
+    let stubborn = "trap \"\" TERM; setsid sleep 600 & echo $DBOS_JOB_ID >> started; wait";
     let mut run = site.command(&format!("run -- sh -c '{stubborn}'"));
     let mut run = Process(run.stderr(Stdio::null()).spawn().unwrap());
-    site.lines("started", 1);
-    let (queued, follower) = (site.submit("true"), site.submit("--after 2 true"));
+    let job: i64 = site.lines("started", 1)[0].parse().unwrap();
+    let queued = site.submit("true");
+    let follower = site.submit(&format!("--after {job} true"));
     assert!(
         site.ok(&format!("job why {queued}"))
             .contains("waits for 1 free cpus")
     );
-    site.assert_fails("job wait 2 --timeout 100ms", 6, "has not ended");
+    site.assert_fails(
+        &format!("job wait {job} --timeout 100ms"),
+        6,
+        "has not ended",
+    );
     run.signal(Signal::INT);
     assert_eq!(run.exit_code(), Some(130));
     site.ok(&format!("job wait {queued}"));
     assert_eq!(site.task_processes(), 0);
-    assert_eq!(site.show(2)["state"], "cancelled");
+    assert_eq!(site.show(job)["state"], "cancelled");
     assert_eq!(site.show(follower)["state"], "aborted");
     site.assert_fails("job submit --cpus 2 true", 0, "no worker has 2 cpus");
 }
 
-#[test]
-fn scripts_and_graph_files_work_as_windows_saves_them() {
-    let site = Site::new(1);
-    let _worker = site.worker("--cpus 2");
+fn scripts_and_graph_files_work_as_windows_saves_them(site: &Site) {
     let script = "#!/usr/bin/env bash\nif true; then\necho \"$0 $1\"\nfi\n";
     let batch = "#!/bin/sh\n#SBATCH -J sweep --array=3-4 -o out-%2a\n#SBATCH --mail-type=ALL\n\
                  cd $SLURM_SUBMIT_DIR\ncat name; echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT\n";
@@ -194,9 +207,7 @@ fn scripts_and_graph_files_work_as_windows_saves_them() {
 }
 
 /// Job 3 overtakes job 2 only if the scheduler knows that it ends before job 1 does.
-#[test]
-fn a_trace_is_replayed_through_the_policy() {
-    let site = Site::new(1);
+fn a_trace_is_replayed_through_the_policy(site: &Site) {
     let record = |id, submit, run, cpus, estimate| {
         format!("{id} {submit} 0 {run} {cpus} -1 -1 {cpus} {estimate} -1 1 1 1 -1 -1 -1 -1 -1\n")
     };
@@ -218,9 +229,7 @@ fn a_trace_is_replayed_through_the_policy() {
     assert_eq!(site.rows("sql -c 'TABLE sched.pool'").len(), 0);
 }
 
-#[test]
-fn a_session_in_the_past_sees_why_a_cancelled_job_waited() {
-    let site = Site::new(1);
+fn a_session_in_the_past_sees_why_a_cancelled_job_waited(site: &Site) {
     let job = site.submit("-- true");
     let then = site.rows("sql -c 'SELECT stamp FROM dbos.clock'")[0]["stamp"].clone();
     site.ok(&format!("job cancel {job}"));

@@ -6,6 +6,7 @@ use super::Site;
 fn a_pipe_gets_exact_output_or_a_failure() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 2");
+    grep_prints_whole_lines_of_one_job_or_of_all(&site);
     repeated_output_is_a_failure(&site);
     large_output_goes_to_a_file(&site);
     standard_input_is_not_ignored_silently(&site);
@@ -71,10 +72,8 @@ fn graph_tasks_go_by_their_names(site: &Site) {
     site.assert_fails("job submit --file graph.toml", 2, "no shell reads");
 }
 
-#[test]
-fn grep_prints_whole_lines_of_one_job_or_of_all() {
-    let site = Site::new(1);
-    let _worker = site.worker("--cpus 2");
+/// Needs a cluster without jobs.
+fn grep_prints_whole_lines_of_one_job_or_of_all(site: &Site) {
     site.ok("run -- sh -c 'echo fine; echo Timeout 1'");
     site.ok("run -- echo fine");
     site.ok("job submit -- sh -c 'printf time; sleep 1; echo out 2; seq 9999; printf timeout'");

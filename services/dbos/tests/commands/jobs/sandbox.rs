@@ -184,9 +184,14 @@ fn a_new_secure_cluster_sandboxes_users_and_provenance_has_their_true_job() {
 }
 
 #[test]
-fn a_task_that_exhausts_its_sandbox_ends_alone() {
+fn a_sandbox_has_its_own_root_and_limits() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 4");
+    a_task_runs_in_another_root_directory(&site);
+    a_task_that_exhausts_its_sandbox_ends_alone(&site);
+}
+
+fn a_task_that_exhausts_its_sandbox_ends_alone(site: &Site) {
     site.ok("job sandbox --require");
     let neighbour = site.submit("-- sleep 600");
     let forks = "run -- sh -c 'for i in $(seq 700); do sleep 600 & done; wait'";
@@ -240,10 +245,7 @@ fn tasks_leave_their_owner_connections_and_mounts_end_with_their_worker() {
     });
 }
 
-#[test]
-fn a_task_runs_in_another_root_directory() {
-    let site = Site::new(1);
-    let _worker = site.worker("");
+fn a_task_runs_in_another_root_directory(site: &Site) {
     site.sh("umask 22; mkdir -p root/etc; echo inner > root/etc/name; cp --parents /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*') root");
     let script = "read name < /etc/name; echo $name /etc/*; echo > /etc/new || echo read-only";
     assert_eq!(

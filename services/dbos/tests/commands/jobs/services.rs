@@ -8,9 +8,14 @@ use testkit::wait_until;
 use super::Site;
 
 #[test]
-fn a_service_is_created_restarted_updated_and_removed() {
+fn services_are_deployed_and_checked() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 1");
+    a_service_is_created_restarted_updated_and_removed(&site);
+    tcp_and_http_checks_ask_the_port_of_the_replica(&site);
+}
+
+fn a_service_is_created_restarted_updated_and_removed(site: &Site) {
     let replica = "echo $V $PORT; echo $$ > $DBOS_INSTANCE; exec sleep 600";
     let health = "--health-cmd 'test $V != bad -a -s $DBOS_INSTANCE'";
     let create =
@@ -57,10 +62,7 @@ fn a_service_is_created_restarted_updated_and_removed() {
 }
 
 /// The test itself listens on the replica's port.
-#[test]
-fn tcp_and_http_checks_ask_the_port_of_the_replica() {
-    let site = Site::new(1);
-    let _worker = site.worker("");
+fn tcp_and_http_checks_ask_the_port_of_the_replica(site: &Site) {
     let port = site.home.port() + 30;
     let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
     site.ok(&format!(

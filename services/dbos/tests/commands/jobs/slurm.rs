@@ -13,6 +13,7 @@ fn directives_and_variables_have_the_meaning_that_slurm_gives_them() {
     let _worker = site.worker("--cpus 4");
     variables_follow_the_final_options(&site);
     files_and_exports_are_honoured(&site);
+    appending_is_refused_while_a_worker_would_empty_the_file(&site);
 }
 
 fn script(site: &Site, directives: &str, body: &str) {
@@ -130,9 +131,7 @@ fn files_and_exports_are_honoured(site: &Site) {
     );
 }
 
-#[test]
-fn appending_is_refused_while_a_worker_would_empty_the_file() {
-    let site = &Site::new(1);
+fn appending_is_refused_while_a_worker_would_empty_the_file(site: &Site) {
     let join = r#"SELECT sched.join(0, '{"name": "old", "cpus": 1, "memory": 0}')"#;
     site.write("join.sql", join);
     script(site, "-o log --open-mode=append", "true");

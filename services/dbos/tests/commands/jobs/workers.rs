@@ -43,8 +43,13 @@ fn no_task_outlives_a_killed_or_suspended_worker() {
 }
 
 #[test]
-fn a_stopped_worker_returns_its_work() {
+fn a_stopped_worker_or_runner_leaves_no_process() {
     let site = Site::new(1);
+    a_stopped_worker_returns_its_work(&site);
+    a_task_that_kills_its_parent_fails_alone(&site);
+}
+
+fn a_stopped_worker_returns_its_work(site: &Site) {
     let mut worker = site.worker("--cpus 2");
     let polite = site.submit("-- sh -c 'echo >> up; until test -e go; do sleep 0.05; done'");
     let endless = site.submit(&format!("-- sh -c '{ENDLESS}' up"));
@@ -63,11 +68,10 @@ fn a_stopped_worker_returns_its_work() {
         (job["state"].as_str(), causes(&job)),
         (Some("pending"), vec!["worker_stopped"])
     );
+    site.ok(&format!("job cancel {endless}"));
 }
 
-#[test]
-fn a_task_that_kills_its_parent_fails_alone() {
-    let site = Site::new(1);
+fn a_task_that_kills_its_parent_fails_alone(site: &Site) {
     let _worker = site.worker("--cpus 1");
     site.assert_fails(
         "run -- sh -c 'sleep 600 & kill -9 $PPID; wait'",

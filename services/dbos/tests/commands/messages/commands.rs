@@ -3,9 +3,17 @@ use testkit::wait_until;
 
 use super::Shell;
 
+/// The first scenario needs a cluster without queues, and leaves none.
 #[test]
-fn a_queue_is_used_by_hand() {
+fn queues_topics_and_mailboxes_work_from_a_shell() {
     let sh = Shell::new(1);
+    a_queue_is_used_by_hand(&sh);
+    a_consumer_acknowledges_retries_extends_and_takes_its_command_along(&sh);
+    topics_are_followed_shared_replayed_and_asked(&sh);
+    a_mailbox_gives_each_message_to_one_receiver_and_can_keep_it(&sh);
+}
+
+fn a_queue_is_used_by_hand(sh: &Shell) {
     sh.fails("dbos queue send q x", 4, "no such queue: q");
     sh.ok("dbos queue create q --max-messages 5 --backoff 0s");
     sh.ok("head -c 1048576 /dev/urandom > in; dbos queue send q < in
@@ -55,9 +63,7 @@ fn a_queue_is_used_by_hand() {
     );
 }
 
-#[test]
-fn a_consumer_acknowledges_retries_extends_and_takes_its_command_along() {
-    let sh = Shell::new(1);
+fn a_consumer_acknowledges_retries_extends_and_takes_its_command_along(sh: &Shell) {
     sh.ok("dbos queue create q --max-deliveries 2 --backoff 0s --shards 2; printf 'good\\nbad\\n' | dbos queue send q --lines");
     sh.fails(
         "dbos queue consume q -- ./missing",
@@ -92,9 +98,7 @@ fn a_consumer_acknowledges_retries_extends_and_takes_its_command_along() {
     assert_eq!(sh.json("dbos queue show q")["depth"], 0);
 }
 
-#[test]
-fn topics_are_followed_shared_replayed_and_asked() {
-    let sh = Shell::new(1);
+fn topics_are_followed_shared_replayed_and_asked(sh: &Shell) {
     sh.ok("dbos topic subscribe 'a.>' --group g --limit 0");
     let mut live = sh.start("dbos topic subscribe '*.x' --limit 2 > live 2> ready");
     wait_until("it has subscribed", || {
@@ -142,9 +146,7 @@ fn topics_are_followed_shared_replayed_and_asked() {
     );
 }
 
-#[test]
-fn a_mailbox_gives_each_message_to_one_receiver_and_can_keep_it() {
-    let sh = Shell::new(1);
+fn a_mailbox_gives_each_message_to_one_receiver_and_can_keep_it(sh: &Shell) {
     let both = "for n in 1 2; do dbos msg receive 5 --wait 20s --limit 1 >> got & done
                 sleep 0.5; dbos msg send --to 5 one; sleep 0.5; dbos msg send --to 5 two; wait";
     sh.ok(both);

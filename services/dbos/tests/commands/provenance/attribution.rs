@@ -71,22 +71,27 @@ fn every_client_of_a_task_names_its_job() {
 }
 
 #[test]
-fn a_cluster_that_a_task_starts_does_not_act_for_its_job() {
+fn events_name_the_workflow_and_not_the_job_that_started_the_cluster() {
     let system = System {
         home: testkit::Home::new(),
     };
     system.sh(
-        "PGOPTIONS='-c dbos.job=9/9' dbos up --no-dashboard --nodes 1 --partitions 1
-         dbos run -- true",
+        "PGOPTIONS='-c dbos.job=9/9' dbos up --no-dashboard --nodes 1 --partitions 1 \
+         --durability memory",
     );
+    the_order_example_names_its_workflows(&system);
+    a_cluster_that_a_task_starts_does_not_act_for_its_job(&system);
+}
+
+fn a_cluster_that_a_task_starts_does_not_act_for_its_job(system: &System) {
+    system.sh("dbos run -- true");
     let jobs = "SELECT DISTINCT job = '9/9' IS TRUE FROM dbos.provenance_events \
                 WHERE table_name = 'sched.attempt'";
     assert_eq!(system.sql(jobs), ["f"]);
 }
 
-#[test]
-fn the_order_example_names_its_workflows() {
-    let system = System::up("--nodes 1 --partitions 1 --durability memory");
+/// Needs a cluster without jobs.
+fn the_order_example_names_its_workflows(system: &System) {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../workflows/examples/orders.py");
     system.sh(&format!(
         "dbos sql -c 'CREATE DATABASE orders_dbos_sys'

@@ -281,9 +281,17 @@ fn the_past(shell: &Shell, before: &str) {
     refused(shell, &table(before), "it was truncated");
 }
 
+/// The first scenario needs a cluster without messages, and the second one without jobs.
 #[test]
-fn a_time_that_a_rollback_has_undone_is_refused() {
+fn questions_respect_roles_renames_and_rollbacks() {
     let shell = &up();
+    a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell);
+    lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell);
+    lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(shell);
+    a_time_that_a_rollback_has_undone_is_refused(shell);
+}
+
+fn a_time_that_a_rollback_has_undone_is_refused(shell: &Shell) {
     sql(
         shell,
         "CREATE TABLE t (id int PRIMARY KEY) WITH (dbos.provenance = 'write_data')",
@@ -304,9 +312,7 @@ fn a_time_that_a_rollback_has_undone_is_refused() {
     check(shell, &as_of(&now(shell)), &["1", "2"]);
 }
 
-#[test]
-fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files() {
-    let shell = &up();
+fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(shell: &Shell) {
     shell.ok("echo classified > secret; dbos fs put secret /secret; dbos fs mkdir /old");
     sql(
         shell,
@@ -365,9 +371,7 @@ fn lineage_follows_renamed_files_topics_and_dead_letters_but_not_replaced_files(
     );
 }
 
-#[test]
-fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader() {
-    let shell = &up();
+fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader(shell: &Shell) {
     shell.ok("seq 50000 > large; dbos fs put --parallel large /large; dbos provenance enable message
          dbos run -- sh -ec 'dbos fs append large /large; dbos fs truncate /large 100; dbos fs put large /other'
          dbos run -- sh -ec 'dbos fs get /large copy'");
@@ -388,9 +392,7 @@ fn lineage_passes_parallel_files_and_mailboxes_and_a_writer_is_no_reader() {
     assert_eq!(again, "the recorded events show nothing upstream\n");
 }
 
-#[test]
-fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused() {
-    let shell = &up();
+fn a_role_learns_only_about_its_tables_and_bad_subjects_are_refused(shell: &Shell) {
     sql(
         shell,
         r#"CREATE TABLE "a:b" (name text, n int4, PRIMARY KEY (name, n)) WITH (dbos.provenance = 'writes');
