@@ -379,7 +379,9 @@ fn a_submission_that_waits_tells_how_the_task_ended(cluster: &LocalCluster) {
         command.spawn().unwrap()
     };
     let mut idle = worker("1");
-    wait_until("the first is done", || tasks(cluster)[0]["state"] == "done");
+    wait_until("the first is done", || {
+        tasks(cluster).iter().all(|task| task["state"] == "done")
+    });
     std::thread::sleep(Duration::from_millis(300));
     idle.kill().unwrap();
     idle.wait().unwrap();

@@ -39,10 +39,20 @@ fn cache(mount: &Mount, path: &Path) {
 }
 
 #[test]
-fn a_cached_stat_needs_no_request() {
+fn the_cache_saves_requests_and_stays_current() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    a_cached_stat_needs_no_request(&system);
+    system.clear();
+    the_attributes_of_a_parallel_file_follow_the_changes_of_its_own_mount(&system);
+    system.clear();
+    a_stopped_mount_serves_no_name_after_its_lease(&system);
+    system.clear();
+    the_rename_of_a_directory_holds_up_no_other_directory(&system);
+}
+
+fn a_cached_stat_needs_no_request(system: &FileSystem) {
     let mount = system.mount();
     create(&mount, &["f"]);
     let (path, before, start) = (mount.join("a/b/c/f"), reads(&mount), Instant::now());
@@ -122,11 +132,7 @@ fn every_client_replaces_what_linux_has_cached() {
     assert_errno(fs::metadata(own.join("own-m/b/f")), Errno::NOENT);
 }
 
-#[test]
-fn the_attributes_of_a_parallel_file_follow_the_changes_of_its_own_mount() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn the_attributes_of_a_parallel_file_follow_the_changes_of_its_own_mount(system: &FileSystem) {
     let (own, other) = (system.mount(), system.mount());
     create(&own, &["f"]);
     let (directory, path) = (own.join("a/b/c"), own.join("a/b/c/f"));
@@ -148,11 +154,7 @@ fn the_attributes_of_a_parallel_file_follow_the_changes_of_its_own_mount() {
     assert_eq!(modified(&directory), modified(&other.join("a/b/c")));
 }
 
-#[test]
-fn a_stopped_mount_serves_no_name_after_its_lease() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn a_stopped_mount_serves_no_name_after_its_lease(system: &FileSystem) {
     let mount = system.mount();
     create(&mount, &["f"]);
     let path = mount.join("a/b/c/f");
@@ -165,17 +167,13 @@ fn a_stopped_mount_serves_no_name_after_its_lease() {
     assert_errno(stat.join().unwrap(), Errno::NOENT);
 }
 
-#[test]
-fn the_rename_of_a_directory_holds_up_no_other_directory() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn the_rename_of_a_directory_holds_up_no_other_directory(system: &FileSystem) {
     let mount = system.mount();
     fs::create_dir_all(mount.join("a/large/deep")).unwrap();
     fs::create_dir(mount.join("b")).unwrap();
     let rename = "SELECT fs.rename(home, user_name, file_id, 'large', file_id, 'moved', 'refuse') \
                   FROM directory WHERE parent = '/' AND name = 'a'";
-    let renaming = Transaction::begin(&system, rename);
+    let renaming = Transaction::begin(system, rename);
     fs::write(mount.join("b/f"), "meanwhile").unwrap();
     renaming.commit();
     assert!(mount.join("a/moved/deep").is_dir());

@@ -13,11 +13,19 @@ use crate::harness::{
 };
 use crate::locks::conflicts;
 
+/// The last scenario leaves a quota.
 #[test]
-fn a_mount_ends_on_unmount_and_on_ctrl_c() {
+fn quotas_and_unmounts_damage_no_file() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    a_full_quota_is_edquot_and_leaves_a_prefix(&system);
+    system.clear();
+    a_mount_ends_on_unmount_and_on_ctrl_c(&system);
+    a_file_that_lost_a_write_replaces_no_other(&system);
+}
+
+fn a_mount_ends_on_unmount_and_on_ctrl_c(system: &FileSystem) {
     system.put("/f", b"stored");
     let point = MountPoint::new();
     let path = point.path();
@@ -101,11 +109,7 @@ fn a_killed_mount_loses_only_unsynced_writes_and_its_locks() {
     });
 }
 
-#[test]
-fn a_full_quota_is_edquot_and_leaves_a_prefix() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn a_full_quota_is_edquot_and_leaves_a_prefix(system: &FileSystem) {
     system.run(&["quota", "2MiB"]);
     let mount = system.mount();
     let content = pattern(LARGE);
@@ -134,18 +138,14 @@ fn a_full_quota_is_edquot_and_leaves_a_prefix() {
     system.check();
 }
 
-#[test]
-fn a_file_that_lost_a_write_replaces_no_other() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn a_file_that_lost_a_write_replaces_no_other(system: &FileSystem) {
     system.put("/config", b"good");
     let mount = system.mount();
     let mut file = File::create(mount.join("new")).unwrap();
     // The quota appears after the write has been buffered, and before it can be stored.
     let quota = "SELECT 1 FROM directory WHERE name = 'new' FOR UPDATE; \
                  SELECT fs.set_quota(home, user_name, 1024) FROM fs_user";
-    let quota = Transaction::begin(&system, quota);
+    let quota = Transaction::begin(system, quota);
     file.write_all(&pattern(2000)).unwrap();
     quota.commit();
     assert_errno(

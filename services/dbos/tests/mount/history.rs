@@ -30,13 +30,19 @@ fn damage_tree(mount: &Mount) {
     set_mode(mount.join("t/empty"), 0o600);
 }
 
+/// The first scenario leaves an empty tree.
 #[test]
-fn an_earlier_moment_is_mounted_read_only() {
+fn an_earlier_tree_is_mounted_and_restored() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    an_earlier_moment_is_mounted_read_only(&system);
+    restore_brings_back_a_file_or_a_tree(&system);
+}
+
+fn an_earlier_moment_is_mounted_read_only(system: &FileSystem) {
     let mount = system.mount();
-    let stamp = create_tree(&system, &mount);
+    let stamp = create_tree(system, &mount);
     let before = tree::describe(&mount.join("t"));
     damage_tree(&mount);
     let past = system.mount_with(&["--as-of", &stamp]);
@@ -48,13 +54,9 @@ fn an_earlier_moment_is_mounted_read_only() {
     assert!(names(mount.root()).is_empty());
 }
 
-#[test]
-fn restore_brings_back_a_file_or_a_tree() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn restore_brings_back_a_file_or_a_tree(system: &FileSystem) {
     let mount = system.mount();
-    let stamp = create_tree(&system, &mount);
+    let stamp = create_tree(system, &mount);
     let before = tree::describe(&mount.join("t"));
     damage_tree(&mount);
     fs::write(mount.join("outside"), "later").unwrap();

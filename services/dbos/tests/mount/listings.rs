@@ -47,10 +47,15 @@ fn rename_with_sql(system: &FileSystem, directory: &str, name: &str) {
 }
 
 #[test]
-fn new_and_rewound_listings_show_the_changes_of_every_client() {
+fn no_listing_is_stale() {
     let Some(system) = FileSystem::mountable(1) else {
         return;
     };
+    new_and_rewound_listings_show_the_changes_of_every_client(&system);
+    a_stopped_mount_serves_no_listing_after_its_lease(&system);
+}
+
+fn new_and_rewound_listings_show_the_changes_of_every_client(system: &FileSystem) {
     let (own, other) = (system.mount(), system.mount());
     let check = |old: &mut Dir, directory: &str, expected: &str| {
         assert_eq!(names(old), expected);
@@ -66,29 +71,25 @@ fn new_and_rewound_listings_show_the_changes_of_every_client() {
     // The old handle lists without a lease at first, and then beside a new one.
     let mut old = cached(&own, "sql");
     for name in ["g", "h", "i", "j"] {
-        rename_with_sql(&system, "sql", name);
+        rename_with_sql(system, "sql", name);
         check(&mut old, "sql", name);
         sleep(Duration::from_millis(600));
         check(&mut old, "sql", name);
     }
     drop(cached(&own, "closed"));
-    rename_with_sql(&system, "closed", "g");
+    rename_with_sql(system, "closed", "g");
     assert_eq!(names(&mut open(&own.join("closed"))), "g");
     let mut old = cached(&own, "before");
     fs::rename(own.join("before"), own.join("after")).unwrap();
-    rename_with_sql(&system, "after", "g");
+    rename_with_sql(system, "after", "g");
     check(&mut old, "after", "g");
 }
 
-#[test]
-fn a_stopped_mount_serves_no_listing_after_its_lease() {
-    let Some(system) = FileSystem::mountable(1) else {
-        return;
-    };
+fn a_stopped_mount_serves_no_listing_after_its_lease(system: &FileSystem) {
     let mount = system.mount();
     let mut old = cached(&mount, "d");
     mount.signal(Signal::STOP);
-    rename_with_sql(&system, "d", "g");
+    rename_with_sql(system, "d", "g");
     let listed = std::thread::spawn(move || names(&mut old));
     sleep(Duration::from_millis(200));
     mount.signal(Signal::CONT);

@@ -36,11 +36,14 @@ fn error_of(child: Child) -> String {
 }
 
 #[test]
-fn a_lock_wait_is_shown_and_ended() {
+fn trouble_is_found_and_fixed() {
     let home = Home::new();
-    home.dbos(&["cluster", "up", "--nodes", "1", "--durability", "memory"]);
-    let server = super::Foreground::start(&home, &[]);
-    let dashboard = &server.dashboard;
+    let dashboard = up(&home, "1");
+    a_lock_wait_is_shown_and_ended(&home, &dashboard);
+    services_workers_and_dead_letters_are_looked_after(&home, &dashboard);
+}
+
+fn a_lock_wait_is_shown_and_ended(home: &Home, dashboard: &Dashboard) {
     home.dbos(&[
         "sql",
         "-c",
@@ -105,10 +108,7 @@ fn a_lock_wait_is_shown_and_ended() {
     );
 }
 
-#[test]
-fn services_workers_and_dead_letters_are_looked_after() {
-    let home = Home::new();
-    let dashboard = up(&home, "1");
+fn services_workers_and_dead_letters_are_looked_after(home: &Home, dashboard: &Dashboard) {
     let act = |action: Value| dashboard.post("actions", action);
     home.dbos(&[
         "service",
@@ -121,7 +121,7 @@ fn services_workers_and_dead_letters_are_looked_after() {
     ]);
     let service = json!(["0", "crash", "0"]);
     let exit = row(
-        &dashboard,
+        dashboard,
         "services/exits",
         service.clone(),
         "exit_code",
@@ -136,12 +136,12 @@ fn services_workers_and_dead_letters_are_looked_after() {
     };
     scale(-1).fails(422, "0 to 1000");
     scale(0).ok();
-    row(&dashboard, "services/list", service, "replicas", "0");
+    row(dashboard, "services/list", service, "replicas", "0");
 
     for (action, state) in [("drain_worker", "draining"), ("resume_worker", "ready")] {
         act(json!({"action": action, "pool": 0, "worker": 1})).ok();
         row(
-            &dashboard,
+            dashboard,
             "workers/list",
             json!(["0", "1", "0"]),
             "state",
@@ -165,8 +165,8 @@ fn services_workers_and_dead_letters_are_looked_after() {
     ]);
     let done = act(json!({"action": "redrive", "queue": "orders"})).ok();
     assert_eq!(done["message"], "dead letters sent again: 1");
-    row(&dashboard, "queues/show", json!(["orders"]), "ready", "1");
-    check_file_downloads(&home, &dashboard);
+    row(dashboard, "queues/show", json!(["orders"]), "ready", "1");
+    check_file_downloads(home, dashboard);
 }
 
 fn check_file_downloads(home: &Home, dashboard: &Dashboard) {

@@ -49,9 +49,15 @@ fn a_secure_cluster_captures_the_same_tables() {
     assert_eq!(system.sql(TABLES), DEFAULTS);
 }
 
+/// The first scenario needs a journal without events of files.
 #[test]
-fn a_cluster_with_capture_moves_to_postgresql() {
+fn the_default_capture_hinders_neither_benchmarks_nor_a_move() {
     let system = System::up(ONE_NODE);
+    a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one(&system);
+    a_cluster_with_capture_moves_to_postgresql(&system);
+}
+
+fn a_cluster_with_capture_moves_to_postgresql(system: &System) {
     let postgres = testkit::postgres(&[]);
     let moved = system.sh(&format!(
         "TO='{}'
@@ -75,9 +81,7 @@ fn a_cluster_with_capture_moves_to_postgresql() {
     );
 }
 
-#[test]
-fn a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one() {
-    let system = System::up(ONE_NODE);
+fn a_benchmark_runs_at_the_given_level_and_restores_the_earlier_one(system: &System) {
     for (kind, level, table, expected) in [
         ("fs --shape write", "off", "localized_file", &[][..]),
         ("sched --record-calls", "write_data", "task", &["t"]),
