@@ -18,7 +18,7 @@ pub(crate) mod tree_walk;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -121,9 +121,10 @@ impl Server {
     }
 
     /// Waits until the server accepts connections.
+    #[cfg(feature = "peer-clients")]
     pub fn wait_for(&mut self, address: SocketAddr) -> anyhow::Result<()> {
         let patience = Duration::from_millis(200);
-        self.wait_until(|| TcpStream::connect_timeout(&address, patience).is_ok())
+        self.wait_until(|| std::net::TcpStream::connect_timeout(&address, patience).is_ok())
     }
 
     /// Waits until `is_up`; the error is what the server said last.
