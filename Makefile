@@ -22,7 +22,7 @@
 #   make fuzz        fuzz the decoders of clients' and nodes' messages by coverage [FUZZ_SECONDS=60] [ONLY=name]
 #   make audit       check security advisories, where their database can be reached
 #
-#   make repro       the paper's nine results within 30 minutes; ONLY=published measures all of docs/report within 90,
+#   make repro       the paper's nine results within 30 minutes; ONLY=published measures all of docs/report in about 90,
 #                    and ONLY=beyond,further,costs runs every other figure (docs/performance/benchmarks.md)
 #                    [FULL=1|SMOKE=1] [ONLY=name] [AGAIN=1] [REPEATS=5] [BUDGET=minutes] [BASE=path/to/another/dbos]
 #   make bench       run the micro-benchmarks, the engine benchmark and bench-budgets
@@ -31,7 +31,6 @@
 #   make bench-mount   as root, compare the mount with MooseFS, SeaweedFS and ext4 [ARGS=--help]
 
 CARGO ?= cargo
-export CARGO
 MINUTES ?= 10
 FUZZ_SECONDS ?= 60
 PREFIX ?= /usr/local
@@ -52,7 +51,8 @@ TEST = $(CARGO) test --locked --workspace
 # Without the default features, the benchmarks have no clients for gRPC, etcd, Redis and NATS.
 QUICK_CARGO = scripts/build/with-rocksdb.sh $(CARGO)
 QUICK = --locked --workspace --profile quick --no-default-features
-CI_CARGO = scripts/build/ci-cargo.sh
+TOOLCHAIN = CARGO="$(CARGO)" scripts/build/toolchain.sh
+CI_CARGO = CARGO="$(CARGO)" scripts/build/ci-cargo.sh
 CI_TEST = $(CI_CARGO) test --locked --workspace --profile ci
 TEST_CARGO = $(if $(filter ci,$(TEST_PROFILE)),$(CI_CARGO),$(CARGO))
 BUILD_TESTS = $(TEST_CARGO) test --locked --workspace --profile $(TEST_PROFILE) --no-run
@@ -100,13 +100,13 @@ WITH_HISTORY = HISTORY_BINARY="$(if $(NO_HISTORY),,$(HISTORY_TARGET)/release/dbo
 setup:
 	$(STEP) 'Checking the tools and the crates'
 	@scripts/build/setup.sh build
-	@scripts/build/toolchain.sh .
+	@$(TOOLCHAIN) .
 
 setup-history: setup
-	@scripts/build/toolchain.sh services/history
+	@$(TOOLCHAIN) services/history
 
 setup-check: setup
-	@scripts/build/toolchain.sh . clippy fmt
+	@$(TOOLCHAIN) . clippy fmt
 	@scripts/build/setup.sh check
 	@scripts/build/clients.sh check "$(CLIENTS)"
 
@@ -197,7 +197,7 @@ quick: quick-build
 
 # The history service and the simulator are built while the other tests run, and are linted here.
 test: setup-history setup-test setup-nextest $(if $(filter ci,$(TEST_PROFILE)),any-rocksdb,rocksdb)
-	@scripts/build/toolchain.sh . clippy
+	@$(TOOLCHAIN) . clippy
 	$(STEP) 'Compiling the tests (1 of 5)'
 	$(BUILD_TESTS)
 	$(STEP) 'Running the tests of the workspace (2 of 5)'

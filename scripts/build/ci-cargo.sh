@@ -4,4 +4,4 @@
 #
 # usage: ci-cargo.sh ARGUMENTS...
 set -euo pipefail
-RUSTC_WORKSPACE_WRAPPER=clippy-driver exec "$(dirname "$0")/with-rocksdb.sh" "${CARGO:-cargo}" "$@"
+RUSTC_WORKSPACE_WRAPPER=clippy-driver exec "$(dirname "$0")/with-rocksdb.sh" ${CARGO:-cargo} "$@"

@@ -6,7 +6,8 @@
 set -euo pipefail
 workspace=${1:?usage: toolchain.sh WORKSPACE [CARGO_TOOL...]}
 shift
-cargo=${CARGO:-cargo}
+# CARGO, CC and CXX may hold several words, such as `cargo +stable` or `ccache g++`.
+read -ra cargo <<<"${CARGO:-cargo}"
 
 fail() {
   echo "setup: $1" >&2
@@ -15,18 +16,19 @@ fail() {
 }
 
 needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$workspace/Cargo.toml")
-command -v "$cargo" >/dev/null || fail "no cargo in PATH: install Rust $needed or newer (rustup.rs)"
-about=$("${RUSTC:-rustc}" -vV) || fail "rustc does not run: install Rust $needed or newer (rustup.rs)"
+command -v "${cargo[0]}" >/dev/null || fail "no cargo in PATH: install Rust $needed or newer (rustup.rs)"
+toolchain=()
+[[ ${cargo[1]:-} != +* ]] || toolchain=("${cargo[1]}")
+about=$("${RUSTC:-rustc}" "${toolchain[@]}" -vV) || fail "rustc does not run: install Rust $needed or newer (rustup.rs)"
 have=$(sed -n 's/^release: //p' <<<"$about")
 if [ "$(printf '%s\n%s\n' "$needed" "$have" | sort -V | head -n 1)" != "$needed" ]; then
   fail "rustc $have is too old: $(realpath "$workspace") needs $needed (rustup update)"
 fi
 for tool; do
-  "$cargo" "$tool" --version >/dev/null 2>&1 ||
+  "${cargo[@]}" "$tool" --version >/dev/null 2>&1 ||
     fail "cargo $tool is not installed (rustup component add ${tool/fmt/rustfmt})"
 done
 
-# CC and CXX may hold several words, such as `ccache g++`.
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 ${CC:-cc} -x c - -o "$scratch/c" <<<'#include <stdlib.h>
@@ -42,8 +44,8 @@ int main() {}' 2>"$scratch/errors" ||
     "$(head -n 1 "$scratch/errors")"
 
 fetch=(fetch --locked --target "$(sed -n 's/^host: //p' <<<"$about")" --manifest-path "$workspace/Cargo.toml")
-if ! "$cargo" "${fetch[@]}" --offline 2>/dev/null; then
+if ! "${cargo[@]}" "${fetch[@]}" --offline 2>/dev/null; then
   echo "setup: downloading crates" >&2
-  "$cargo" "${fetch[@]}" --quiet ||
+  "${cargo[@]}" "${fetch[@]}" --quiet ||
     fail "cannot download the crates of Cargo.lock: the first build needs a network that reaches Cargo's registry"
 fi

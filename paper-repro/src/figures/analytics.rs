@@ -346,8 +346,8 @@ fn view(data: &Data<'_>, suites: &[Suite]) -> View {
             .zip(speeds(DUCKDB))
             .map(|(postgres, duckdb)| {
                 format!(
-                    "Analytical workloads run at {postgres} PostgreSQL's speed and {duckdb} \
-                     DuckDB's."
+                    "By the geometric mean of each suite, analytical queries run at {postgres} \
+                     PostgreSQL's speed and {duckdb} DuckDB's."
                 )
             }),
         panels: suites

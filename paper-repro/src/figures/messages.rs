@@ -312,9 +312,9 @@ fn fan_out(data: &Data<'_>) -> View {
     let shared = data.ratio((DBOS_ONE_CONNECTION, FORTY), (GRPC, FORTY));
     let summary = || {
         Some(format!(
-            "With 40 receivers, DBOS reaches {} gRPC's throughput, at {} its median latency. If the \
-             receivers share one connection, it reaches {}. In its favour, a fan-out is one \
-             transaction per partition, where the paper has 40.",
+            "With 40 receivers, DBOS reaches {} gRPC's throughput, at {} its median latency. A \
+             separate series, in which the receivers share one connection, reaches {}. In DBOS's \
+             favour, a fan-out is one transaction per partition, where the paper has 40.",
             times(rate)?,
             times(p50)?,
             times(shared)?,

@@ -269,7 +269,8 @@ fn view_aggregate(data: &Data<'_>) -> View {
             let ms = rounded(ms.median);
             format!(
                 "SQL takes {ms} ms and {sql} lines. The walk takes {slower} as long and {walk} \
-                 lines."
+                 lines. The check compares SQL's lead over the walk, because the times themselves \
+                 depend on the machine."
             )
         }),
         panels: vec![Panel {

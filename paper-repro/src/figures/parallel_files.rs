@@ -46,8 +46,8 @@ pub const BY_CLIENTS: Figure = Figure {
     claim: "Reads fill the network with 4 clients, and writes fill it too.",
     papers: "Up to 16 clients each read or write a file of 128 MB, whose blocks are spread over \
              all partitions. The server's network link is limited, or shaped, to the paper's \
-             bandwidth per core. The distributed file system MooseFS stands in for the paper's \
-             Lustre.",
+             bandwidth per core. The distributed file system MooseFS stands in for the paper's, \
+             which is Lustre.",
     why: "The clients, the network and its encryption all use the server's cores here, and each \
           write must also commit on several partitions.",
     differ: "In the paper, Lustre also fills the network with writes, and reaches 70 % with 16 \

@@ -147,7 +147,8 @@ fn view(data: &Data<'_>) -> View {
     let summary = || {
         Some(format!(
             "Writes run at {} ext4's rate in one file, and {} across 20 files. Reads run at {} and \
-             {}. If both sides sync, writes run at {} and {}.",
+             {}. If both sides sync, writes run at {} and {}. The checks divide by ext4's fastest \
+             run, so their ratios are lower.",
             ratio(1.0)?,
             ratio(3.0)?,
             ratio(0.0)?,

@@ -58,7 +58,8 @@ fn section(page: &mut Page, shown: &Shown<'_>) {
 fn cost_table(page: &mut Page, costs: &[&Shown<'_>]) {
     page.heading("What features cost");
     page.paragraph(
-        "Each row divides the rate of a load with the feature by its rate without it. A ratio of 1 \
+        "Runs with the feature alternate with runs without it. The ratio is the median of these \
+         pairs, so it can differ from the quotient of the two median rates beside it. A ratio of 1 \
          means no cost. Where the range includes 1, the runs cannot tell a cost from noise. Short \
          calls can even be faster beside other work, because busy processors need no wake-up.",
     );

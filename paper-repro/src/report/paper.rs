@@ -17,7 +17,8 @@ const RULE: &str = "Each statement of the paper becomes a check on a measured me
     does. Doing better than the paper passes. Its numbers get no tolerance; words such as \
     “about”, “match” and “almost” get 20 %.";
 const CONDITIONS: [&str; 4] = [
-    "The paper ran VoltDB on up to 8 machines of 40 cores, with a network of 25 Gbit/s. Here, \
+    "The paper ran the in-memory database VoltDB on \
+     up to 8 machines of 40 cores, with a network of 25 Gbit/s. Here, \
      clients and servers share one machine. The checks therefore compare ratios, or rates per core.",
     "As in the paper, the data has one copy, and replies do not wait for the disk. Unlike the \
      paper's database, this one still writes its log and its rows to the disk.",

@@ -37,6 +37,7 @@ fn crates_that_cannot_be_downloaded_are_named() {
     let stderr = refusal(&[
         ("CARGO_HOME", empty.to_str().unwrap()),
         ("CARGO_NET_OFFLINE", "true"),
+        ("CARGO", "env cargo"),
     ]);
     assert!(stderr.contains("cannot download the crates"), "{stderr}");
 }

@@ -336,6 +336,8 @@ struct Told {
     refused: Mutex<Vec<String>>,
     next: AtomicI64,
     stop: AtomicBool,
+    /// The clients pause between requests, which leaves the nodes time to move replicas.
+    is_paced: AtomicBool,
 }
 
 impl Told {
@@ -347,7 +349,7 @@ impl Told {
         );
     }
 
-    /// Waits until each key has had several more requests acknowledged.
+    /// Waits until the clients have gone through all keys several times.
     fn await_progress(&self) {
         let acknowledged = || self.acknowledged.lock().unwrap().len();
         let before = acknowledged();
@@ -390,8 +392,9 @@ async fn work(client: Client, told: Arc<Told>) {
         } else {
             told.note(number, messages.send(key, 0, &number.to_be_bytes()).await);
         }
-        // The nodes need the processors to move replicas, too.
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        if told.is_paced.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
     }
 }
 
@@ -457,6 +460,7 @@ fn nodes_come_and_go_while_clients_work() {
     let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "4"]).unwrap();
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
+        told.is_paced.store(true, Ordering::Relaxed);
         told.await_progress();
         let refused = |args: &[&str]| cluster.dbos(args).unwrap_err().to_string();
         let error = refused(&["cluster", "add", "2"]);
