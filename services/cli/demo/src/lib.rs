@@ -4,6 +4,8 @@ mod benchmark;
 mod demo;
 
 use cli_console::block_on;
+use cli_console::exit::tell;
+use cli_console::version::IS_QUICK_BUILD;
 use dbos_operation::Result;
 
 pub use benchmark::args::BenchArgs;
@@ -13,5 +15,11 @@ pub fn demo(json: bool, keep: bool) -> Result<()> {
 }
 
 pub fn bench(args: BenchArgs) -> Result<()> {
+    if IS_QUICK_BUILD {
+        tell(
+            "warning: this quick build is not optimised, and is several times slower than the \
+             release build; measure the binary that `make build` makes",
+        );
+    }
     block_on(benchmark::run(args))
 }

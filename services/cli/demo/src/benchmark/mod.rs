@@ -12,7 +12,6 @@ use bench::provenance::Capture;
 use bench::{Kind, Options, Target, files, messages, queues, sched, workflow};
 use cli_console::exit::tell;
 use cli_console::output::spinner;
-use cli_console::version::IS_QUICK_BUILD;
 use dbos_client::Class;
 use dbos_cluster::{ClusterSpec, home};
 use dbos_operation::{Failure, Interrupts, Result, Servers};
@@ -28,12 +27,6 @@ const STEPS: u32 = 5_000;
 const CONNECTIONS: u32 = 4;
 
 pub async fn run(args: BenchArgs) -> Result<()> {
-    if IS_QUICK_BUILD {
-        tell(
-            "warning: this quick build is not optimised, and is several times slower than the \
-             release build; measure the binary that `make build` makes",
-        );
-    }
     if let Some(trace) = &args.replay.trace {
         return trace::run(&args, trace).await;
     }
