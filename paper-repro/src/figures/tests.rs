@@ -255,7 +255,7 @@ fn a_shared_connection_is_shown_but_not_judged() {
     };
     let view = view(&messages::FAN_OUT, |series, _| (rate(series), 1));
     assert_eq!(view.verdict(), Verdict::Not);
-    assert!(summary(&view).contains("share one connection, it reaches 9 ×"));
+    assert!(summary(&view).contains("share one connection, reaches 9 ×"));
 }
 
 #[test]
