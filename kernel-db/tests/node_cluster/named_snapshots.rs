@@ -157,6 +157,32 @@ async fn a_snapshot_survives_a_repartitioning_and_obeys_todays_rights() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_change_of_leader_does_not_fail_a_snapshot() {
+    let (cluster, client) = started(3).await;
+    let leader = cluster.leader(&client, 0).await;
+    let client = cluster.connect(leader % 3 + 1).await;
+    let snapshots = async {
+        for number in 0..100 {
+            let created = create(&client, &format!("s{number}"), None).await;
+            assert_ne!(created, Err("40001".to_owned()), "snapshot {number}");
+        }
+    };
+    let outage = async {
+        let watcher = cluster.connect(leader % 3 + 1).await;
+        eventually(&watcher, "SELECT count(*) FROM dbos.snapshots", |n| {
+            n != "0"
+        })
+        .await;
+        cluster.signal(leader, "STOP");
+        let successor = "SELECT leader FROM dbos.partitions WHERE partition_id = 0";
+        let is_other = |node: &str| node.parse().is_ok_and(|node: u64| node != leader);
+        eventually(&watcher, successor, is_other).await;
+        cluster.signal(leader, "CONT");
+    };
+    tokio::join!(snapshots, outage);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_rebuilt_replica_has_the_snapshots() {
     let (mut cluster, client) = started(3).await;
     create(&client, "before", None).await.unwrap();

@@ -21,12 +21,12 @@ use lru::LruCache;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{Leader, Snapshots};
+use super::{Leader, RETRY_PAUSE, Snapshots};
 use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
-use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone};
+use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone, may_pass};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
 use kernel_sql::settings::Moment;
@@ -258,19 +258,37 @@ impl Snapshots {
     }
 
     /// Changes the list in one transaction, to which `change` may add writes.
+    ///
+    /// A transaction that loses its locks, as it does when a leader changes, runs again until the
+    /// deadline. An error of `change` is final.
     pub async fn change_kept<T>(
         &self,
         deadline: Instant,
-        change: impl FnOnce(&mut KeptList, &mut Explicit) -> Result<T>,
+        change: impl Fn(&mut KeptList, &mut Explicit) -> Result<T>,
     ) -> Result<T> {
+        loop {
+            match self.try_change_kept(deadline, &change).await {
+                Err(error) if may_pass(&error) && Instant::now() < deadline => {}
+                done => return done?,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// The outer error is the transaction's, and the inner one is that of `change`.
+    async fn try_change_kept<T>(
+        &self,
+        deadline: Instant,
+        change: &impl Fn(&mut KeptList, &mut Explicit) -> Result<T>,
+    ) -> Result<Result<T>> {
         let pins_of = |group| (group, Bytes::from_static(PINS_KEY));
         let mut txn = self.txns.begin(0);
         // This lock orders the writers. Readers of the list do not wait while a partition is down.
         lock(&txn, pins_of(SYSTEM), LockMode::Update, deadline).await?;
         let before = self.kept(deadline).await?;
         let mut list = KeptList::clone(&before);
-        let result = change(&mut list, &mut txn)?;
-        if list == *before {
+        let result = change(&mut list, &mut txn);
+        if result.is_err() || list == *before {
             return Ok(result);
         }
         if list.pins() != before.pins() || list.meanings() != before.meanings() {

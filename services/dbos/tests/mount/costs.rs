@@ -48,12 +48,12 @@ fn captured() -> Option<FileSystem> {
     Some(system)
 }
 
-/// The bytes that the node logs and the syncs of its log during `work`, divided by `count`.
-fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 2] {
+/// The bytes, the entries and the syncs of the node's log during `work`, divided by `count`.
+fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] {
     let url = system.cluster.url(1);
     let port = url.rsplit(':').next().unwrap().split('/').next().unwrap();
     let port = port.parse::<u16>().unwrap() + METRICS_PORT_OFFSET;
-    let both = || {
+    let counters = || {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
         let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
         stream.write_all(request).unwrap();
@@ -61,17 +61,19 @@ fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 2] 
         stream.read_to_string(&mut text).unwrap();
         [
             "dbos_log_written_bytes_total",
+            "dbos_group_commit_index",
             "raft_engine_sync_log_duration_seconds_count",
         ]
         .map(|name| {
-            let line = text.lines().find(|line| line.starts_with(name)).unwrap();
-            line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()
+            let lines = text.lines().filter(|line| line.starts_with(name));
+            let values = lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
+            values.reduce(|sum, value| sum + value).unwrap()
         })
     };
-    let before = both();
+    let before = counters();
     work();
-    let after = both();
-    [0, 1].map(|n| (after[n] - before[n]) / count as f64)
+    let after = counters();
+    [0, 1, 2].map(|n| (after[n] - before[n]) / count as f64)
 }
 
 #[test]
@@ -81,7 +83,7 @@ fn small_synced_writes_log_little_more_than_their_size() {
     };
     let mount = system.mount();
     let mut log = File::create(mount.join("log")).unwrap();
-    let [bytes, syncs] = log_cost(&system, 600, || {
+    let [bytes, _, syncs] = log_cost(&system, 600, || {
         for line in pattern(60_000).chunks(100) {
             log.write_all(line).unwrap();
             log.sync_all().unwrap();
@@ -95,18 +97,18 @@ fn small_synced_writes_log_little_more_than_their_size() {
     let mut content = pattern(16 << 20);
     fs::write(mount.join("f"), &content).unwrap();
     let file = File::options().write(true).open(mount.join("f")).unwrap();
-    let [bytes, syncs] = log_cost(&system, 200, || {
+    let [bytes, entries, syncs] = log_cost(&system, 200, || {
         for offset in (0..200).map(|n| n * 19 * 4096) {
             content[offset..offset + 4096].fill(255);
             file.write_all_at(&[255; 4096], offset as u64).unwrap();
             file.sync_all().unwrap();
         }
     });
-    // The prepare takes one sync. The resolution shares the next write's, or has its own on a busy
-    // machine. The bound is therefore two, with the same allowance for heartbeats as above.
+    // A write across two partitions logs a prepare, a decision, a resolution and the decision's
+    // removal. How many of them share a sync depends on the timing, but none has two.
     assert!(
-        bytes <= 6_000.0 && syncs < 2.2,
-        "{bytes} bytes, {syncs} syncs"
+        bytes <= 6_000.0 && entries <= 4.0 && syncs <= entries,
+        "{bytes} bytes, {entries} entries, {syncs} syncs"
     );
     drop(file);
     assert_same(&fs::read(mount.join("f")).unwrap(), &content);

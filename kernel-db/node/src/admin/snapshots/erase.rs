@@ -41,11 +41,11 @@ impl NamedSnapshots {
                 let message = "another erasure has changed the snapshot";
                 return Err(Error::retry(sqlstate::SERIALIZATION_FAILURE, message));
             }
-            let amendments = amendments?;
+            let amendments = amendments.as_ref().map_err(Error::clone)?;
             let count = kept.erasures + u64::from(!amendments.is_empty());
             for (group, amendment) in amendments {
                 let (key, value) = amendment.to_row(count);
-                txn.write(group, key, Some(value));
+                txn.write(*group, key, Some(value));
             }
             let same = list.moments.iter_mut().filter(|own| own.stamp == Some(ts));
             same.for_each(|own| own.erasures = count);

@@ -96,7 +96,7 @@ impl NamedSnapshots {
     async fn take(
         &self,
         name: &str,
-        finish: impl FnOnce(&mut Kept, Option<&mut Schedule>),
+        finish: impl Fn(&mut Kept, Option<&mut Schedule>),
         deadline: Instant,
     ) -> Result<u64> {
         self.require_available()?;
