@@ -31,6 +31,7 @@ mod named_snapshots;
 mod notify;
 mod numbers;
 mod ordinary;
+mod overload;
 mod past;
 mod pipeline;
 mod protocol;

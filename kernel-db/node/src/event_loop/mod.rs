@@ -4,6 +4,7 @@
 //! the loop's turn comes it steps everything that waits, flushes each touched group once, so that requests which arrived
 //! together share a batch, and carries the outputs out: messages of all groups for one node leave in one frame.
 
+mod backlog;
 mod busy_poll;
 mod handback;
 pub mod loops;
@@ -110,9 +111,7 @@ pub struct EventLoop {
     groups: RefCell<Rc<Groups>>,
     opener: Opener,
     inbox: RefCell<Vec<(u32, Input)>>,
-    /// Requests that the last turn had no time for.
-    late: RefCell<Vec<(u32, Input)>>,
-    paused: RefCell<turn::Paused>,
+    backlog: RefCell<backlog::Backlog>,
     buffers: Cell<turn::Buffers>,
     wake: Notify,
     waiting: RefCell<Waiters>,
@@ -157,8 +156,7 @@ impl EventLoop {
             groups: RefCell::new(Rc::new(groups)),
             opener,
             inbox: RefCell::default(),
-            late: RefCell::default(),
-            paused: RefCell::default(),
+            backlog: RefCell::default(),
             buffers: Cell::default(),
             wake: Notify::new(),
             waiting: RefCell::default(),

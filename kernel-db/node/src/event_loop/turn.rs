@@ -1,13 +1,13 @@
 //! One turn of an event loop: it steps all inputs that wait, and then flushes each touched group.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
-use super::{EventLoop, Input, Output, Report, Request, TURN, Task, fatal, panicked};
-use crate::resources::{RoundRobin, loop_share};
+use super::backlog::{Next, account_of};
+use super::{EventLoop, Input, Now, Output, Report, TURN, fatal, panicked};
+use crate::resources::loop_share;
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]
@@ -15,30 +15,6 @@ pub(super) struct Buffers {
     inputs: Vec<(u32, Input)>,
     outputs: Vec<Output>,
     touched: Vec<u32>,
-}
-
-/// The requests of each role that must pause. They stay here, so that they cost other roles' turns
-/// nothing.
-pub(super) type Paused = BTreeMap<u32, Vec<(u32, Input)>>;
-
-/// The role of a client's single-partition transaction. Other inputs keep their order.
-fn account_of(input: &Input) -> Option<u32> {
-    match input {
-        Input::Request(Request {
-            task: Task::Run(txn),
-            ..
-        }) => txn.account(),
-        _ => None,
-    }
-}
-
-/// Orders a backlog so that the roles take turns.
-fn interleave(inputs: &mut Vec<(u32, Input)>) {
-    let mut queue = RoundRobin::new();
-    for input in inputs.drain(..) {
-        queue.push(account_of(&input.1).unwrap_or(u32::MAX), input);
-    }
-    inputs.extend(std::iter::from_fn(|| queue.pop()));
 }
 
 impl EventLoop {
@@ -58,7 +34,7 @@ impl EventLoop {
     }
 
     pub(super) fn has_backlog(&self) -> bool {
-        !self.late.borrow().is_empty() || !self.paused.borrow().is_empty()
+        !self.backlog.borrow().is_empty()
     }
 
     /// A panic ends the process. A loop that stopped half-way would lead and never commit.
@@ -72,23 +48,22 @@ impl EventLoop {
     fn take_turn(&self) {
         let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
         let mut buffers = self.buffers.take();
-        self.paused.borrow_mut().retain(|role, requests| {
-            if !loop_share::is_paused(*role, Instant::now()) {
-                buffers.inputs.append(requests);
-            }
-            !requests.is_empty()
-        });
-        buffers.inputs.append(&mut self.late.borrow_mut());
+        let mut inputs = std::mem::take(&mut buffers.inputs);
+        let mut is_first_round = true;
         loop {
-            let mut inbox = self.inbox.borrow_mut();
-            if buffers.inputs.is_empty() {
-                std::mem::swap(&mut buffers.inputs, &mut inbox);
-            } else {
-                buffers.inputs.append(&mut inbox);
-                interleave(&mut buffers.inputs);
+            std::mem::swap(&mut inputs, &mut self.inbox.borrow_mut());
+            for (number, input) in inputs.drain(..) {
+                self.step_or_defer(number, input, end_us, &mut buffers);
             }
-            drop(inbox);
-            self.step_all(&mut buffers, end_us);
+            if self.has_backlog() {
+                self.step_backlog(end_us, is_first_round, &mut buffers);
+            }
+            is_first_round = false;
+            for number in buffers.touched.drain(..) {
+                if let Some(group) = self.group(number) {
+                    self.flush_unless_postponed(number, &group, &mut buffers.outputs);
+                }
+            }
             self.postpone_or_release(&mut buffers.outputs);
             // Followers write in parallel with this node.
             self.peers.flush();
@@ -102,6 +77,7 @@ impl EventLoop {
                 break;
             }
         }
+        buffers.inputs = inputs;
         self.buffers.set(buffers);
         if self.has_backlog() {
             self.wake.notify_one();
@@ -109,48 +85,67 @@ impl EventLoop {
         self.forget_left();
     }
 
-    fn step_all(&self, buffers: &mut Buffers, end_us: u64) {
-        let Buffers {
-            inputs,
-            outputs,
-            touched,
-        } = buffers;
-        for (number, input) in inputs.drain(..) {
+    fn instant_of(&self, now: Now) -> Instant {
+        self.started + Duration::from_micros(now.mono_us)
+    }
+
+    /// A request joins the backlog if the turn is over, or if its role pauses or waits there.
+    #[inline]
+    fn step_or_defer(&self, number: u32, input: Input, end_us: u64, buffers: &mut Buffers) {
+        let now = self.now();
+        let mut account = None;
+        if let Input::Request(request) = &input {
+            account = account_of(request);
+            let must_wait = now.mono_us >= end_us
+                || self.backlog.borrow().holds(account)
+                || account.is_some_and(|role| loop_share::is_paused(role, self.instant_of(now)));
+            if must_wait && let Input::Request(request) = input {
+                return self.backlog.borrow_mut().push(number, request);
+            }
+        }
+        self.step_group(number, input, now, buffers);
+        if let Some(role) = account {
+            loop_share::charge(role, self.instant_of(now));
+        }
+    }
+
+    /// Steps waiting requests until the turn is over. With `owes_one` it steps at least one, so the
+    /// backlog shrinks however long the inbox took.
+    fn step_backlog(&self, end_us: u64, mut owes_one: bool, buffers: &mut Buffers) {
+        loop {
             let now = self.now();
-            let (account, since) = (
-                account_of(&input),
-                self.started + Duration::from_micros(now.mono_us),
-            );
-            if matches!(input, Input::Request(_)) && now.mono_us >= end_us {
-                self.late.borrow_mut().push((number, input));
-                continue;
+            if !std::mem::take(&mut owes_one) && now.mono_us >= end_us {
+                return;
             }
-            if let Some(role) = account
-                && (self.paused.borrow().contains_key(&role) || loop_share::is_paused(role, since))
-            {
-                self.paused
-                    .borrow_mut()
-                    .entry(role)
-                    .or_default()
-                    .push((number, input));
-                continue;
-            }
-            let Some(group) = self.group(number) else {
-                self.refuse(input);
-                continue;
+            let since = self.instant_of(now);
+            let next = (self.backlog.borrow_mut()).pop(|role| loop_share::is_paused(role, since));
+            let Some(Next {
+                group,
+                request,
+                behind,
+            }) = next
+            else {
+                return;
             };
-            if !touched.contains(&number) {
-                touched.push(number);
+            let account = account_of(&request);
+            if let Some(group) = self.group(group) {
+                group.replica.borrow_mut().announce_backlog(behind);
             }
-            self.step(number, &group, now, input, outputs);
+            self.step_group(group, Input::Request(request), now, buffers);
             if let Some(role) = account {
                 loop_share::charge(role, since);
             }
         }
-        for number in touched.drain(..) {
-            if let Some(group) = self.group(number) {
-                self.flush_unless_postponed(number, &group, outputs);
-            }
+    }
+
+    #[inline]
+    fn step_group(&self, number: u32, input: Input, now: Now, buffers: &mut Buffers) {
+        let Some(group) = self.group(number) else {
+            return self.refuse(input);
+        };
+        if !buffers.touched.contains(&number) {
+            buffers.touched.push(number);
         }
+        self.step(number, &group, now, input, &mut buffers.outputs);
     }
 }

@@ -5,6 +5,12 @@ use std::collections::VecDeque;
 /// No inner queue is empty.
 pub struct RoundRobin<T>(VecDeque<(u32, VecDeque<T>)>);
 
+impl<T> Default for RoundRobin<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl<T> RoundRobin<T> {
     pub const fn new() -> Self {
         Self(VecDeque::new())
@@ -33,7 +39,13 @@ impl<T> RoundRobin<T> {
     }
 
     pub fn pop(&mut self) -> Option<T> {
-        let (role, mut items) = self.0.pop_front()?;
+        self.pop_where(|_| true)
+    }
+
+    /// Takes an item of the first role that is ready. The roles before it keep their places.
+    pub fn pop_where(&mut self, is_ready: impl Fn(u32) -> bool) -> Option<T> {
+        let at = self.0.iter().position(|(role, _)| is_ready(*role))?;
+        let (role, mut items) = self.0.remove(at)?;
         let item = items.pop_front();
         if !items.is_empty() {
             self.0.push_back((role, items));

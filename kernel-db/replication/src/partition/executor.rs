@@ -58,6 +58,14 @@ const CEILING_AHEAD_US: u64 = 500_000;
 /// Dropped rows freed per tick: some milliseconds of work.
 const FREE_ROWS_PER_TICK: usize = 20_000;
 
+/// What the replica knows of the load on its partition when a request arrives.
+#[derive(Clone, Copy)]
+pub struct Load {
+    pub is_log_full: bool,
+    /// Requests that wait outside the replica.
+    pub backlog: usize,
+}
+
 pub struct Executor<S: StateStore> {
     term: u64,
     overlay: Overlay<S>,
@@ -255,18 +263,18 @@ impl<S: StateStore> Executor<S> {
         config: &ReplicaConfig,
         now: Now,
         request: Request,
-        log_full: bool,
+        load: Load,
         out: &mut Vec<Output>,
     ) {
         let holds = |txn| self.locks.owns(txn);
         let urgent =
             request.task.ends_waits(holds) && !config.injected.is(InjectedBug::SettlementRefused);
-        let refused = if self.requests >= config.queue_max && !urgent {
+        let waiting = self.requests + load.backlog;
+        let refused = if waiting >= config.queue_max && !urgent {
             Some(Error::busy(format!(
-                "{} requests are waiting at this partition (queue_max)",
-                self.requests
+                "{waiting} requests are waiting at this partition (queue_max)"
             )))
-        } else if log_full && !request.task.read_only() {
+        } else if load.is_log_full && !request.task.read_only() {
             Some(log_full_error(config.log_bytes_max))
         } else {
             None

@@ -33,7 +33,7 @@ use raft::StateRole;
 use raft::eraftpb::Message;
 
 use super::apply::{AppliedReport, ApplyJob};
-use super::executor::Executor;
+use super::executor::{Executor, Load};
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
 use crate::txn::busy::LargeCommits;
@@ -65,6 +65,8 @@ pub struct Replica<S: StateStore> {
     flush: bool,
     /// A request came after the last `pump`.
     has_new_request: bool,
+    /// Requests that wait outside the replica, behind the next one.
+    backlog: usize,
     snapshots: snapshot::Snapshots,
     /// Change of members under way: number of the question, term and index of its entry.
     changing: Option<(u64, u64, u64)>,
@@ -114,6 +116,7 @@ impl<S: StateStore> Replica<S> {
             applying: VecDeque::new(),
             flush: false,
             has_new_request: false,
+            backlog: 0,
             snapshots: snapshot::Snapshots::default(),
             changing: None,
             role: RoleChange {
@@ -237,12 +240,20 @@ impl<S: StateStore> Replica<S> {
         Ok(true)
     }
 
+    /// Reports that so many requests wait behind the next one. They count against `queue_max`.
+    pub fn announce_backlog(&mut self, requests: usize) {
+        self.backlog = requests;
+    }
+
     fn request(&mut self, mut request: Request, out: &mut Vec<Output>) -> Result<()> {
         if !self.config.writes_formats_of(14) {
             request.awaits_from = 0;
         }
         self.has_new_request = true;
-        let log_full = self.driver.log_bytes() >= self.config.log_bytes_max;
+        let load = Load {
+            is_log_full: self.driver.log_bytes() >= self.config.log_bytes_max,
+            backlog: std::mem::take(&mut self.backlog),
+        };
         let Some(executor) = &mut self.executor else {
             out.push(Output::Reply {
                 id: request.id,
@@ -251,7 +262,7 @@ impl<S: StateStore> Replica<S> {
             });
             return Ok(());
         };
-        executor.request(&self.config, self.now, request, log_full, out);
+        executor.request(&self.config, self.now, request, load, out);
         executor.answer_reads(self.now, out);
         if executor.is_full(&self.config) {
             self.flush = true;
