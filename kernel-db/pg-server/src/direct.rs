@@ -305,6 +305,7 @@ impl Call {
             }
             let value = take(reply, rest)?;
             if is_binary || value.is_null() {
+                binary::check_sendable(&value).ok()?;
                 binary::put_with_length(&value, out);
                 continue;
             }

@@ -14,7 +14,8 @@ use pgwire::messages::startup::ParameterStatus;
 use super::backend::{Column, Notice};
 use super::format::{self, Formats};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::{DataType, Value};
+use kernel_sql_types::errors::RESULT_TYPE_CHANGED;
+use kernel_sql_types::{DataType, Value, binary};
 
 /// Appends a message. It fails only for a message longer than its length field can say.
 pub fn put(out: &mut BytesMut, message: &impl Message) -> Result<()> {
@@ -47,7 +48,18 @@ pub fn error(out: &mut BytesMut, error: &Error, fatal: bool) -> Result<()> {
         fields.extend(column.map(|name| (b'c', clean(name))));
         fields.extend(constraint.map(|name| (b'n', clean(name))));
     }
+    fields.extend(routine(error).map(|name| (b'R', name.to_owned())));
     put(out, &ErrorResponse::new(fields))
+}
+
+/// The function in which PostgreSQL raises the error, if drivers look at that. For these two, they
+/// prepare their statement again.
+fn routine(error: &Error) -> Option<&'static str> {
+    match error.sqlstate() {
+        sqlstate::INVALID_SQL_STATEMENT_NAME => Some("FetchPreparedStatement"),
+        _ if error.message() == RESULT_TYPE_CHANGED => Some("RevalidateCachedQuery"),
+        _ => None,
+    }
 }
 
 pub fn notice(out: &mut BytesMut, notice: &Notice) -> Result<()> {
@@ -171,6 +183,8 @@ pub fn data_row(
             columns.len()
         )));
     }
+    let mut sent_in_binary = row.iter().enumerate().filter(|(n, _)| formats.binary(*n));
+    sent_in_binary.try_for_each(|(_, value)| binary::check_sendable(value))?;
     let count = column_count(columns)?;
     out.put_u8(MESSAGE_TYPE_BYTE_DATA_ROW);
     let length_at = out.len();

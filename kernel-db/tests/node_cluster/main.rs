@@ -16,6 +16,7 @@ mod cores;
 mod databases;
 mod ddl;
 mod disk;
+mod drivers;
 mod event_loop;
 mod faults;
 mod healing;

@@ -124,6 +124,12 @@ async fn a_snapshot_survives_ddl_purges_and_restarts_and_retains_only_what_it_se
     assert_eq!(query(&client, kept).await, "ERASED-kept");
     (client.execute("SNAPSHOT REMOVE $1", &[&"second"]).await).unwrap();
     assert_eq!(state(&client, kept).await, "22007");
+    let events =
+        "SELECT string_agg(event, ' ' ORDER BY at) FROM dbos_audit WHERE detail = 'second'";
+    eventually(&client, events, |all| {
+        all == "snapshot_created snapshot_removed"
+    })
+    .await;
     outlive_the_window(&client).await;
     assert_gone(&cluster, &[1]);
 }

@@ -50,6 +50,9 @@ async fn results_follow_changes_at_any_node_and_across_a_failover() {
         // Neither a write elsewhere nor one that leaves the count as it was is a result.
         query(&writer, &format!("INSERT INTO t VALUES (2, {next})")).await;
         assert_eq!(await_briefly(&client, "size").await, "57014");
+        // An AWAIT that has timed out leaves no credit behind. A later read has passed its cancel.
+        assert_eq!(await_briefly(&client, "take").await, "57014");
+        assert_eq!(query(&client, LEFT).await, "0");
         insert(&writer, next, next + 1).await;
         assert_eq!(query(&client, "AWAIT size").await, "2");
         assert_eq!(query(&client, "AWAIT take").await, next.to_string());

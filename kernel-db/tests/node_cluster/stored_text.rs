@@ -52,7 +52,7 @@ async fn an_enum_hides_a_newer_built_in_type_except_in_stored_text() {
     for statement in setup.split(';') {
         query(&client, statement).await;
     }
-    assert_eq!(query(&client, "SELECT 'a'::inet").await, "a");
+    assert_eq!(query(&client, "SELECT 'a'::ann.inet").await, "a");
     assert_eq!(query(&client, "SELECT max(host) FROM t").await, "10.0.0.1");
     assert_eq!(query(&client, "SELECT top FROM v").await, "10.0.0.9");
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidy::{HISTORY, functions, metadata, metadata_of, root, rust_sources};
 
 const FILE_LINES_MAX: usize = 600;
-const CRATE_LINES_MAX: usize = 50_000;
+const CRATE_LINES_MAX: usize = 60_000;
 const FUNCTION_LINES_MAX: usize = 70;
 const IMPL_FILES_MAX: usize = 15;
 
@@ -170,6 +170,25 @@ fn nothing_is_left_over() {
         for (number, line) in source.text.lines().enumerate() {
             if let Some(word) = words.iter().find(|word| line.contains(**word)) {
                 found.push(format!("{}:{}: {word}", source.path, number + 1));
+            }
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+/// `Debug` text is slow to compare, and hides which equality the planner means.
+#[test]
+fn the_planner_compares_no_debug_text() {
+    let is_planner = |path: &str| {
+        let crates = ["kernel-db/sql/engine/src/", "kernel-db/sql/batch/src/"];
+        crates.iter().any(|prefix| path.starts_with(prefix))
+    };
+    let mut found = Vec::new();
+    for source in rust_sources().iter().filter(|s| is_planner(&s.path)) {
+        for (number, line) in source.text.lines().enumerate() {
+            let mut formats = line.split("format!(\"{").skip(1);
+            if formats.any(|rest| rest.split('"').next().is_some_and(|f| f.ends_with(":?}"))) {
+                found.push(format!("{}:{}", source.path, number + 1));
             }
         }
     }

@@ -15,6 +15,7 @@ use kernel_api::records::Step;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
 use kernel_sql::Value;
+use kernel_sql::audit::AuditEvent;
 use kernel_sql::settings::{SIDE_EFFECTS, require_side_effects};
 
 /// A hundred years.
@@ -93,7 +94,7 @@ impl Jobs {
         }
         self.authorize(info, step)?;
         if step.is_of_snapshots() {
-            return self.run_snapshot_step(step, params, deadline).await;
+            return self.run_snapshot_step(info, step, params, deadline).await;
         }
         let (backups, checks) = (&self.backups, &self.checks);
         match (step, params) {
@@ -142,20 +143,27 @@ impl Jobs {
 
     async fn run_snapshot_step(
         &self,
+        info: &ConnInfo,
         step: Step,
         params: &[Value],
         deadline: Instant,
     ) -> Result<Vec<Value>> {
         use Value::{Int8, Null, Text};
         let (named, int8) = (&self.named, |number: u64| Int8(number.cast_signed()));
+        let audit = |event, name: &str| self.backups.audit_step(info, event, name);
         match (step, params) {
             (Step::CreateSnapshot, [Text(name), lifetime @ (Null | Int8(1..=LIFETIME_MAX_S))]) => {
                 let lifetime = lifetime
                     .as_int()
                     .map(|s| Duration::from_secs(s.unsigned_abs()));
-                return Ok(vec![int8(named.create(name, lifetime, deadline).await?)]);
+                let stamp = named.create(name, lifetime, deadline).await?;
+                audit(AuditEvent::SnapshotCreated, name);
+                return Ok(vec![int8(stamp)]);
             }
-            (Step::RemoveSnapshot, [Text(name)]) => named.remove(name).await?,
+            (Step::RemoveSnapshot, [Text(name)]) => {
+                named.remove(name).await?;
+                audit(AuditEvent::SnapshotRemoved, name);
+            }
             (Step::HoldMoment, [Text(time), Int8(id)]) => {
                 let (ts, is_held) = named
                     .hold_for_client(time, id.cast_unsigned(), deadline)

@@ -43,7 +43,7 @@ pub struct CachedPlan {
     pub prepared: Arc<Prepared>,
     /// A catalogue in which `prepared` is valid, under its scope. The statement runs against it.
     pub catalog: Arc<Catalog>,
-    /// Tables of schema `dbos` that it mentions, whose rows must be gathered before it runs.
+    /// Tables of schema `dbos` that it names, whose rows are gathered before it runs.
     pub system_tables: Vec<&'static str>,
     /// What its runs are counted under.
     pub subject: Option<Subject>,
@@ -63,7 +63,7 @@ impl CachedPlan {
             text: text.into(),
             text_hash: text_hash(text),
             param_oids: param_oids.to_vec(),
-            system_tables: mentioned(text),
+            system_tables: gathered_tables(&prepared),
             subject: prepared.subject(),
             key: StatementKey::new(text, prepared.catalog()),
             catalog: Arc::clone(prepared.catalog()),
@@ -193,7 +193,7 @@ impl Txn {
     }
 }
 
-/// Those that any of `plans` mentions.
+/// Those that any of `plans` names.
 pub fn system_tables(plans: &[Arc<CachedPlan>]) -> Vec<&'static str> {
     let all = plans.iter().flat_map(|plan| &plan.system_tables);
     all.copied().collect()
@@ -344,8 +344,8 @@ pub(super) fn param_types(oids: &[u32]) -> Result<Vec<Option<DataType>>> {
     oids.iter().map(one).collect()
 }
 
-/// Errs on the side of gathering: a string constant that looks like one costs a round trip.
-fn mentioned(text: &str) -> Vec<&'static str> {
+/// The relations whose rows come from all nodes, among those that the statement names.
+fn gathered_tables(prepared: &Prepared) -> Vec<&'static str> {
     const TABLES: [&str; 6] = [
         "clock",
         "nodes",
@@ -354,15 +354,11 @@ fn mentioned(text: &str) -> Vec<&'static str> {
         "sessions",
         "statements",
     ];
-    let lower = text.to_ascii_lowercase();
-    let mut rest = lower.as_str();
-    let mut found: Vec<&'static str> = Vec::new();
-    while let Some(at) = rest.find("dbos") {
-        rest = &rest[at + 4..];
-        let name = rest.trim_start_matches(['"', ' ', '\t', '\n', '\r', '.']);
-        found.extend(TABLES.iter().filter(|table| name.starts_with(**table)));
-    }
-    found
+    let is_named = |name: &&str| {
+        let mut relations = prepared.system_relations.iter();
+        relations.any(|table| table.schema == "dbos" && table.name == *name)
+    };
+    TABLES.into_iter().filter(is_named).collect()
 }
 
 #[cfg(test)]
@@ -390,21 +386,19 @@ mod tests {
     }
 
     #[test]
-    fn system_tables_are_noticed() {
+    fn system_tables_come_from_the_plan() {
+        let db = kernel_sql::testing::Database::with("CREATE TABLE dbosnodes (v text)");
+        let mut cache = PlanCache::new(10);
         for (text, tables) in [
             ("SELECT * FROM dbos.nodes", "nodes"),
-            ("select 1 from task, DBOS.Replicas r", "replicas"),
+            ("select 1 from dbosnodes, DBOS./**/Replicas r", "replicas"),
             ("table \"dbos\".\"sessions\"", "sessions"),
             ("SELECT 1 FROM dbos.clock, dbos.nodes", "clock nodes"),
+            ("SELECT FROM dbosnodes WHERE v <> 'dbos.nodes'", ""),
+            ("SELECT * FROM dbos.tables", ""),
         ] {
-            assert_eq!(mentioned(text).join(" "), tables, "{text}");
-        }
-        for text in [
-            "SELECT dbos.partition_of('t', 1)",
-            "SELECT * FROM nodes",
-            "SELECT * FROM dbos.tables",
-        ] {
-            assert!(mentioned(text).is_empty(), "{text}");
+            let plan = cache.get(&db.catalog, &Arc::default(), text, &[]).unwrap();
+            assert_eq!(plan.system_tables.join(" "), tables, "{text}");
         }
     }
 }

@@ -25,7 +25,7 @@ use super::submit::plan_of;
 use super::target::Target;
 use super::txn::{REPEATED_WITHIN, is_too_long};
 use crate::cluster::{Leader, reply_of};
-use crate::peers::{OnLoss, Peers};
+use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, call, encode_values};
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
@@ -69,6 +69,10 @@ struct Call {
     granted: Notify,
     /// The group, request id and cancel flag of its registration on this node.
     local: RefCell<Option<(u32, u64, Arc<AtomicBool>)>>,
+    /// The node and the id of its forwarded request, until the response.
+    forwarded: Cell<Option<(u64, u64)>>,
+    /// It has cancelled its registration, to take back a credit.
+    is_withdrawn: Cell<bool>,
 }
 
 struct Handle {
@@ -101,6 +105,8 @@ pub fn stand(
         awaited: Arc::default(),
         granted: Notify::new(),
         local: RefCell::default(),
+        forwarded: Cell::default(),
+        is_withdrawn: Cell::default(),
     });
     call.route()?;
     let count = &gateway.event_loop.loops().standing_calls;
@@ -147,6 +153,16 @@ impl Registration for Handle {
         self.call.awaited.fetch_max(awaited, Ordering::Relaxed);
     }
 
+    /// The registration ends behind the results that it has made, and the task renews it.
+    fn withdraw(&self, credit_end: u64) {
+        let call = &self.call;
+        if call.writes {
+            call.credit_end.store(credit_end, Ordering::Release);
+            call.is_withdrawn.set(true);
+            call.leave_leader();
+        }
+    }
+
     fn grant(&self, credit_end: u64) {
         let call = &self.call;
         call.credit_end.store(credit_end, Ordering::Release);
@@ -165,17 +181,6 @@ impl Drop for Handle {
     }
 }
 
-/// Cancels a forwarded request whose standing call ends before the response.
-struct Outstanding<'a>(&'a Peers, Option<(u64, u64)>);
-
-impl Drop for Outstanding<'_> {
-    fn drop(&mut self) {
-        if let Some((node, id)) = self.1 {
-            self.0.cancel(node, id);
-        }
-    }
-}
-
 impl Call {
     /// Returns the error that ends the call. `may_repeat`: its next request id may have run.
     async fn keep_registered(self: &Rc<Self>, mut may_repeat: bool) -> Error {
@@ -190,6 +195,9 @@ impl Call {
             let (began, before) = (Instant::now(), self.next.get());
             let error = self.register(group, may_repeat).await;
             may_repeat = true;
+            if error.sqlstate() == sqlstate::QUERY_CANCELED && self.is_withdrawn.take() {
+                continue;
+            }
             if self.next.get() != before || began.elapsed() >= ESTABLISHED {
                 failing_since = None;
             }
@@ -340,8 +348,11 @@ impl Call {
         ended.await.unwrap_or_else(|_| gone())
     }
 
-    /// The leader on this node runs the call no more, and drops it at its next tick.
+    /// The leader runs the call no more, and drops it at its next tick.
     fn leave_leader(&self) {
+        if let Some((node, id)) = self.forwarded.take() {
+            self.gateway.peers.cancel(node, id);
+        }
         if let Some((_, _, cancel)) = self.local.take() {
             cancel.store(true, Ordering::Relaxed);
         }
@@ -385,9 +396,9 @@ impl Call {
         };
         let body = call::Body::Execute(execute);
         let (id, receiver) = gateway.peers.call_leader(Some(group), node, body, on_loss);
-        let mut outstanding = Outstanding(&gateway.peers, Some((node, id)));
+        self.forwarded.set(Some((node, id)));
         let response = receiver.await.unwrap_or_else(|_| Err(gone()));
-        outstanding.1.take();
+        self.forwarded.take();
         reply_of(group, node, response)
     }
 

@@ -9,7 +9,7 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::utility::copy::{Format, Header, Options};
 use kernel_sql_types::time::style;
-use kernel_sql_types::{Value, text};
+use kernel_sql_types::{DataType, Value, cast, text};
 
 use super::bad_format;
 use super::fields::{self, Field};
@@ -113,6 +113,11 @@ impl Decoder {
             return Ok(Value::Null);
         }
         let data_type = self.columns[column].data_type;
+        if data_type.scalar() == DataType::Interval
+            && let Some(interval) = self.interval_with_fields(column, field)
+        {
+            return interval;
+        }
         if let (Cow::Borrowed(bytes), Some(record)) = (&field.bytes, record) {
             let start = bytes.as_ptr().addr() - record.as_ptr().addr();
             if let Some(text) = record.get(start..start + bytes.len()) {
@@ -124,6 +129,14 @@ impl Decoder {
             data_type,
             self.options.format == Format::Binary,
         )
+    }
+
+    fn interval_with_fields(&self, column: usize, field: &Field<'_>) -> Option<Result<Value>> {
+        let column = &self.columns[column];
+        let modifier = column.data_type.modifier_of(column.origin?.type_modifier);
+        let is_text = self.options.format != Format::Binary;
+        let text = str::from_utf8(&field.bytes).ok().filter(|_| is_text)?;
+        cast::read_with_fields(text, column.data_type, modifier)
     }
 
     fn check_count(&self, fields: &[Field<'_>]) -> Result<()> {

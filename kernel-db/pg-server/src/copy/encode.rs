@@ -104,6 +104,8 @@ fn message(
 
 /// A row of the binary format, or without one the trailer.
 fn tuple(out: &mut BytesMut, row: Option<&[Value]>, is_first: bool) -> Result<()> {
+    let mut values = row.into_iter().flatten();
+    values.try_for_each(kernel_sql_types::binary::check_sendable)?;
     message(out, b'd', |out| {
         // Drivers expect the file header in one message with the first tuple.
         if is_first {

@@ -62,6 +62,9 @@ pub(crate) fn poll(
         }
         None => Poll::Ready(Err(Error::internal("a request awaits nothing"))),
     };
+    if let (Poll::Ready(Err(_)), Some(Awaited::One { call, .. })) = (&polled, &part.awaited) {
+        call.withdraw();
+    }
     signals.is_waiting.set(polled.is_pending());
     signals
         .waker

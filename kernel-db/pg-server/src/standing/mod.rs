@@ -42,6 +42,8 @@ pub struct StandingStart {
 pub trait Registration {
     /// Allows all results with ids below `credit_end`.
     fn grant(&self, credit_end: u64);
+    /// Takes back the credits from `credit_end` on. A run that has begun still gives its result.
+    fn withdraw(&self, credit_end: u64);
     /// The client has the results with ids below `awaited`, and will not ask for them again.
     fn confirm(&self, awaited: u64);
 }
@@ -131,6 +133,17 @@ impl StandingCall {
     fn confirm(&self, awaited: u64) {
         if let Some(registration) = self.registration.get() {
             registration.confirm(awaited.min(self.next.get()));
+        }
+    }
+
+    /// Takes back the credit of an AWAIT that ends without a result. Otherwise the call would
+    /// consume rows for a client that may have returned its connection to a pool.
+    fn withdraw(&self) {
+        if self.credits == 0
+            && let Some(registration) = self.registration.get()
+        {
+            self.credit_end.set(self.next.get());
+            registration.withdraw(self.next.get());
         }
     }
 

@@ -33,8 +33,9 @@ impl Within {
         let Expr::Const(fraction) = fraction.unwrap_or(Expr::Const(Value::Null)) else {
             return None;
         };
-        let input = |call: &Call| format!("{:?}", (&call.arg, &call.filter));
-        let is_same = |other: &Call| other.within.is_some() && input(other) == input(call);
+        let is_same = |other: &Call| {
+            other.within.is_some() && other.arg == call.arg && other.filter == call.filter
+        };
         Some(Self {
             set,
             fraction,

@@ -55,7 +55,9 @@ pub(super) fn run(
     ctx: &mut ExecCtx<'_>,
     params: &[Value],
 ) -> Result<String> {
-    ctx.require_present("change the schema")?;
+    if let Err(error) = ctx.require_present("change the schema") {
+        return statement.tag_in_the_past().map(str::to_owned).ok_or(error);
+    }
     ctx.step()?;
     let before = Arc::clone(ctx.catalog());
     let depth = ctx.depth();

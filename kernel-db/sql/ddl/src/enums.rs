@@ -42,6 +42,7 @@ fn create_enum(change: &mut Change<'_>, name: &ObjectName, labels: &[String]) ->
         meta,
         name,
         labels: Vec::new(),
+        follows_built_in: true,
     };
     for (at, label) in labels.iter().enumerate() {
         // PostgreSQL finds a repeated label through a unique index of its catalogue.
@@ -93,42 +94,18 @@ fn rename_label(change: &mut Change<'_>, name: &ObjectName, old: &str, new: &str
     change.catalog.require_owner(def.secured())?;
     let at = existing_label(&def, old)?;
     def.check_label(new)?;
-    def.labels[at].name = new.to_string();
     let users: Vec<Object> = change.catalog.dependents(def.meta.oid).cloned().collect();
     for table in users.iter().filter_map(Object::as_table) {
         // The table's triggers will run as its owner.
         change.catalog.require_owner(table.secured())?;
         change.lock_table(table)?;
     }
-    let (data_type, old, new) = (def.data_type(), plain_literal(old), plain_literal(new));
+    crate::constants::relabel(change, &def, old, new)?;
+    def.labels[at].name = new.to_string();
+    let data_type = def.data_type();
+    let new = plain_literal(new);
     change.catalog.put(def);
     let has_type = |column: &ColumnDef| column.data_type.scalar() == data_type;
-    for user in &users {
-        let Object::Table(table) = user else {
-            check_unmentioned(user, &old)?;
-            continue;
-        };
-        let mut table = Table::clone(table);
-        for column in table.columns.iter_mut().filter(|column| has_type(column)) {
-            let Some(default) = &mut column.default else {
-                continue;
-            };
-            let rest = default.strip_prefix(&old);
-            if let Some(rest) = rest.filter(|rest| rest.is_empty() || rest.starts_with("::")) {
-                *default = format!("{new}{rest}");
-            }
-        }
-        for view in change
-            .catalog
-            .dependents(table.meta.oid)
-            .filter(|o| o.as_view().is_some())
-        {
-            check_unmentioned(view, &old)?;
-        }
-        let changed = Object::from(table);
-        check_unmentioned(&changed, &old)?;
-        change.catalog.put(changed);
-    }
     for table in users.iter().filter_map(Object::as_table) {
         for column in table.columns.iter().filter(|column| has_type(column)) {
             change.execute_on(table, &relabeling(table, column, &new))?;
@@ -137,25 +114,6 @@ fn rename_label(change: &mut Change<'_>, name: &ObjectName, old: &str, new: &str
     data_type
         .user_id()
         .map_or(Ok(()), |id| crate::types::refresh_values(change, id))
-}
-
-/// Views, checks and index predicates are stored as text, in which a renamed label would go stale.
-fn check_unmentioned(object: &Object, label: &str) -> Result<()> {
-    let stored = String::from_utf8_lossy(&object.to_bytes()?).into_owned();
-    let mut escaped = String::new();
-    kernel_sql_types::json::write_string(&mut escaped, label);
-    let in_array =
-        |text: &mut String| text.contains("'{") && text.contains(label.trim_matches('\''));
-    let is_mentioned = stored.contains(&escaped[1..escaped.len() - 1])
-        || object.clone().texts_mut().into_iter().any(in_array);
-    if object.as_function().is_some() || !is_mentioned {
-        return Ok(());
-    }
-    let (kind, name) = (object.kind(), object.name());
-    Err(Error::unsupported(format!(
-        "renaming a label that the definition of {kind} {name} mentions"
-    ))
-    .hint("drop the view, constraint or index, rename the label, and create it again"))
 }
 
 /// The statement that stores a label's new name. Values compare by rank, so the new name finds the

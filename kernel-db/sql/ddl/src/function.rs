@@ -6,8 +6,10 @@ use super::Change;
 use super::dependents::release;
 use super::namespace::{checked_clause, find_overload};
 use super::options::function_options;
+use crate::constants::fixed;
 use crate::types::result_columns;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
     AclKind, ArgMode, BOOTSTRAP_ROLE, Catalog, ColumnDef, ColumnType, DO_BLOCK, FunctionArg,
@@ -228,7 +230,10 @@ fn argument(change: &Change<'_>, arg: &ast::OperateFunctionArg) -> Result<Functi
     let ColumnDef {
         data_type, domain, ..
     } = change.catalog.column_of_type("", &arg.data_type)?;
-    let default = arg.default_expr.as_ref().map(ToString::to_string);
+    let no_table = kernel_sql_engine::catalog::Table::default();
+    let fix =
+        |expr: &ast::Expr| fixed(change, expr.to_string(), Place::Value(&no_table, data_type));
+    let default = arg.default_expr.as_ref().map(fix).transpose()?;
     if let Some(default) = &default {
         let mut value = ColumnDef::new("default", data_type);
         value.default = Some(default.clone());

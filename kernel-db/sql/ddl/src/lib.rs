@@ -9,6 +9,7 @@ mod backfill_end;
 pub mod backup;
 mod branch;
 mod change;
+mod constants;
 mod dependents;
 mod enums;
 mod erase;

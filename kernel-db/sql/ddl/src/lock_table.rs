@@ -3,8 +3,9 @@
 //! PostgreSQL's eight modes map to three. No mode blocks a plain read, which uses a snapshot.
 
 use super::{Change, DdlStatement};
+use kernel_base::branch;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Key, Privileges, Relation};
+use kernel_sql_engine::catalog::{Catalog, Key, Privileges, Relation, Table};
 use kernel_sql_engine::schema::{Lock, Mode};
 use kernel_sql_syntax::ddl::lock_table::{LockTable, TableLockMode};
 use kernel_sql_syntax::object_name;
@@ -23,7 +24,18 @@ fn lock_of(mode: TableLockMode) -> (Mode, Privileges) {
     }
 }
 
+/// True for a service's table in a branch, where its definition cannot change.
+fn is_fixed(catalog: &Catalog, table: &Table) -> bool {
+    let rules = catalog.branch.as_ref();
+    rules.is_some_and(|rules| rules.modes.of(table.id) != branch::Mode::Plain)
+}
+
 impl DdlStatement for LockTable {
+    /// pg_dump takes this lock to keep its tables from changing, which those of the past never do.
+    fn tag_in_the_past(&self) -> Option<&'static str> {
+        matches!(self.mode, TableLockMode::AccessShare).then_some("LOCK TABLE")
+    }
+
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         if change.is_alone() {
             let message = "LOCK TABLE can only be used in transaction blocks";
@@ -37,6 +49,11 @@ impl DdlStatement for LockTable {
                 Some(Relation::Table(table)) if table.is_system || table.is_audit() => {}
                 Some(Relation::Table(table)) => {
                     change.catalog.require(table.secured(), privileges)?;
+                    if matches!(self.mode, TableLockMode::AccessShare)
+                        && is_fixed(&change.catalog, table)
+                    {
+                        continue;
+                    }
                     // Exclusive lockers queue at the object, or each could get some partitions.
                     locks.push((Lock::Catalog(Key::object(table.meta.oid)), mode));
                     locks.push((Lock::Table(table.id), mode));

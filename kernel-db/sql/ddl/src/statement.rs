@@ -20,9 +20,24 @@ use kernel_sql_types::Value;
 pub(crate) trait DdlStatement: Debug + Send + Sync {
     /// Runs the statement and returns its command tag. The run may be undone and repeated.
     fn apply(&self, change: &mut Change<'_>) -> Result<String>;
+
+    /// The command tag, if the statement has nothing to do in a session that reads the past.
+    fn tag_in_the_past(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 impl DdlStatement for Syntax {
+    fn tag_in_the_past(&self) -> Option<&'static str> {
+        match self {
+            Self::Ddl(ddl) => match &**ddl {
+                Ddl::LockTable(statement) => statement.tag_in_the_past(),
+                _ => None,
+            },
+            Self::Standard(_) => None,
+        }
+    }
+
     fn apply(&self, change: &mut Change<'_>) -> Result<String> {
         let ddl = match self {
             Self::Standard(statement) => return statement.apply(change),

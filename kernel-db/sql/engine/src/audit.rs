@@ -27,6 +27,9 @@ pub enum AuditEvent {
     Backup,
     /// A directory holds a backup of this cluster. `dbos forget` needs it, so it does not expire.
     BackupDirectory,
+    /// A client has created or removed a named snapshot.
+    SnapshotCreated,
+    SnapshotRemoved,
     /// The node could not record some events.
     Gap,
 }
@@ -42,6 +45,8 @@ impl AuditEvent {
             Self::CaptureStopped => "capture_stopped",
             Self::Backup => "backup",
             Self::BackupDirectory => "backup_directory",
+            Self::SnapshotCreated => "snapshot_created",
+            Self::SnapshotRemoved => "snapshot_removed",
             Self::Gap => "gap",
         }
     }

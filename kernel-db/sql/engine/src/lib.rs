@@ -54,6 +54,7 @@ pub mod extensions;
 pub mod fingerprint;
 pub mod functions;
 
+mod param_scope;
 pub mod plan;
 pub mod plpgsql;
 pub mod prepare;

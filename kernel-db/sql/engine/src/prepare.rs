@@ -4,7 +4,6 @@
 //! parameters' types, its result's columns, whether it may write, and, given parameters, which slots
 //! it touches.
 
-use std::collections::HashMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
@@ -26,6 +25,8 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 use kernel_sql_syntax::parser::Syntax;
 use kernel_sql_types::stream::RowStream;
+
+pub use crate::param_scope::{IS_ROW, Name, ParamScope};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,46 +80,6 @@ pub enum Route {
     Session,
 }
 
-/// A hidden boolean field of a record variable. Unless it is true, the record is NULL if all its
-/// fields are.
-pub const IS_ROW: &str = "\0row";
-
-/// What a procedure's name stands for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Name {
-    /// A scalar's slot.
-    Slot(usize),
-    /// The slots of a record's fields; none if nothing was assigned to it yet.
-    Row(Vec<usize>),
-    /// A transition table: its id in `Source::Working`, and the table of its trigger.
-    Transition(usize, u32),
-}
-
-/// Names that stand for parameters: the variables of a procedure.
-#[derive(Clone, Debug, Default)]
-pub struct ParamScope {
-    /// Type of each slot; none if it is to be inferred from its use.
-    pub types: Vec<Option<DataType>>,
-    /// Lower-case name, or `label.name` / `record.field`, to what it means.
-    pub names: HashMap<String, Name>,
-    /// `$n` means slot `positional[n - 1]`.
-    pub positional: Vec<usize>,
-    /// A column of the same name is meant, as in LANGUAGE sql; otherwise that is an error, as in plpgsql.
-    pub columns_win: bool,
-}
-
-impl ParamScope {
-    /// `$1`, `$2`, ... only.
-    pub fn positional(types: &[Option<DataType>]) -> Self {
-        Self {
-            types: types.to_vec(),
-            names: HashMap::new(),
-            positional: (0..types.len()).collect(),
-            columns_win: false,
-        }
-    }
-}
-
 /// A statement ready to run.
 #[derive(Debug)]
 pub struct Prepared {
@@ -132,6 +93,8 @@ pub struct Prepared {
     pub(super) catalog: Arc<Catalog>,
     /// What planning looked up in the catalogue.
     pub dependencies: Dependencies,
+    /// The system relations that it names itself, and not through a view or a function.
+    pub system_relations: Vec<Arc<crate::catalog::Table>>,
     pub(super) ddl: Option<Box<DdlPlan>>,
     pub plan: Plan,
     /// Made at the first run. None if `plan` has no compiled form.

@@ -162,6 +162,7 @@ impl PartialEq for Aggregate {
                 .map(|body| (body.step.map(|step| step as usize), body.finish as usize))
         };
         (self.kind, &self.args, body(self)) == (other.kind, &other.args, body(other))
+            && self.ordered_set == other.ordered_set
     }
 }
 

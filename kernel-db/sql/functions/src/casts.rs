@@ -27,6 +27,19 @@ pub fn stable_cast(to: DataType) -> Function {
     }
 }
 
+/// A cast to a string that prints intervals and bytes as under the default settings.
+pub fn default_output_cast(to: DataType) -> Function {
+    Function {
+        name: "default output",
+        volatility: Volatility::Immutable,
+        eval: |args, context| {
+            let _style = kernel_sql_types::time::style::enter_default_output(true);
+            cast_in(&args[0], context.ret, CastContext::Explicit, None)
+        },
+        ..stable_cast(to)
+    }
+}
+
 /// The name of [`read_time`], which no call can mean.
 pub const READ_TIME: &str = "relative time";
 

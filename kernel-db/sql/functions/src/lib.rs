@@ -44,7 +44,9 @@ mod trigonometry;
 pub mod trigram;
 mod uuids;
 
-pub use casts::{READ_TIME, STABLE_CAST, char_code, read_time, stable_cast, to_vector};
+pub use casts::{
+    READ_TIME, STABLE_CAST, char_code, default_output_cast, read_time, stable_cast, to_vector,
+};
 pub use json::{NAMED_RECORD, named_record};
 pub use misc::{WAIT_SECONDS_MAX, record_field, type_of};
 pub use missing::{is_missing_built_in, unknown_function};

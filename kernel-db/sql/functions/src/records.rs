@@ -12,6 +12,7 @@ use kernel_sql_types::{Value, array};
 use crate::json::document;
 use crate::overload::{ANY_ELEMENT, Overload, f};
 use crate::{Args, Eval, FnCtx, Function, Volatility, mismatch};
+use kernel_sql_types::array::DIMENSIONS_MAX;
 
 #[rustfmt::skip]
 pub(crate) static FUNCTIONS: &[Overload] = &[
@@ -126,7 +127,11 @@ fn filled(base: &Value, object: &str, of: DataType, session: Session<'_>) -> Res
             continue;
         };
         let to = match (&composite, base.row_type()) {
-            (Some(composite), _) => composite.types.get(index).map(|own| own.0),
+            // `Composite::of` reads an interval with its fields.
+            (Some(composite), _) => composite.types.get(index).map(|field| match field {
+                (DataType::Interval, Some(_)) => DataType::Text,
+                (other, _) => *other,
+            }),
             (_, described) => described.map(|own| own.fields[index].data_type),
         };
         *value = from_json(json, value, to.unwrap_or(value.data_type()), session)?;
@@ -161,11 +166,34 @@ pub fn from_json(json: &str, base: &Value, to: DataType, session: Session<'_>) -
     )
 }
 
-/// A JSON array in the syntax of SQL arrays.
+/// A JSON array in the syntax of SQL arrays. As in PostgreSQL, the first elements decide how many
+/// dimensions it has, and an array below those is an element.
 fn array_literal(json: &str, element: DataType, session: Session<'_>) -> Result<String> {
+    let mut dimensions = 0;
+    let mut first = Some(json);
+    while let Some(array) = first.filter(|item| Kind::of(item) == Kind::Array) {
+        dimensions += 1;
+        first = scan::children(array).next();
+    }
+    if first.is_none() && json.chars().all(|c| c.is_whitespace() || "[],".contains(c)) {
+        return Ok("{}".to_string());
+    }
+    if dimensions > DIMENSIONS_MAX {
+        let message = format!("an array has at most {DIMENSIONS_MAX} dimensions");
+        return Err(Error::limit_exceeded(message));
+    }
+    dimension_literal(json, dimensions, element, session)
+}
+
+fn dimension_literal(
+    json: &str,
+    dimensions: usize,
+    element: DataType,
+    session: Session<'_>,
+) -> Result<String> {
     let item = |item: &str| {
-        if Kind::of(item) == Kind::Array {
-            return array_literal(item, element, session);
+        if dimensions > 1 && Kind::of(item) == Kind::Array {
+            return dimension_literal(item, dimensions - 1, element, session);
         }
         let text =
             kernel_sql_types::text::to_text(&from_json(item, &Value::Null, element, session)?);

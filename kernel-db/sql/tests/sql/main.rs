@@ -3,6 +3,7 @@
 mod audit;
 mod catalogue;
 mod compilation;
+mod constants;
 mod duties;
 mod encoded;
 mod executors;

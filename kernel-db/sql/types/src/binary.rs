@@ -17,6 +17,21 @@ const NAN: u16 = 0xc000;
 const INFINITY: u16 = 0xd000;
 const MINUS_INFINITY: u16 = 0xf000;
 
+/// 0A000 for a value that PostgreSQL's binary form of its type cannot hold.
+#[inline]
+pub fn check_sendable(value: &Value) -> Result<()> {
+    match value {
+        Value::Packed(packed) if packed.data_type == DataType::Tid => {
+            crate::packed::tid::check_sendable(&packed.bytes)
+        }
+        Value::Record(fields) => fields.iter().try_for_each(check_sendable),
+        Value::Array { element, items, .. } if *element == DataType::Tid || element.is_row() => {
+            items.iter().try_for_each(check_sendable)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Appends the binary form without its length; nothing for NULL.
 pub fn to_binary(value: &Value, out: &mut BytesMut) {
     match value {

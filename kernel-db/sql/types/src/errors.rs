@@ -50,9 +50,11 @@ pub fn invalid_setting(name: &str, value: &str) -> Error {
 }
 
 pub fn result_type_changed() -> Error {
-    let message = "cached plan must not change result type";
-    Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    Error::new(sqlstate::FEATURE_NOT_SUPPORTED, RESULT_TYPE_CHANGED)
 }
+
+/// The message of [`result_type_changed`].
+pub const RESULT_TYPE_CHANGED: &str = "cached plan must not change result type";
 
 pub fn invalid_utf8() -> Error {
     let message = "invalid byte sequence for encoding \"UTF8\"";

@@ -129,7 +129,6 @@ SELECT count(*) FROM generate_series(1, 3) g WHERE now() > 'yesterday' AND now()
 CREATE TABLE moments (k int PRIMARY KEY, made timestamptz);
 INSERT INTO moments VALUES (1, 'now'), (2, 'tomorrow');
 SELECT k FROM moments WHERE made BETWEEN 'yesterday' AND 'now';
--- differs: not built: a time that stays that of CREATE TABLE
 CREATE TABLE later (k int PRIMARY KEY, made timestamptz DEFAULT 'now');
 SELECT '2024-01-15 00:00:00+00'::timestamptz + interval '1 day', '2024-01-31 00:00:00+00'::timestamptz + interval '1 month', '2024-01-15 00:00:00+00'::timestamptz - interval '90 minutes';
 SELECT '2024-01-15 12:00:00+00'::timestamptz - '2024-01-14 10:00:00+00'::timestamptz, '2024-01-01 00:00:00+00'::timestamptz < '2024-01-02 00:00:00+00'::timestamptz;

@@ -14,5 +14,4 @@ CREATE FUNCTION g(x int) RETURNS text LANGUAGE sql AS $$ SELECT 'int' $$;
 SELECT * FROM v;
 CREATE TYPE letter AS ENUM ('aa', 'bb');
 CREATE TABLE t (id int PRIMARY KEY, k letter, CHECK (k = ANY ('{aa}')));
--- differs: the check stores the label as text
 ALTER TYPE letter RENAME VALUE 'aa' TO 'q';

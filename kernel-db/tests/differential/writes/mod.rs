@@ -3,7 +3,8 @@
 //! A seed selects a cluster, and expands `grammar.txt` to a script: a table's shape, constraints,
 //! triggers, policies and capture, and then transactions of all kinds that write in all ways. The
 //! script runs on a node and on PostgreSQL. Each response must be the same, and the script reads
-//! the tables after each transaction.
+//! the tables after each transaction. `sessions.txt` does the same for volatile functions, WITH
+//! queries and stored constants under changing settings.
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -36,13 +37,24 @@ const EXPECTED_ERRORS: [&str; 5] = ["21000", "23", "25P02", "27000", "42501"];
 
 #[test]
 fn writes_end_as_on_postgresql_where_features_meet() {
-    check(SHORT_SEEDS);
+    check("grammar.txt", SHORT_SEEDS);
 }
 
 #[test]
 #[ignore = "long tier"]
 fn long_writes_end_as_on_postgresql_where_features_meet() {
-    check(LONG_SEEDS);
+    check("grammar.txt", LONG_SEEDS);
+}
+
+#[test]
+fn volatile_calls_and_stored_constants_end_as_on_postgresql() {
+    check("sessions.txt", 0..40);
+}
+
+#[test]
+#[ignore = "long tier"]
+fn long_volatile_calls_and_stored_constants_end_as_on_postgresql() {
+    check("sessions.txt", 1000..2000);
 }
 
 /// The numbers of nodes and of partitions.
@@ -77,8 +89,9 @@ fn chosen_seeds() -> Option<Range<u64>> {
     })
 }
 
-fn check(seeds: Range<u64>) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential/writes/grammar.txt");
+fn check(grammar: &str, seeds: Range<u64>) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential/writes");
+    let path = path.join(grammar);
     let grammar = Grammar::parse(&std::fs::read_to_string(path).expect("the grammar"));
     let postgres = testkit::postgres(&[("timezone", "UTC")]);
     let (mut clusters, mut tally) = (BTreeMap::new(), Tally::default());

@@ -48,21 +48,26 @@ impl Backups {
             Ok((backup::encoded(&exported)?, sequences))
         })
         .await?;
-        self.audit.add(&AuditRecord {
-            user: &info.user,
-            role: &info.scope().user,
-            database: &info.database,
-            pid: info.pid,
-            client: &info.peer,
-            detail: &format!("snapshot at stamp {ts}"),
-            ..audit::record(AuditEvent::Backup)
-        });
+        self.audit_step(info, AuditEvent::Backup, &format!("snapshot at stamp {ts}"));
         Ok(vec![
             Value::Int8(ts.cast_signed()),
             Value::Int8(self.cluster.placement.partitions().into()),
             Value::Bytea(catalogue.into()),
             Value::Bytea(sequences.into()),
         ])
+    }
+
+    /// Records a client's step in the audit table.
+    pub fn audit_step(&self, info: &ConnInfo, event: AuditEvent, detail: &str) {
+        self.audit.add(&AuditRecord {
+            user: &info.user,
+            role: &info.scope().user,
+            database: &info.database,
+            pid: info.pid,
+            client: &info.peer,
+            detail,
+            ..audit::record(event)
+        });
     }
 
     /// Unlike the other audit records of a gateway, this one is durable before the response.

@@ -47,10 +47,10 @@ impl Planner<'_, '_> {
             inputs.push((place, expr));
             Some(Expr::Column(place))
         };
-        let mut passes: Vec<(String, Pass<'q>)> = Vec::new();
+        let mut passes: Vec<(&WindowCall, Pass<'q>)> = Vec::new();
         for (written, place) in calls.iter().zip(base + width..) {
-            let window = format!("{:?}", (&written.partition, &written.order));
-            let mut pass = match passes.iter().position(|(own, _)| *own == window) {
+            let is_same = |(other, _): &(&WindowCall, _)| other.has_window_of(written);
+            let mut pass = match passes.iter().position(is_same) {
                 Some(at) => passes.remove(at).1,
                 None => Pass {
                     partition: (written.partition.iter().map(&mut column))
@@ -68,7 +68,7 @@ impl Planner<'_, '_> {
                 place,
             });
             // The window of the last call gives the rows their order.
-            passes.push((window, pass));
+            passes.push((written, pass));
         }
         let passes = passes.into_iter().map(|(_, pass)| pass).collect();
         Some(Windowing {

@@ -124,15 +124,13 @@ pub(crate) fn alter_object(
                 refuse_identity(name)?;
             }
             let value = setting_value(change, name, value)?;
-            store_setting(change, object, Some(name), value);
-            Ok(())
+            store_setting(change, object, Some(name), value)
         }
         (Action::Reset(name), _) => {
             if let Some(name) = name {
                 settings::check(name, None)?;
             }
-            store_setting(change, object, name.as_deref(), None);
-            Ok(())
+            store_setting(change, object, name.as_deref(), None)
         }
     }
 }
@@ -193,10 +191,13 @@ fn store_setting(
     object: &Object,
     name: Option<&str>,
     value: Option<String>,
-) {
+) -> Result<()> {
     let stays = |other: &str| name.is_some_and(|name| !name.eq_ignore_ascii_case(other));
     match object {
         Object::Database(old) => {
+            if !stays("timezone") || !stays("datestyle") {
+                crate::constants::fix_released(change, old.meta.oid)?;
+            }
             let mut database = Database::clone(old);
             database.settings.retain(|other, _| stays(other));
             database
@@ -219,6 +220,7 @@ fn store_setting(
         }
         _ => {}
     }
+    Ok(())
 }
 
 fn rename_schema(change: &mut Change<'_>, old: &Schema, name: &str) -> Result<()> {

@@ -3,8 +3,10 @@
 use super::alter::{put_under_free_name, stored};
 use super::target::wrong_kind;
 use crate::Change;
+use crate::constants::fixed;
 use crate::tables::revise_triggers;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::view::{Definition, check, define};
 use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, Meta, PG_TEMP, Relation, View};
 use kernel_sql_syntax::ddl::namespace::{CreateView, Kind};
@@ -19,7 +21,8 @@ pub(crate) fn define_query(
     query: &sqlparser::ast::Query,
     names: &[String],
 ) -> Result<Definition> {
-    let definition = define(&change.shared(), query, names)?;
+    let mut definition = define(&change.shared(), query, names)?;
+    definition.text = fixed(change, definition.text, Place::Query)?;
     let named = definition.depends.iter();
     for object in named.filter_map(|oid| change.catalog.object(*oid)) {
         change.catalog.require_visible(object.meta())?;

@@ -80,7 +80,7 @@ pub(super) fn alter_column(
     let mut column = table.columns[position].clone();
     match action {
         ColumnAction::SetDefault(expr) => {
-            column.default = default_text(&change.catalog, &column, expr);
+            column.default = default_text(change, &column, expr)?;
             kernel_sql_engine::bind::bind_default(&change.shared(), &column)?;
         }
         ColumnAction::DropDefault => column.default = None,

@@ -5,10 +5,12 @@ use sqlparser::ast;
 use super::Target;
 use super::sequence::add_column_sequence;
 use super::storage::{rewrite, same_columns, validate_rows};
-use super::texts::{immutable, stored_text};
+use super::texts::{immutable, stored_default};
 use crate::Change;
+use crate::constants::fixed;
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::catalog::{Catalog, ColumnDef, Table};
+use kernel_sql_engine::bind::constants::Place;
+use kernel_sql_engine::catalog::{ColumnDef, Table};
 use kernel_sql_engine::{bind, exec};
 use kernel_sql_syntax::ddl::tables::{ColumnSpec, SequenceOptions, ValueSource};
 use kernel_sql_types::errors::repeated_column;
@@ -110,11 +112,9 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
     };
     check_storable(&column)?;
     match &spec.value {
-        Some(ValueSource::Default(expr)) => {
-            column.default = default_text(&change.catalog, &column, expr)
-        }
+        Some(ValueSource::Default(expr)) => column.default = default_text(change, &column, expr)?,
         Some(ValueSource::Generated(expr)) => {
-            column.generated = Some(stored_text(&change.catalog, expr))
+            column.generated = Some(bind::stored::qualify(&change.catalog, expr).0)
         }
         Some(ValueSource::Identity(..)) | None => {}
     }
@@ -123,12 +123,30 @@ pub(super) fn column_def(change: &Change<'_>, spec: &ColumnSpec) -> Result<Colum
 
 /// None for DEFAULT NULL, which is the same as no default unless it overrides a domain's.
 pub(super) fn default_text(
-    catalog: &Catalog,
+    change: &Change<'_>,
     column: &ColumnDef,
     expr: &ast::Expr,
-) -> Option<String> {
+) -> Result<Option<String>> {
     let is_null = matches!(expr, ast::Expr::Value(v) if v.value == ast::Value::Null);
-    (!is_null || column.domain.is_some()).then(|| stored_text(catalog, expr))
+    let text = (!is_null || column.domain.is_some()).then(|| stored_default(change, column, expr));
+    text.transpose()
+}
+
+/// Fixes the literals of a new generated column, whose types follow from the table's other columns.
+pub(super) fn fix_generated(
+    change: &mut Change<'_>,
+    target: Target,
+    position: usize,
+) -> Result<()> {
+    let table = change.definition(target.oid)?;
+    let column = &table.columns[position];
+    let Some(text) = column.generated.clone() else {
+        return Ok(());
+    };
+    let text = fixed(change, text, Place::Value(&table, column.data_type))?;
+    change.revise(target.oid, |table| {
+        table.columns[position].generated = Some(text)
+    })
 }
 
 /// Creates the sequence of a serial or identity column. Does nothing for other columns.
@@ -192,6 +210,7 @@ pub(super) fn add_column(
     let position = change.revise(target.oid, |table| table.add_column(column))?;
     crate::types::check_nesting(&change.catalog, &mut vec![target.oid], &mut 0)?;
     create_column_sequence(change, target, position, spec)?;
+    fix_generated(change, target, position)?;
     let mut table = Table::clone(&*change.definition(target.oid)?);
     check_values(change, &table)?;
     let column = &table.columns[position];

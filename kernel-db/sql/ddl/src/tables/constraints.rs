@@ -18,6 +18,7 @@ use crate::dependents::{Dependent, remove_dependents};
 use crate::namespace::drop_views_grouping_by_key;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind;
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{Catalog, CheckDef, Index, IndexColumn, IndexState, Table};
 use kernel_sql_syntax::ddl::tables::{ConstraintKind, ConstraintSpec, KeySpec, Name, Removal};
 
@@ -81,7 +82,7 @@ fn add_check(
     not_valid: bool,
 ) -> Result<()> {
     let (catalog, table) = (change.shared(), change.definition(target.oid)?);
-    let expr = stored_text(&change.catalog, expr);
+    let expr = stored_text(change, expr, Place::Row(&table))?;
     let bound = bind::bind_definition(&catalog, &table, &expr, None, "check constraint")?;
     require_boolean(&bound, "CHECK")?;
     let columns = match References::of_text(&catalog, &table, &expr).columns[..] {

@@ -1,7 +1,9 @@
 //! CREATE TABLE.
 
 use super::capture::set_capture;
-use super::columns::{add_row_id, check_values, column_def, create_column_sequence, push_column};
+use super::columns::{
+    add_row_id, check_values, column_def, create_column_sequence, fix_generated, push_column,
+};
 use super::constraints::{add_constraint, add_key};
 use super::create_as::create_from_query;
 use super::duties::set_duties;
@@ -83,6 +85,7 @@ fn create_from_elements(
     change.catalog.put(table);
     for (position, spec) in columns {
         create_column_sequence(change, target, position, spec)?;
+        fix_generated(change, target, position)?;
     }
     check_values(change, &*change.definition(target.oid)?)?;
     let of_kind = |wanted: fn(&ConstraintKind) -> bool| {

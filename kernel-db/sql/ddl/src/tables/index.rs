@@ -9,6 +9,7 @@ use super::{Target, complete, owned_table};
 use crate::Change;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::column_name;
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{Catalog, Index, IndexColumn, IndexMethod, IndexState, Table};
 use kernel_sql_engine::plan::Expr;
 use kernel_sql_syntax::ddl::tables::{CreateIndex, IndexKey};
@@ -123,7 +124,7 @@ pub(super) fn create_index(change: &mut Change<'_>, create: &CreateIndex) -> Res
     };
     set_options(&mut index.options, &create.options, Some(create.method))?;
     if let Some(predicate) = &create.predicate {
-        let text = stored_text(&change.catalog, predicate);
+        let text = stored_text(change, predicate, Place::Row(&table))?;
         require_boolean(
             &immutable(change, &table, &text, None, "index predicate")?,
             "WHERE",
@@ -154,7 +155,7 @@ fn index_key(
             (IndexColumn::of(position), table.columns[position].data_type)
         }
         expr => {
-            let text = stored_text(&change.catalog, expr);
+            let text = stored_text(change, expr, Place::Row(table))?;
             let bound = immutable(change, table, &text, None, "index expression")?;
             let made = match bound.expr {
                 Expr::Column(position) => IndexColumn::of(position),

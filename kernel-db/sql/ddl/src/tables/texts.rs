@@ -6,7 +6,9 @@ use std::sync::Arc;
 use sqlparser::ast::Expr;
 
 use crate::Change;
+use crate::constants::fixed;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::{self, Definition, stored};
 use kernel_sql_engine::catalog::{
     Catalog, ColumnDef, Index, Object, PG_TEMP, Policy, Sequence, Table, Trigger,
@@ -234,9 +236,25 @@ pub(super) fn next_value(catalog: &Catalog, sequence: &Sequence) -> String {
     format!("nextval({name}::regclass)")
 }
 
-/// The text to store for `expr`. It means the same under any search path.
-pub(super) fn stored_text(catalog: &Catalog, expr: &Expr) -> String {
-    stored::qualify(catalog, expr).0
+/// The text to store for `expr`. It means the same under any search path and any settings.
+pub(crate) fn stored_text(change: &Change<'_>, expr: &Expr, place: Place<'_>) -> Result<String> {
+    fixed(change, stored::qualify(&change.catalog, expr).0, place)
+}
+
+/// The text to store for the default of `column`.
+pub(crate) fn stored_default(
+    change: &Change<'_>,
+    column: &ColumnDef,
+    expr: &Expr,
+) -> Result<String> {
+    match bind::spelled_out(expr, column.data_type, column.max_len) {
+        Some(literal) => Ok(literal),
+        None => stored_text(
+            change,
+            expr,
+            Place::Value(&Table::default(), column.data_type),
+        ),
+    }
 }
 
 /// Binds an index expression, a predicate or a generation expression. 42P17 unless its value
@@ -256,13 +274,14 @@ pub(super) fn immutable(
             "a cast to a composite type in {place}"
         )));
     }
-    match bound.is_immutable() {
-        true => Ok(bound),
-        false => Err(Error::new(
-            sqlstate::INVALID_OBJECT_DEFINITION,
-            format!("functions in {place} must be marked IMMUTABLE"),
-        )),
+    // An index prints intervals in the default style. A column's value would surprise its writer.
+    if bound.is_immutable() && !(column.is_some() && bound.printing.intervals) {
+        return Ok(bound);
     }
+    Err(Error::new(
+        sqlstate::INVALID_OBJECT_DEFINITION,
+        format!("functions in {place} must be marked IMMUTABLE"),
+    ))
 }
 
 /// 42804 unless `bound`, the argument of `clause`, is a condition.

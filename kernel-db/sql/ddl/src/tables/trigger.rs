@@ -11,6 +11,7 @@ use super::{
 };
 use crate::Change;
 use kernel_base::error::{Error, Result};
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::stored;
 use kernel_sql_engine::catalog::{
     Catalog, Object, PG_CATALOG, Privileges, Relation, Table, Trigger, TriggerEvent,
@@ -47,9 +48,10 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
     };
     check_table_features(change, &table, &trigger)?;
     if let Some(condition) = &create.condition {
-        let condition = &without_stars(condition);
-        trigger.condition = Some(stored_text(&change.catalog, condition));
-        check_condition(change, &table, &trigger, condition)?;
+        let text = stored_text(change, &without_stars(condition), Place::Trigger(&table))?;
+        let condition = kernel_sql_syntax::parser::parse_expression(&text)?;
+        trigger.condition = Some(text);
+        check_condition(change, &table, &trigger, &condition)?;
     }
     let place = table
         .triggers

@@ -1,7 +1,8 @@
 //! CREATE DOMAIN and ALTER DOMAIN.
 
 use kernel_base::error::{Error, Result};
-use kernel_sql_engine::bind::{self, stored};
+use kernel_sql_engine::bind;
+use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::catalog::{CheckDef, DomainDef};
 use kernel_sql_syntax::ddl::namespace::Target;
 use kernel_sql_syntax::ddl::types::DomainAction;
@@ -11,7 +12,8 @@ use sqlparser::ast;
 use super::{new_type, put_type, tables_with};
 use crate::change::Change;
 use crate::namespace::target::owned_target;
-use crate::tables::{self, check_storable, texts::require_boolean, validate_rows};
+use crate::tables::texts::{require_boolean, stored_default, stored_text};
+use crate::tables::{self, check_storable, validate_rows};
 
 pub(super) fn create(
     change: &mut Change<'_>,
@@ -85,9 +87,8 @@ fn edit(change: &mut Change<'_>, def: &mut DomainDef, action: &DomainAction) -> 
     match action {
         DomainAction::NotNull(not_null) => def.value.not_null = *not_null,
         DomainAction::Default(value) => {
-            def.value.default = value
-                .as_ref()
-                .map(|own| stored::qualify(&change.catalog, own).0);
+            let stored = |expr| stored_default(change, &def.value, expr);
+            def.value.default = value.as_deref().map(stored).transpose()?;
             bind::bind_default(&change.shared(), &def.value)?;
         }
         DomainAction::Check {
@@ -95,7 +96,7 @@ fn edit(change: &mut Change<'_>, def: &mut DomainDef, action: &DomainAction) -> 
             condition,
             not_valid,
         } => {
-            let expr = stored::qualify(&change.catalog, condition).0;
+            let expr = stored_text(change, condition, Place::Row(&def.as_table()))?;
             require_boolean(
                 &bind::bind_definition(
                     &change.shared(),

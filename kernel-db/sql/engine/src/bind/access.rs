@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Binder;
 use crate::catalog::{PolicyCommand, Privileges, Secured, Table, View, denied};
 use crate::plan::{Query, QueryBody, Source};
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 /// In whose name the binder reaches objects.
 #[derive(Clone, Default)]
@@ -164,6 +164,11 @@ impl Binder<'_> {
                     guard,
                     ..
                 } if of.is_none_or(|of| of == alias) => {
+                    if table.materialized.is_some() {
+                        let message =
+                            format!("cannot lock rows in materialized view \"{}\"", table.name);
+                        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+                    }
                     self.require_write(*reader, table, Privileges::UPDATE)?;
                     let commands = [PolicyCommand::Select, PolicyCommand::Update];
                     *guard = self.guard(*reader, table, &commands)?;

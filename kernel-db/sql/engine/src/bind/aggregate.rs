@@ -38,13 +38,7 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         }
         let data_type = made.data_type;
-        // The same call twice is computed once.
-        let shown = format!("{made:?}");
-        let position = level.calls.iter().position(|c| format!("{c:?}") == shown);
-        let position = position.unwrap_or_else(|| {
-            level.calls.push(made);
-            level.calls.len() - 1
-        });
+        let position = level.call_positions.add(&mut level.calls, made);
         Ok(Typed::new(Expr::Aggregate(position), data_type))
     }
 
@@ -135,10 +129,7 @@ impl Binder<'_> {
 
 /// With DISTINCT, ORDER BY can only say which of the arguments come first.
 fn check_distinct(args: &[Typed], order: &[(Expr, bool, bool)]) -> Result<()> {
-    let is_arg = |key: &Expr| {
-        let key = format!("{key:?}");
-        args.iter().any(|arg| format!("{:?}", arg.expr) == key)
-    };
+    let is_arg = |key: &Expr| args.iter().any(|arg| arg.expr == *key);
     if order.iter().all(|(key, ..)| is_arg(key)) {
         return Ok(());
     }

@@ -166,6 +166,9 @@ impl Binder<'_> {
         let inputs: Vec<_> = chosen.def.inputs().collect();
         let mut given: Vec<Vec<Expr>> = vec![Vec::new(); inputs.len()];
         for ((arg, at), to) in args.into_iter().zip(&chosen.positions).zip(chosen.types()) {
+            let domain = inputs[*at].domain.and_then(|of| self.catalog.domain_of(of));
+            let arg =
+                super::coerce::with_fields(arg, to, domain.and_then(|def| def.value.max_len))?;
             given[*at].push(self.assign(arg, to, None)?);
         }
         let mut values = Vec::with_capacity(inputs.len());

@@ -66,7 +66,7 @@ impl Binder<'_> {
 
     /// `ARRAY(SELECT ...)`.
     pub(super) fn array_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
-        let query = self.query(query)?;
+        let query = self.subquery(query)?;
         let [column] = query.columns.as_slice() else {
             return Err(Error::syntax("subquery must return only one column"));
         };
@@ -105,6 +105,10 @@ impl Binder<'_> {
         }
         let left = self.expr(left)?;
         let right = match inner {
+            ast::Expr::Subquery(_) if matches!(left.data_type, DataType::Array(_)) => {
+                let what = format!("comparing an array with {} ANY or ALL", op.symbol());
+                return Err(Error::unsupported(what).hint("use EXISTS"));
+            }
             ast::Expr::Subquery(query) => self.array_subquery(query)?,
             other => self.expr(other)?,
         };

@@ -130,9 +130,9 @@ impl Binder<'_> {
     ) -> Result<Assignment> {
         self.target_types = columns
             .iter()
-            .map(|c| table.columns[*c].data_type)
+            .map(|c| (table.columns[*c].data_type, table.columns[*c].max_len))
             .collect();
-        let query = self.query(query)?;
+        let query = self.subquery(query)?;
         check_width(columns.len(), query.columns.len())?;
         let mut fields = Vec::with_capacity(columns.len());
         for (i, (position, source)) in columns.iter().zip(&query.columns).enumerate() {

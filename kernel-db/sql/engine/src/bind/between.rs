@@ -16,13 +16,15 @@ impl Binder<'_> {
         low: &ast::Expr,
         high: &ast::Expr,
     ) -> Result<Typed> {
-        let expr = match symmetric_bound(low) {
+        let first_inner = self.next_working;
+        let mut expr = match symmetric_bound(low) {
             Some(value) => {
                 let upwards = self.within(x, value, high)?;
                 Expr::Or(vec![upwards, self.within(x, high, value)?])
             }
             None => self.within(x, low, high)?,
         };
+        super::run_once::share_marked_in(&mut expr, first_inner)?;
         let expr = if negated {
             Expr::Not(Box::new(expr))
         } else {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use sqlparser::ast::{self, BinaryOperator, FunctionArguments, UnaryOperator};
 
 use super::arguments::{self, Chosen};
-use super::coerce::{cast_expr, compared_as};
+use super::coerce::{cast_expr, with_fields};
 use super::inline::inlined;
 use super::names::column_parts;
 use super::set_function::returns_rows;
@@ -346,10 +346,15 @@ impl Binder<'_> {
     pub(super) fn operator(
         &mut self,
         op: &BinaryOperator,
-        left: Typed,
+        mut left: Typed,
         right: Typed,
     ) -> Result<Typed> {
         let function = self.operator_function(op, left.data_type, right.data_type)?;
+        if left.data_type == DataType::Bpchar && matches!(function.name, "~" | "~*" | "!~" | "!~*")
+        {
+            // A pattern sees the padding, which a cast would remove.
+            left.data_type = DataType::Text;
+        }
         self.apply(function, vec![left, right])
     }
 
@@ -437,24 +442,6 @@ impl Binder<'_> {
                 greatest: call.name == "greatest",
                 args,
             },
-            data_type,
-        ))
-    }
-
-    fn null_if(&mut self, call: &Call<'_>) -> Result<Typed> {
-        let [left, right] = call.args.as_slice() else {
-            return Err(Error::syntax("nullif takes two arguments"));
-        };
-        let left = self.expr(left)?;
-        let right = self.expr(right)?;
-        // The result is the left side as it is compared: `NULLIF(5, 2.0)` is a numeric.
-        let data_type = match compared_as(left.data_type, right.data_type) {
-            None | Some(DataType::Varchar) => DataType::Text,
-            Some(data_type) => data_type,
-        };
-        let (left, right) = self.comparable("=", left, right)?;
-        Ok(Typed::new(
-            Expr::NullIf(Box::new(left), Box::new(right)),
             data_type,
         ))
     }
@@ -560,10 +547,13 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let parsed = parser::parse_expression(text)?;
         let before = (self.text.take(), self.nodes_left);
-        let bound = self.as_stored(|binder| binder.expr(&parsed));
+        let bound = self.as_stored(|binder| {
+            let value = with_fields(binder.expr(&parsed)?, to, max_len)?;
+            binder.assign(value, to, None)
+        });
         // What stands in the catalogue is not in the text: each row of an INSERT may have it.
         (self.text, self.nodes_left) = before;
-        let expr = self.assign(bound?, to, None)?;
+        let expr = bound?;
         match max_len {
             Some(_) => cast_expr(expr, to, false, max_len),
             None => Ok(expr),

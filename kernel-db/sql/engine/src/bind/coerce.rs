@@ -6,6 +6,7 @@ use sqlparser::tokenizer::Span;
 
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext, Session, can_cast};
+use crate::catalog::ColumnDef;
 use crate::plan::{CompareOp, Expr};
 use crate::types::temporal;
 use crate::{Category, DataType, Value, functions};
@@ -19,6 +20,10 @@ impl Binder<'_> {
         to: DataType,
         context: CastContext,
     ) -> Result<Option<Expr>> {
+        let printing = match to.scalar().category() {
+            Category::String if typed.data_type != to => self.printing_of(&typed),
+            _ => super::Printing::default(),
+        };
         let Typed { expr, data_type } = typed;
         let is_text = data_type.is_string() || data_type == DataType::Char;
         if data_type == to || is_text && matches!(to, DataType::Text | DataType::Varchar) {
@@ -38,16 +43,11 @@ impl Binder<'_> {
         if !can_cast(data_type, to, context) {
             return Ok(None);
         }
-        if to.scalar().category() == Category::String {
-            let from = data_type.scalar();
-            self.prints_bytes |= from == DataType::Bytea;
-            self.prints_intervals |= from == DataType::Interval || from.is_row();
-        }
+        self.printing |= printing;
         let is_literal = matches!(expr, Expr::Const(Value::Text(_)));
         // Plans and routes must not depend on `bytea_output`.
-        let prints_bytes =
-            data_type.scalar() == DataType::Bytea && expr.is_pure() && !self.authority.is_stored;
-        if prints_bytes || cast::is_stable(data_type, to) && !is_literal {
+        let prints_bytes = printing.bytes && expr.is_pure() && !self.authority.is_stored;
+        if prints_bytes || printing.zone || cast::is_stable(data_type, to) && !is_literal {
             return Ok(Some(stable_cast(expr, to)));
         }
         if (data_type, to) == (DataType::Char, DataType::Int4) {
@@ -62,6 +62,11 @@ impl Binder<'_> {
 
     /// Gives an untyped parameter or literal the type `to`.
     pub(super) fn adopt(&mut self, expr: Expr, to: DataType) -> Result<Expr> {
+        if let Expr::Const(Value::Text(text)) = &expr
+            && let Some(value) = self.typed_constant(text, to)
+        {
+            return Ok(Expr::Const(value));
+        }
         match expr {
             Expr::Param(slot) => {
                 if let Some(known @ None) = self.params.get_mut(slot) {
@@ -77,7 +82,11 @@ impl Binder<'_> {
                     catalog: &**self.catalog,
                     now: None,
                 };
-                cast::cast_in(&name, to, CastContext::Explicit, Some(session)).map(Expr::Const)
+                let read = || cast::cast_in(&name, to, CastContext::Explicit, Some(session));
+                match crate::time::style::if_independent(read) {
+                    Some(value) => value.map(Expr::Const),
+                    None => Ok(stable_cast(Expr::Const(name), to)),
+                }
             }
             other => cast_expr(other, to, true, None),
         }
@@ -113,7 +122,7 @@ impl Binder<'_> {
     /// CAST (x AS type), x::type.
     pub(super) fn cast(&mut self, inner: &ast::Expr, to: &ast::DataType) -> Result<Typed> {
         let declared = self.catalog.column_of_type("", to)?;
-        let cast = self.cast_to(inner, declared.data_type, declared.max_len)?;
+        let cast = self.cast_to(inner, &declared)?;
         match declared
             .domain
             .filter(|own| *own != self.declared_type(&cast))
@@ -126,7 +135,9 @@ impl Binder<'_> {
         }
     }
 
-    fn cast_to(&mut self, inner: &ast::Expr, to: DataType, max_len: Option<u32>) -> Result<Typed> {
+    fn cast_to(&mut self, inner: &ast::Expr, declared: &ColumnDef) -> Result<Typed> {
+        let to = declared.data_type;
+        let max_len = declared.max_len;
         let bound = match (inner, to) {
             (ast::Expr::Array(list), DataType::Array(_)) => self.array_as(&list.elem, to)?,
             (ast::Expr::Array(list), DataType::OidVector | DataType::Int2Vector) => {
@@ -134,17 +145,10 @@ impl Binder<'_> {
             }
             _ => self.expr_for(inner, to)?,
         };
-        if let (
-            DataType::Unknown,
-            Expr::Const(Value::Text(text)),
-            DataType::Interval,
-            Some(fields),
-        ) = (bound.data_type, &bound.expr, to, max_len)
-        {
-            // As in PostgreSQL, the fields give the unit of a bare number only in a literal.
-            let value = crate::interval::parse_as(text, crate::types::interval_modifier(fields))?;
-            return Ok(Typed::new(Expr::Const(value), to));
-        }
+        // The text of an array of a domain is input for the domain, which cuts nothing off.
+        let is_text = bound.data_type == DataType::Unknown || bound.data_type.is_string();
+        let is_input = is_text && declared.domain.is_some_and(|of| of.element().is_some());
+        let bound = with_fields_of(bound, declared)?;
         let from = bound.data_type;
         if let (DataType::Int4 | DataType::Int8, DataType::Bit) = (from, to) {
             let length = Expr::Const(Value::Int4(max_len.unwrap_or(1).cast_signed()));
@@ -167,7 +171,7 @@ impl Binder<'_> {
             ));
         };
         match max_len {
-            Some(_) => Ok(Typed::new(cast_expr(expr, to, true, max_len)?, to)),
+            Some(_) => Ok(Typed::new(cast_expr(expr, to, !is_input, max_len)?, to)),
             None => Ok(Typed::new(expr, to)),
         }
     }
@@ -213,11 +217,8 @@ impl Binder<'_> {
     }
 
     /// A value stored into a column, with its declared length.
-    pub(super) fn assign_column(
-        &mut self,
-        typed: Typed,
-        column: &crate::catalog::ColumnDef,
-    ) -> Result<Expr> {
+    pub(super) fn assign_column(&mut self, typed: Typed, column: &ColumnDef) -> Result<Expr> {
+        let typed = with_fields_of(typed, column)?;
         let expr = self.assign(typed, column.data_type, Some(&column.name))?;
         let fitted = match column.max_len {
             Some(_) => cast_expr(expr, column.data_type, false, column.max_len)?,
@@ -310,6 +311,47 @@ impl Binder<'_> {
             right: Box::new(right),
         })
     }
+}
+
+/// Reads a literal that becomes an interval with fields. As in PostgreSQL, the fields give the unit
+/// of a bare number only in a literal, and not in that of an array.
+pub(super) fn with_fields(value: Typed, to: DataType, modifier: Option<u32>) -> Result<Typed> {
+    if to != DataType::Interval {
+        return Ok(value);
+    }
+    read_with_fields(value, to, modifier)
+}
+
+/// As [`with_fields`]. The elements of an array of a domain get the fields too.
+fn with_fields_of(value: Typed, column: &ColumnDef) -> Result<Typed> {
+    match column.domain {
+        Some(declared) if declared.element().is_some() => {
+            read_with_fields(value, column.data_type, column.max_len)
+        }
+        _ => with_fields(value, column.data_type, column.max_len),
+    }
+}
+
+fn read_with_fields(value: Typed, to: DataType, modifier: Option<u32>) -> Result<Typed> {
+    if let (DataType::Unknown, Expr::Const(Value::Text(text))) = (value.data_type, &value.expr)
+        && let Some(read) = cast::read_with_fields(text, to, modifier)
+    {
+        return Ok(Typed::new(Expr::Const(read?), to));
+    }
+    Ok(value)
+}
+
+/// For an expression that is the literal of an interval with fields: a literal of the same value
+/// that needs no fields.
+pub fn spelled_out(expr: &ast::Expr, to: DataType, modifier: Option<u32>) -> Option<String> {
+    let ast::Expr::Value(literal) = super::rows::unnested(expr) else {
+        return None;
+    };
+    let text = literal.value.clone().into_string()?;
+    let value = cast::read_with_fields(&text, to, modifier).filter(|_| to == DataType::Interval)?;
+    let _defaults = crate::time::style::enter(None);
+    let text = crate::text::to_text(&value.ok()?)?;
+    Some(kernel_sql_types::quote::plain_literal(&text))
 }
 
 /// The type that the left side of a comparison is cast to; none if the two do not compare.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kernel_base::error::{Error, Result};
 use sqlparser::ast;
 
-use super::coerce::cast_expr;
+use super::coerce::{cast_expr, with_fields};
 use super::rows::field_of;
 use super::{Binder, Typed};
 use crate::cast::{CastContext, Names};
@@ -58,9 +58,17 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::CANNOT_COERCE, message)
                 .detail(format!("Input has too {amount} columns.")));
         }
-        let fit = |(item, (_, field)): (Expr, (u16, &ColumnDef))| match context {
-            CastContext::Explicit => cast_expr(item, field.data_type, true, field.max_len),
-            _ => Ok(item),
+        let fit = |(mut item, (_, field)): (Expr, (u16, &ColumnDef))| {
+            let to = field.data_type;
+            if matches!(item, Expr::Const(Value::Text(_))) && !to.is_string() {
+                // The constructor has made a text of the literal, without knowing its field.
+                let literal = Typed::new(item, DataType::Unknown);
+                item = self.assign(with_fields(literal, to, field.max_len)?, to, None)?;
+            }
+            match context {
+                CastContext::Explicit => cast_expr(item, to, true, field.max_len),
+                _ => Ok(item),
+            }
         };
         items
             .into_iter()

@@ -5,7 +5,7 @@ use sqlparser::ast;
 use super::Binder;
 use super::scope::Scope;
 use crate::catalog::Table;
-use crate::plan::implication::{implies, same};
+use crate::plan::implication::implies;
 use crate::plan::{Conflict, ConflictAction, ConflictTarget, Expr};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::conflict_target;
@@ -87,8 +87,7 @@ impl Binder<'_> {
             let bound = self.over_table(table, alias, predicate)?;
             known = self.condition(bound, "WHERE")?.conjuncts();
         }
-        let within =
-            |some: &[Expr], all: &[Expr]| some.iter().all(|a| all.iter().any(|b| same(a, b)));
+        let within = |some: &[Expr], all: &[Expr]| some.iter().all(|a| all.contains(a));
         let matches = |own: Vec<Expr>| within(&own, &keys) && within(&keys, &own);
         let mut targets = Vec::new();
         if matches(table.primary_key.iter().map(|c| Expr::Column(*c)).collect()) {

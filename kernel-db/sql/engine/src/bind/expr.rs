@@ -8,7 +8,7 @@ use super::inline::is_plain;
 use super::rows::row_fields;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext};
-use crate::plan::{CompareOp, Expr, InList};
+use crate::plan::{CompareOp, Expr};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::errors::no_parameter;
@@ -151,7 +151,10 @@ impl Binder<'_> {
 
     pub(super) fn literal(&mut self, v: &ast::ValueWithSpan) -> Result<Typed> {
         use ast::Value as V;
-        let unknown = |s: &str| Typed::new(Expr::Const(Value::text(s)), DataType::Unknown);
+        let mut unknown = |text: &str| {
+            let literal = self.string_literal(text, v.span.start);
+            Typed::new(Expr::Const(literal), DataType::Unknown)
+        };
         Ok(match &v.value {
             V::Number(digits, _) => number(digits).map_err(|e| self.at(e, v.span))?,
             V::SingleQuotedString(s) | V::EscapedStringLiteral(s) | V::UnicodeStringLiteral(s) => {
@@ -349,61 +352,6 @@ impl Binder<'_> {
         Ok(Typed::new(expr, DataType::Bool))
     }
 
-    fn in_list(&mut self, x: &ast::Expr, list: &[ast::Expr], negated: bool) -> Result<Typed> {
-        if let Some(fields) = row_fields(x) {
-            return self.row_in_list(x, &fields, list, negated);
-        }
-        let x = self.expr(x)?;
-        let mut all = vec![x];
-        super::lists::each_item(self, list, &mut |binder, item| {
-            binder.expr(item).map(|item| all.push(item))
-        })?;
-        let types: Vec<DataType> = all.iter().map(|t| t.data_type).collect();
-        if let Err(e) = cast::common_type(&types, "IN") {
-            // Worded as the comparison that fails, as PostgreSQL does.
-            let other = types
-                .iter()
-                .find(|t| **t != types[0] && **t != DataType::Unknown);
-            return Err(other.map_or(e, |t| no_operator("=", types[0], *t)));
-        }
-        // A text column in the list must not make the other comparisons heed case.
-        if types[0] == DataType::Citext
-            && is_plain(&all[0].expr)
-            && all
-                .iter()
-                .any(|own| own.data_type.is_string() && !own.expr.is_pure())
-        {
-            let (x, op) = (
-                all.remove(0),
-                if negated {
-                    CompareOp::Ne
-                } else {
-                    CompareOp::Eq
-                },
-            );
-            let each = all
-                .into_iter()
-                .map(|item| self.compare(op, x.clone(), item))
-                .collect::<Result<_>>()?;
-            return Ok(Typed::new(
-                if negated {
-                    Expr::And(each)
-                } else {
-                    Expr::Or(each)
-                },
-                DataType::Bool,
-            ));
-        }
-        let (mut exprs, _) = self.unify(all, "IN")?;
-        let expr = exprs.remove(0);
-        let list = InList {
-            expr,
-            list: exprs,
-            negated,
-        };
-        Ok(Typed::new(Expr::In(Box::new(list)), DataType::Bool))
-    }
-
     fn like(
         &mut self,
         x: &ast::Expr,
@@ -507,10 +455,11 @@ impl Binder<'_> {
             results.push(self.expr(&when.result)?);
         }
         if let Some(otherwise) = otherwise {
-            results.push(self.expr(otherwise)?);
+            // As in PostgreSQL, the type of ELSE is the first candidate.
+            results.insert(0, self.expr(otherwise)?);
         }
         let (mut exprs, data_type) = self.unify(results, "CASE")?;
-        let otherwise = otherwise.and_then(|_| exprs.pop()).map(Box::new);
+        let otherwise = otherwise.map(|_| Box::new(exprs.remove(0)));
         let whens = whens.into_iter().zip(exprs).collect();
         let case = Expr::Case { whens, otherwise };
         let case = match once {

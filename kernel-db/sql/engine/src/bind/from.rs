@@ -276,6 +276,9 @@ impl Binder<'_> {
             .map(|c| (c.name.clone(), c.data_type))
             .collect();
         let visible = table.visible_columns().len();
+        if table.is_system && !self.authority.is_stored {
+            self.system_relations.push(std::sync::Arc::clone(&table));
+        }
         // A view may name a materialized view without rows, so only the executor refuses it.
         let source = if table.is_system || !table.is_populated() {
             Source::System { table }
@@ -365,14 +368,11 @@ impl Binder<'_> {
             CteOf::Query {
                 cte,
                 recursive,
-                shared,
+                usage,
                 ..
             } => self.derived_by(false, Some(&cte.alias), |binder| {
                 let query = binder.with_query(cte, *recursive)?;
-                match shared {
-                    Some(place) => binder.shared(query, *place),
-                    None => Ok(query),
-                }
+                binder.run_once(cte, *usage, query)
             }),
             CteOf::Hidden(error) => Err((**error).clone()),
             CteOf::Working { .. } | CteOf::Written { .. } => {
@@ -392,7 +392,7 @@ impl Binder<'_> {
         lateral: bool,
         alias: Option<&ast::TableAlias>,
     ) -> Result<Factor> {
-        self.derived_by(lateral, alias, |binder| binder.query(query))
+        self.derived_by(lateral, alias, |binder| binder.subquery(query))
     }
 
     fn derived_by(

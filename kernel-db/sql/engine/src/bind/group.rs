@@ -1,5 +1,6 @@
 //! GROUP BY: expressions over the input row become expressions over the group's row (keys, then aggregates).
 
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use sqlparser::ast;
@@ -78,23 +79,32 @@ pub fn regroup(
             }
         });
     }
-    let shown: Vec<String> = keys.iter().map(|k| format!("{k:?}")).collect();
+    let keys = Keys {
+        // Of equal keys, the first one counts.
+        places: (0..keys.len()).rev().map(|at| (&keys[at], at)).collect(),
+        count: keys.len(),
+    };
     for expr in exprs {
-        rewrite(expr, &shown, &name)?;
+        rewrite(expr, &keys, &name)?;
     }
     Ok(())
 }
 
-fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> Result<()> {
-    if !matches!(expr, Expr::Const(_) | Expr::Param(_)) {
-        let shown = format!("{expr:?}");
-        if let Some(place) = keys.iter().position(|k| *k == shown) {
-            *expr = Expr::Column(place);
-            return Ok(());
-        }
+/// The keys of GROUP BY, with their places in the group's row.
+struct Keys<'k> {
+    places: HashMap<&'k Expr, usize>,
+    count: usize,
+}
+
+fn rewrite(expr: &mut Expr, keys: &Keys<'_>, name: &dyn Fn(usize) -> String) -> Result<()> {
+    if !matches!(expr, Expr::Const(_) | Expr::Param(_))
+        && let Some(&place) = keys.places.get(expr)
+    {
+        *expr = Expr::Column(place);
+        return Ok(());
     }
     match expr {
-        Expr::Aggregate(i) => *expr = Expr::Column(keys.len() + *i),
+        Expr::Aggregate(i) => *expr = Expr::Column(keys.count + *i),
         // The result of a set-returning function or of GROUPING gets its place later.
         Expr::Column(SET_PLACES..) => {}
         Expr::Column(c) => return Err(not_grouped(&name(*c))),
@@ -105,11 +115,10 @@ fn rewrite(expr: &mut Expr, keys: &[String], name: &dyn Fn(usize) -> String) -> 
             let mut failed = None;
             query.map_outer(1, &mut |e| {
                 if let Expr::Outer { column, .. } = e {
-                    let shown = format!("{:?}", Expr::Column(*column));
-                    match keys.iter().position(|k| *k == shown) {
-                        Some(place) => *column = place,
+                    match keys.places.get(&Expr::Column(*column)) {
+                        Some(&place) => *column = place,
                         None if *column >= AGGREGATE_PLACES => {
-                            *column = keys.len() + (*column - AGGREGATE_PLACES);
+                            *column = keys.count + (*column - AGGREGATE_PLACES);
                         }
                         None => failed = Some(*column),
                     }

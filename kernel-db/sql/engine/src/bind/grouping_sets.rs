@@ -81,11 +81,7 @@ impl GroupBy {
 }
 
 fn position(keys: &[Expr], key: &Expr) -> Option<usize> {
-    let shown = format!("{key:?}");
-    keys.iter().position(|other| match (other, key) {
-        (Expr::Column(a), Expr::Column(b)) => a == b,
-        _ => format!("{other:?}") == shown,
-    })
+    keys.iter().position(|other| other == key)
 }
 
 /// The keys of one GROUP BY clause while it is bound.
@@ -255,8 +251,8 @@ impl Binder<'_> {
             let message = "grouping operations are not allowed here";
             return Err(Error::new(sqlstate::GROUPING_ERROR, message));
         };
-        let (calls, shown) = (&mut level.groupings, format!("{args:?}"));
-        let same = calls.iter().position(|other| format!("{other:?}") == shown);
+        let calls = &mut level.groupings;
+        let same = calls.iter().position(|other| *other == args);
         let index = same.unwrap_or_else(|| {
             calls.push(args);
             calls.len() - 1

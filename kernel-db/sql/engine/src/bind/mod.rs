@@ -12,13 +12,16 @@ mod assignments;
 mod between;
 mod branch;
 mod call;
+mod calls;
 mod coerce;
 mod composites;
 mod conflict;
+pub mod constants;
 mod ddl;
 mod do_block;
 mod domains;
 mod element_assignment;
+mod equalities;
 mod explain;
 mod expr;
 mod from;
@@ -35,6 +38,7 @@ mod nested_join;
 mod notation;
 mod policies;
 mod position;
+mod printing;
 mod purpose;
 mod query;
 mod record_fields;
@@ -42,6 +46,7 @@ mod recursive;
 mod row_locks;
 mod rows;
 mod rules;
+mod run_once;
 mod scope;
 mod select;
 mod select_plan;
@@ -69,7 +74,7 @@ use std::sync::{Arc, OnceLock};
 use sqlparser::ast::{self, Statement};
 use sqlparser::tokenizer::Span;
 
-use super::catalog::{Catalog, Dependencies};
+use super::catalog::{Catalog, Dependencies, Table};
 use super::functions::READ_TIME;
 use super::plan::{AggregateCall, Expr, Plan, WindowCall, sites};
 use super::prepare::{Column, Kind, Name, ParamScope, Prepared, PreparedExpr};
@@ -77,7 +82,7 @@ use super::variants::Variants;
 use super::{DataType, Value};
 pub use as_of::stamp;
 pub use branch::{merged_rules, select_guard};
-pub use coerce::cast_expr;
+pub use coerce::{cast_expr, spelled_out};
 pub use domains::{domain_check, domain_rules};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::clauses::is_do;
@@ -86,6 +91,7 @@ use kernel_sql_syntax::{ident, parser, walk};
 use named_windows::NamedWindows;
 pub use names::column_name;
 pub use policies::policy_condition;
+pub use printing::Printing;
 use recursive::Cte;
 pub use rules::{
     Definition, action_rules, bind_default, bind_definition, column_defaults, table_rules,
@@ -127,9 +133,11 @@ impl Typed {
 #[derive(Default)]
 struct Aggregates {
     calls: Vec<AggregateCall>,
+    call_positions: calls::Positions<AggregateCall>,
     /// Where aggregates are not allowed, the name of the place.
     forbidden: Option<&'static str>,
     windows: Vec<WindowCall>,
+    window_positions: calls::Positions<WindowCall>,
     /// Where window functions are not allowed but aggregates are, the message that says so.
     no_windows: Option<&'static str>,
     named_windows: NamedWindows,
@@ -167,15 +175,18 @@ pub(super) struct Binder<'a> {
     writes: bool,
     /// Ids of the functions and sequences that were named.
     uses: Vec<u32>,
-    /// A cast depends on `bytea_output`, or on `IntervalStyle`.
-    prints_bytes: bool,
-    prints_intervals: bool,
+    /// The settings that its casts to strings depend on.
+    printing: Printing,
+    /// The same for the fields of its row constructors, if they were cast.
+    printing_of_rows: Printing,
+    /// While the literals of a definition are rewritten.
+    literals: Option<Box<constants::Literals>>,
     /// The function of the last call that was bound, if its body has replaced the call.
     inlined_call: Option<u32>,
     /// An operand of the node being bound has the collation `C`.
     has_c_collation: bool,
     /// Of the columns that the next SELECT's rows go into.
-    target_types: Vec<DataType>,
+    target_types: Vec<select::Target>,
     /// While a view is being defined.
     resolved: Option<Box<view::Resolved>>,
     /// The query of a view is being bound.
@@ -183,6 +194,8 @@ pub(super) struct Binder<'a> {
     authority: access::Authority,
     /// As `Prepared::hides_rows`.
     hides_rows: bool,
+    /// As `Prepared::system_relations`.
+    system_relations: Vec<Arc<Table>>,
 }
 
 /// Prepares the one statement in `text`.
@@ -311,7 +324,7 @@ pub fn prepare_expression(
     })
 }
 
-/// What the catalogue may keep: no subquery, and no `'now'`, which in PostgreSQL would stay the time of CREATE.
+/// What the catalogue may keep: no subquery, and no `'now'` that [`constants`] could not fix.
 fn lasting(expr: Expr, place: &str) -> Result<Expr> {
     system_columns::refuse_in(&expr, place)?;
     let mut names_time = false;
@@ -363,8 +376,9 @@ impl<'a> Binder<'a> {
             nodes_left: NODES_MAX,
             writes: false,
             uses: Vec::new(),
-            prints_bytes: false,
-            prints_intervals: false,
+            printing: Printing::default(),
+            printing_of_rows: Printing::default(),
+            literals: None,
             inlined_call: None,
             has_c_collation: false,
             target_types: Vec::new(),
@@ -372,6 +386,7 @@ impl<'a> Binder<'a> {
             in_view: false,
             authority: access::Authority::default(),
             hides_rows: false,
+            system_relations: Vec::new(),
         }
     }
 
@@ -488,6 +503,7 @@ impl<'a> Binder<'a> {
             routing,
             writes,
             as_of: None,
+            system_relations: self.system_relations,
             ddl: None,
             dependencies: Dependencies::default(),
             has_waited: AtomicBool::new(false),

@@ -144,11 +144,12 @@ impl Binder<'_> {
     }
 
     fn values_in_scope(&mut self, rows: &[ast::Parens<Vec<ast::Expr>>]) -> Result<Query> {
-        let width = rows.first().map_or(0, |row| self.spread_all(row).len());
+        let first = rows.first().map(|row| self.spread_all(row)).transpose()?;
+        let width = first.map_or(0, |row| row.len());
         let mut by_column: Vec<Vec<Typed>> = vec![Vec::new(); width];
         let mut out: Vec<Vec<Expr>> = Vec::with_capacity(rows.len());
         super::lists::each_row(self, rows, |binder, row| {
-            let row = binder.spread_all(row);
+            let row = binder.spread_all(row)?;
             if row.len() != width {
                 return Err(uneven_values());
             }
@@ -222,7 +223,7 @@ impl Binder<'_> {
     /// A side whose literals are of no type yet: the other side may have one for them.
     fn untyped_side(&mut self, side: &SetExpr) -> Result<Query> {
         if matches!(side, SetExpr::Select(_)) {
-            self.target_types = vec![DataType::Unknown; COLUMNS_MAX];
+            self.target_types = vec![(DataType::Unknown, None); COLUMNS_MAX];
         }
         self.set_side(side)
     }

@@ -1,5 +1,5 @@
-//! WITH: its queries, each bound anew where it is used, and those that refer to themselves. What calls functions and is used
-//! more than once is run once: the functions may write, or say something else the next time.
+//! WITH: its queries, each bound anew where it is used, and those that refer to themselves.
+//! `run_once` keeps the copies from repeating their effects.
 //!
 //! A query of WITH RECURSIVE sees those before it and itself; not those after it.
 
@@ -10,9 +10,10 @@ use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier};
 
 use super::Binder;
 use super::query::cast_columns;
+use super::run_once::{Usage, share_marked};
 use super::with_writes::written;
 use crate::DataType;
-use crate::plan::{JoinKind, Part, Query, QueryBody, Recursive, Source, Step, sites};
+use crate::plan::{JoinKind, Part, Query, QueryBody, Recursive, Source, Step};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::{ident, object_name, walk};
 
@@ -28,8 +29,7 @@ pub enum CteOf {
         recursive: bool,
         /// Place of the first query of the same WITH.
         first: usize,
-        /// If it is used more than once, where its rows can be kept.
-        shared: Option<usize>,
+        usage: Usage,
     },
     /// A query that a WITH RECURSIVE names and that is not to be used: with the error of its use.
     Hidden(Box<Error>),
@@ -110,8 +110,10 @@ impl Binder<'_> {
                 continue;
             }
             let count = |uses: &HashMap<String, usize>| uses.get(&name).copied().unwrap_or(0);
-            let shared = count(&uses) > count(&uses_of(&cte.query)) + 1;
-            let place = self.next_working;
+            let usage = Usage {
+                place: self.next_working,
+                is_named_twice: count(&uses) > count(&uses_of(&cte.query)) + 1,
+            };
             self.next_working += 1;
             self.ctes.push(Cte {
                 name,
@@ -119,31 +121,11 @@ impl Binder<'_> {
                     cte: Box::new(cte.clone()),
                     recursive: with.recursive,
                     first,
-                    shared: shared.then_some(place),
+                    usage,
                 },
             });
         }
         Ok(())
-    }
-
-    /// A query of WITH that is used more than once: if it calls functions, it is run once for all uses.
-    pub(super) fn shared(&self, mut query: Query, place: usize) -> Result<Query> {
-        let mut found = sites::Found::new(self.catalog);
-        found.query(&query);
-        let calls = found.calls;
-        let (_, writes) = found.finish();
-        if !calls && !writes {
-            return Ok(query);
-        }
-        let mut alone = true;
-        query.outside(1, &mut |_, _| alone = false);
-        if !alone {
-            let what =
-                "repeated use of a WITH query that calls functions and refers to an outer query";
-            return Err(Error::unsupported(what).hint("use it once, in a subquery of FROM"));
-        }
-        query.shared = Some(place);
-        Ok(query)
     }
 
     /// While the first of `hidden` is bound: names of the same WITH RECURSIVE, itself and those after it, are no tables.
@@ -229,7 +211,7 @@ impl Binder<'_> {
                 uses: 0,
             },
         });
-        let step = self.set_side(right)?;
+        let mut step = self.set_side(right)?;
         let uses = match &self.ctes[place].of {
             CteOf::Working { uses, .. } => *uses,
             CteOf::Query { .. } | CteOf::Written { .. } | CteOf::Hidden(_) => 0,
@@ -244,6 +226,7 @@ impl Binder<'_> {
             ));
         }
         check_uses(&name, &step, id, uses)?;
+        share_marked(&mut step, id)?;
         let step = same_types(&name, &base, step)?;
         let columns = base.columns.clone();
         let body = QueryBody::Recursive(Box::new(Recursive {

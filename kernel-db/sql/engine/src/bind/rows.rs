@@ -55,7 +55,7 @@ impl Binder<'_> {
                 && let Some(columns) =
                     self.columns_of_alias(&kernel_sql_syntax::object_name(name)?.1)?
             {
-                fields.extend(columns.into_iter().map(|(_, own)| own.expr));
+                fields.extend(columns.into_iter().map(|(_, field)| self.row_field(field)));
                 continue;
             }
             let whole = match item {
@@ -63,15 +63,13 @@ impl Binder<'_> {
                 _ => super::record_fields::expanded_record(item),
             };
             if let Some(record) = whole {
-                fields.extend(
-                    self.all_fields(record)?
-                        .into_iter()
-                        .map(|(_, own)| own.expr),
-                );
+                let all = self.all_fields(record)?;
+                fields.extend(all.into_iter().map(|(_, field)| self.row_field(field)));
                 continue;
             }
             let bound = self.expr(item)?;
-            fields.push(self.settle(bound)?.expr);
+            let field = self.settle(bound)?;
+            fields.push(self.row_field(field));
         }
         Ok(Typed::new(Expr::Row(fields), DataType::Record))
     }
@@ -111,7 +109,7 @@ impl Binder<'_> {
         left: &[&ast::Expr],
         query: &ast::Query,
     ) -> Result<Expr> {
-        let query = self.query(query)?;
+        let query = self.subquery(query)?;
         check_width(&query, left.len())?;
         let before = self.nodes_left;
         let mut pairs = Vec::with_capacity(left.len());
@@ -238,6 +236,11 @@ impl Binder<'_> {
     }
 
     pub(super) fn select_field(&mut self, bound: Typed, field: &ast::Ident) -> Result<Typed> {
+        if kernel_sql_syntax::clauses::is_all_fields(field) {
+            return Err(Error::unsupported(
+                "expanding a row with \"*\" in this place",
+            ));
+        }
         let name = ident(field);
         if !bound.data_type.is_row() {
             self.refuse_call_as_field(&name, bound.data_type)?;

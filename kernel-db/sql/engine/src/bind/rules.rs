@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use sqlparser::ast;
 
+use super::printing::{Printing, print_by_default};
 use super::scope::Scope;
 use super::{Binder, Typed};
 use crate::catalog::{Catalog, ColumnDef, Index, IndexState, Table, TriggerEvent};
@@ -96,8 +97,12 @@ impl Binder<'_> {
         }
         for (position, column) in table.columns.iter().enumerate() {
             if let Some(text) = &column.generated {
+                self.printing = Printing::default();
                 let bound = self.stored(table, text)?;
-                let value = self.assign_column(bound, column)?;
+                let mut value = self.assign_column(bound, column)?;
+                if self.printing.bytes || self.printing.intervals {
+                    print_by_default(&mut value);
+                }
                 rules.generated.push(Assignment::new(position, value));
             }
         }
@@ -123,8 +128,9 @@ impl Binder<'_> {
     fn readable_index(&mut self, table: &Table, index: &Index) -> Result<Option<ComputedIndex>> {
         let computed = self.computed_index(table, index)?;
         let is_default = self.catalog.scope().has_default_output;
-        let differs = self.prints_bytes && !is_default
-            || self.prints_intervals && !(is_default && index.has_default_style);
+        let differs = self.printing.zone
+            || self.printing.bytes && !is_default
+            || self.printing.intervals && !(is_default && index.has_default_style);
         Ok((!differs).then_some(computed))
     }
 
@@ -257,6 +263,8 @@ pub struct Definition {
     pub data_type: DataType,
     /// The oids of the functions and sequences that it names.
     pub uses: Vec<u32>,
+    /// The settings that its casts to strings depend on.
+    pub printing: Printing,
 }
 
 /// Binds `text` over `table`, as a value for `column` if one is given. `place` names the clause.
@@ -277,6 +285,7 @@ pub fn bind_definition(
             expr: super::lasting(bound.expr, place)?,
             data_type: bound.data_type,
             uses: std::mem::take(&mut binder.uses),
+            printing: binder.printing,
         })
     })
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use sqlparser::ast;
 
+use super::record_fields::expanded_record;
 use super::rows::{with_names, with_names_unless};
 use super::{Binder, Typed};
 use crate::functions::set::Columns;
@@ -467,18 +468,32 @@ impl Binder<'_> {
     }
 
     /// The values of a row of VALUES, with each `record.*` spread.
-    pub(super) fn spread_all<'e>(&self, row: &'e [ast::Expr]) -> Cow<'e, [ast::Expr]> {
-        let fields = |e: &ast::Expr| match e {
-            ast::Expr::QualifiedWildcard(name, _) => self.spread(name),
-            _ => None,
+    pub(super) fn spread_all<'e>(&mut self, row: &'e [ast::Expr]) -> Result<Cow<'e, [ast::Expr]>> {
+        let is_star = |e: &ast::Expr| {
+            matches!(e, ast::Expr::QualifiedWildcard(..)) || expanded_record(e).is_some()
         };
-        match row.iter().any(|e| fields(e).is_some()) {
-            true => row
-                .iter()
-                .flat_map(|e| fields(e).unwrap_or_else(|| vec![e.clone()]))
-                .collect(),
-            false => Cow::Borrowed(row),
+        if !row.iter().any(is_star) {
+            return Ok(Cow::Borrowed(row));
         }
+        let mut values = Vec::new();
+        for value in row {
+            if let Some(record) = expanded_record(value) {
+                let field = |(name, _)| ast::Expr::CompoundFieldAccess {
+                    root: Box::new(ast::Expr::Nested(Box::new(record.clone()))),
+                    access_chain: vec![ast::AccessExpr::Dot(ast::Expr::Identifier(
+                        ast::Ident::with_quote::<String>('"', name),
+                    ))],
+                };
+                values.extend(self.all_fields(record)?.into_iter().map(field));
+            } else if let ast::Expr::QualifiedWildcard(name, _) = value
+                && let Some(fields) = self.spread(name)
+            {
+                values.extend(fields);
+            } else {
+                values.push(value.clone());
+            }
+        }
+        Ok(Cow::Owned(values))
     }
 
     /// 42702 for `name.*` where the name is a record's too.

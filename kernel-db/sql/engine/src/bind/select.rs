@@ -18,6 +18,9 @@ use kernel_sql_syntax::{ident, object_name};
 /// Columns of one result.
 pub const COLUMNS_MAX: usize = 1_664;
 
+/// The type and the modifier that an entry of a select list goes into.
+pub(super) type Target = (DataType, Option<u32>);
+
 /// A select list before grouping and sorting.
 pub(super) struct Selected {
     pub project: Vec<Expr>,
@@ -64,7 +67,7 @@ impl Binder<'_> {
         select: &ast::Select,
         order: &[ast::OrderByExpr],
         limited: bool,
-        types: &[DataType],
+        types: &[Target],
     ) -> Result<Query> {
         self.forbid(Some("FROM"));
         let mut from = self.from(&select.from)?;
@@ -128,7 +131,7 @@ impl Binder<'_> {
     }
 
     /// `types`: what unknown literals and parameters become, by their place; they may stay unknown.
-    fn select_list(&mut self, items: &[SelectItem], types: &[DataType]) -> Result<Selected> {
+    fn select_list(&mut self, items: &[SelectItem], types: &[Target]) -> Result<Selected> {
         let mut selected = Selected {
             project: Vec::new(),
             columns: Vec::new(),
@@ -192,12 +195,13 @@ impl Binder<'_> {
         selected: &mut Selected,
         bound: Typed,
         name: String,
-        types: &[DataType],
+        types: &[Target],
     ) -> Result<()> {
         let bound = match types.get(selected.columns.len()) {
-            Some(DataType::Unknown) => bound,
-            Some(to) if bound.data_type == DataType::Unknown => {
-                Typed::new(self.adopt(bound.expr, *to)?, *to)
+            Some((DataType::Unknown, _)) => bound,
+            Some(&(to, modifier)) if bound.data_type == DataType::Unknown => {
+                let literal = super::coerce::with_fields(bound, to, modifier)?;
+                Typed::new(self.assign(literal, to, None)?, to)
             }
             _ => self.settle(bound)?,
         };
@@ -324,8 +328,7 @@ impl Binder<'_> {
                 .filter(|(_, c)| c.name == name);
             let first = matching.next().map(|(i, _)| i);
             if let (Some(first), Some((second, _))) = (first, matching.next())
-                && format!("{:?}", selected.project[first])
-                    != format!("{:?}", selected.project[second])
+                && selected.project[first] != selected.project[second]
             {
                 return Err(self.at(
                     Error::new(
@@ -363,8 +366,7 @@ impl Selected {
 
     /// Where the expression is, as a hidden column if it is not selected.
     fn place_of(&mut self, expr: Expr) -> usize {
-        let shown = format!("{expr:?}");
-        let found = self.project.iter().position(|p| format!("{p:?}") == shown);
+        let found = self.project.iter().position(|other| *other == expr);
         found.unwrap_or_else(|| {
             self.project.push(expr);
             self.project.len() - 1

@@ -2,6 +2,7 @@
 //! functions, each of which extends or replaces the row.
 
 use super::aggregate::has_aggregate;
+use super::calls::separate_volatile;
 use super::from::From;
 use super::group::regroup;
 use super::grouping_sets::{GROUPING_PLACES, GroupBy};
@@ -31,6 +32,8 @@ impl Binder<'_> {
     pub(super) fn plan_select(&mut self, mut bound: Bound, limited: bool) -> Result<Query> {
         let level = self.aggregates.last_mut().map(std::mem::take);
         let mut level = level.ok_or_else(|| Error::internal("no query level"))?;
+        let results = bound.selected.project.iter_mut().chain(&mut bound.having);
+        separate_volatile(&mut level, results.collect());
         let types = self.ordered_joins(&mut bound, &mut level)?;
         let has_calls = !level.calls.is_empty() || !level.groupings.is_empty();
         let grouped = has_calls || !bound.group_by.is_empty() || bound.having.is_some();

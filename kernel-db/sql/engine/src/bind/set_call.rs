@@ -92,8 +92,7 @@ impl Binder<'_> {
         };
         call.as_record = call.columns.len() != 1 || call.has_row_type();
         let runs_alone = *allowed == Allowed::InList && call.args.iter().any(Expr::is_volatile);
-        let shown = format!("{:?}", Some(&call));
-        let same = calls.iter().position(|other| format!("{other:?}") == shown);
+        let same = calls.iter().position(|other| other.as_ref() == Some(&call));
         let index = same.filter(|_| !runs_alone).unwrap_or_else(|| {
             calls.push(Some(call));
             calls.len() - 1

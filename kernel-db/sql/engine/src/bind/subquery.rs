@@ -12,7 +12,7 @@ use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
     pub(super) fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Typed> {
-        let mut query = self.query(query)?;
+        let mut query = self.subquery(query)?;
         forget_values(&mut query);
         let expr = Expr::subquery(SubqueryKind::Exists, query);
         Ok(Typed::new(
@@ -26,7 +26,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
-        let query = self.query(query)?;
+        let query = self.subquery(query)?;
         let [column] = query.columns.as_slice() else {
             return Err(Error::syntax("subquery must return only one column"));
         };
@@ -49,7 +49,7 @@ impl Binder<'_> {
         for field in fields {
             left.push(self.expr(field)?);
         }
-        let query = self.query(query)?;
+        let query = self.subquery(query)?;
         check_width(&query, left.len())?;
         let mut types = Vec::with_capacity(left.len());
         let mut exprs = Vec::with_capacity(left.len());

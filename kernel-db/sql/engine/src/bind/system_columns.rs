@@ -5,10 +5,10 @@
 
 use super::scope::ScopeTable;
 use super::{Binder, Typed};
-use crate::catalog::{Table, oid};
+use crate::catalog::{ColumnDef, Table, oid};
 use crate::functions::row_id;
 use crate::plan::Expr;
-use crate::{DataType, Value};
+use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
 
 impl Binder<'_> {
@@ -70,12 +70,18 @@ impl Binder<'_> {
 
 fn ctid(table: &Table, column: &dyn Fn(usize) -> Typed) -> Typed {
     let count = Expr::Const(Value::Int8(table.primary_key.len() as i64));
-    let places = table
-        .primary_key
-        .iter()
-        .copied()
-        .chain(0..table.visible_columns().len());
-    let all = std::iter::once(Typed::new(count, DataType::Int8)).chain(places.map(column));
+    let key = table.primary_key.iter().map(|place| column(*place));
+    // The default of an added column counts as NULL, so that ADD COLUMN changes no `ctid`.
+    let value = |(place, def): (usize, &ColumnDef)| {
+        let mut value = column(place);
+        let decode = |row: &Vec<u8>| codec::row::decode(&row.clone().into(), &[def.data_type]).ok();
+        if let Some(default) = def.missing.as_ref().and_then(|row| decode(row)?.pop()) {
+            value.expr = Expr::NullIf(Box::new(value.expr), Box::new(Expr::Const(default)));
+        }
+        value
+    };
+    let values = table.visible_columns().iter().enumerate().map(value);
+    let all = std::iter::once(Typed::new(count, DataType::Int8)).chain(key.chain(values));
     let (args, types) = all.map(|own| (own.expr, own.data_type)).unzip();
     Typed::new(Expr::call(row_id::ctid(types), args), DataType::Tid)
 }

@@ -8,6 +8,7 @@ use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 use super::Binder;
 use super::from::Factor;
 use crate::DataType;
+use crate::catalog::ColumnDef;
 use crate::functions::set::Columns;
 use crate::plan::{Expr, RowsCall, RowsFunction, Source};
 use kernel_base::error::{Error, Result};
@@ -30,7 +31,7 @@ impl Binder<'_> {
         let definitions = alias.map_or(&[][..], |alias| &alias.columns);
         if definitions.iter().any(|column| column.data_type.is_some()) {
             let columns = self.column_definitions(definitions)?;
-            define_columns(&mut calls, columns, ordinality)?;
+            define_columns(&mut calls, &columns, ordinality)?;
         }
         if calls.iter().any(|call| call.columns.is_empty()) {
             let message = "a column definition list is required for functions returning \"record\"";
@@ -117,15 +118,15 @@ impl Binder<'_> {
         Ok(expression_call(name, bound.expr, bound.data_type))
     }
 
-    fn column_definitions(&mut self, list: &[ast::TableAliasColumnDef]) -> Result<Columns> {
-        let mut columns: Columns = Vec::with_capacity(list.len());
+    fn column_definitions(&mut self, list: &[ast::TableAliasColumnDef]) -> Result<Vec<ColumnDef>> {
+        let mut columns: Vec<ColumnDef> = Vec::with_capacity(list.len());
         for definition in list {
             let name = ident(&definition.name);
             let Some(data_type) = &definition.data_type else {
                 let error = Error::syntax(format!("column \"{name}\" has no type"));
                 return Err(self.at(error, definition.name.span));
             };
-            if columns.iter().any(|(other, _)| *other == name) {
+            if columns.iter().any(|other| other.name == name) {
                 let message = format!("column name \"{name}\" specified more than once");
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
@@ -136,7 +137,7 @@ impl Binder<'_> {
                         .hint("cast the column in the select list"),
                 );
             }
-            columns.push((name, column.data_type));
+            columns.push(column);
         }
         Ok(columns)
     }
@@ -159,12 +160,18 @@ pub(super) fn expression_call(name: &str, expr: Expr, data_type: DataType) -> Ro
     }
 }
 
-fn define_columns(calls: &mut [RowsCall], columns: Columns, ordinality: bool) -> Result<()> {
+fn define_columns(calls: &mut [RowsCall], defined: &[ColumnDef], ordinality: bool) -> Result<()> {
+    let columns = Columns::from_iter(defined.iter().map(|def| (def.name.clone(), def.data_type)));
     let message = match calls {
         _ if ordinality => "WITH ORDINALITY cannot be used with a column definition list",
         [call] if call.columns.is_empty() => {
             if let RowsFunction::BuiltIn(function) = &mut call.function {
                 Arc::make_mut(function).columns.clone_from(&columns);
+            }
+            if call.name.contains("_to_record") && defined.iter().any(|def| def.max_len.is_some()) {
+                let modifiers = defined.iter().map(|def| def.max_len.map(i64::from).into());
+                let modifiers = crate::array::value(DataType::Int8, modifiers.collect())?;
+                call.args.push(Expr::Const(modifiers));
             }
             call.columns = columns;
             return Ok(());

@@ -155,7 +155,8 @@ impl Binder<'_> {
                     return Err(super::query::uneven_values());
                 }
                 binder.reserve(table.columns.len().saturating_sub(row.len()))?;
-                rows.push(binder.full_row(table, targets, Some(&binder.spread_all(row)))?);
+                let row = binder.spread_all(row)?;
+                rows.push(binder.full_row(table, targets, Some(&row))?);
                 Ok(())
             });
             self.scopes.pop();
@@ -165,8 +166,8 @@ impl Binder<'_> {
         if let ast::SetExpr::Select(select) = query.body.as_ref()
             && select.distinct.is_none()
         {
-            let types = targets.columns.iter().map(|t| table.columns[*t].data_type);
-            self.target_types = types.collect();
+            let columns = targets.columns.iter().map(|t| &table.columns[*t]);
+            self.target_types = columns.map(|c| (c.data_type, c.max_len)).collect();
         }
         let query = self.query(query)?;
         let types: Vec<DataType> = query.columns.iter().map(|c| c.data_type).collect();

@@ -21,6 +21,10 @@ pub struct EnumDef {
     pub name: String,
     /// In sort order.
     pub labels: Vec<EnumLabel>,
+    /// A built-in type of the same name comes first. False for an enum of an earlier release, which
+    /// may have taken the name before the built-in type existed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_built_in: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -90,6 +90,6 @@ impl Catalog {
         let is_free =
             schema.is_some() || name == CITEXT || DataType::from_internal_name(name).is_none();
         own.data_type()
-            .filter(|_| is_free || own.as_enum().is_some())
+            .filter(|_| is_free || own.as_enum().is_some_and(|def| !def.follows_built_in))
     }
 }

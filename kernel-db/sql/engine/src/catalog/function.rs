@@ -137,7 +137,7 @@ pub enum Returned {
     Set(Vec<crate::exec::compiled::Rows>),
 }
 
-/// Expressions are compared by this text: it says which function, and not what is compiled, which may call it again.
+/// Omits the compiled body, which may call the function again.
 impl Debug for FunctionDef {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}#{}{:?}", self.name, self.id, self.arg_types())

@@ -87,6 +87,12 @@ impl Catalog {
         self.database_entry(name).filter(|found| !found.dropped)
     }
 
+    /// The database of an object that is in a schema.
+    pub fn database_of(&self, meta: &super::Meta) -> Option<u32> {
+        // The object of a schema never moves, so plans need not depend on it.
+        Some(self.objects.get(&meta.parent)?.as_schema()?.meta.parent)
+    }
+
     /// The handle's database, unless it was dropped.
     pub fn current_database(&self) -> Option<&Arc<Database>> {
         let found = self.object(self.scope.database)?.as_database();

@@ -3,6 +3,7 @@
 use super::set::{Resolver, Rows, SetFunction};
 use crate::DataType::{self, Json, Jsonb, Text, Unknown};
 use crate::Value;
+use crate::cast::{CastContext, fit, read_with_fields};
 use crate::exec::ExecCtx;
 use crate::json::scan::{self, Kind};
 use kernel_base::error::{Error, Result};
@@ -104,18 +105,15 @@ fn elements(function: &SetFunction, args: &[Value], _: &mut ExecCtx<'_>) -> Resu
 }
 
 fn to_record(function: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
-    Ok(Box::new(std::iter::once(record(
-        function,
-        document(args, 0)?,
-        ctx,
-    ))))
+    let row = record(function, args, document(args, 0)?, ctx);
+    Ok(Box::new(std::iter::once(row)))
 }
 
 fn to_recordset(function: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -> Result<Rows> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     for object in scan::children(expect(function, document(args, 0)?, Kind::Array)?) {
         ctx.step()?;
-        let row = record(function, object, ctx)?;
+        let row = record(function, args, object, ctx)?;
         bytes += crate::exec::row_bytes(&row);
         ctx.env.budget.check_result(bytes)?;
         rows.push(row);
@@ -123,17 +121,37 @@ fn to_recordset(function: &SetFunction, args: &[Value], ctx: &mut ExecCtx<'_>) -
     Ok(Box::new(rows.into_iter().map(Ok)))
 }
 
-/// The members of an object as the columns of the call's column definition list.
-fn record(function: &SetFunction, object: &str, ctx: &mut ExecCtx<'_>) -> Result<Vec<Value>> {
+/// The members of an object as the columns of the call's column definition list. If a column has
+/// a type modifier, the binder passes those of all columns as a second argument.
+fn record(
+    function: &SetFunction,
+    args: &[Value],
+    object: &str,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<Value>> {
     let mut members = std::collections::HashMap::new();
     for (key, value) in scan::members(expect(function, object, Kind::Object)?) {
         members.insert(scan::unquote(key)?, value);
     }
     let session = ctx.functions().session();
-    let column = |(name, to): &(String, DataType)| {
+    let modifiers = args.get(1).and_then(crate::array::items);
+    let column = |(at, (name, to)): (usize, &(String, DataType))| {
         let json = members.get(name.as_str()).copied().unwrap_or("null");
-        let value = super::records::from_json(json, &Value::Null, *to, session);
+        let modifier = modifiers.and_then(|all| u32::try_from(all[at].as_int()?).ok());
+        let read = |of| super::records::from_json(json, &Value::Null, of, session);
+        let value = match modifier {
+            None => read(*to),
+            Some(_) if *to == DataType::Interval => read(Text).and_then(|text| {
+                let interval = text
+                    .as_str()
+                    .and_then(|text| read_with_fields(text, *to, modifier));
+                interval.unwrap_or(Ok(Value::Null))
+            }),
+            Some(modifier) => {
+                read(*to).and_then(|value| fit(value, modifier, CastContext::Assignment))
+            }
+        };
         value.map_err(|error| error.hint(format!("See the value of key \"{name}\".")))
     };
-    function.columns.iter().map(column).collect()
+    function.columns.iter().enumerate().map(column).collect()
 }

@@ -11,7 +11,7 @@ use kernel_base::error::Result;
 macro_rules! lookups {
     ($($variant:ident $name:literal ($($arg:ident),*) -> $ret:expr),* $(,)?) => {
         /// A built-in function that asks the nodes, or uses a sequence, a notification or a lock.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Lookup { $($variant),* }
 
         impl Lookup {

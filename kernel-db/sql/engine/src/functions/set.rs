@@ -24,6 +24,12 @@ pub struct SetFunction {
     pub rows: fn(&SetFunction, &[Value], &mut ExecCtx<'_>) -> Result<Rows>,
 }
 
+impl PartialEq for SetFunction {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.args == other.args && self.columns == other.columns
+    }
+}
+
 /// Finds the overload of a name for these argument types, which may be `Unknown`.
 pub type Resolver = fn(&[DataType]) -> Option<SetFunction>;
 

@@ -3,7 +3,7 @@
 use super::expr::Expr;
 use crate::DataType;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Access {
     /// The whole primary key is known.
     Point {
@@ -16,14 +16,14 @@ pub enum Access {
 
 /// One column of a key: an expression over the prefix, and the column's type. A value that does not fit the type (or is
 /// null) matches nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct KeyPart {
     pub expr: Expr,
     pub to: DataType,
     pub desc: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RangeAccess {
     /// Position in `Table::indexes`; none for the primary key.
     pub index: Option<usize>,
@@ -45,7 +45,7 @@ pub struct RangeAccess {
     pub search: Option<Box<super::search::Search>>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Bound {
     pub part: KeyPart,
     pub inclusive: bool,

@@ -56,11 +56,13 @@ pub fn plan(
     }
     // What is volatile is asked for each row, even if it reads none.
     let each_row = |c: &Expr| c.max_column().is_some() || !steps.is_empty() && c.is_volatile();
-    let (with_row, mut without_row): (Vec<Expr>, Vec<Expr>) =
+    let (mut with_row, mut without_row): (Vec<Expr>, Vec<Expr>) =
         conditions.into_iter().partition(each_row);
     if with_row.iter().any(Expr::never_holds) {
         without_row.push(Expr::Const(Value::Bool(false)));
     }
+    // PostgreSQL tests cheap conditions first, so `10 / v > 1 AND v <> 0` does not fail there.
+    with_row.sort_by_cached_key(|condition| !super::factor::cannot_fail(condition));
     for condition in with_row {
         give_place(steps, condition);
     }

@@ -5,7 +5,7 @@
 
 use super::candidates::{Candidate, reads_prefix_only};
 use super::expr::{CompareOp, Expr};
-use super::implication::{implies, same};
+use super::implication::implies;
 use super::{ComputedIndex, Each};
 use crate::DataType;
 use crate::catalog::{Index, Table};
@@ -90,14 +90,14 @@ fn candidate(condition: &Expr, key: &Expr, column: usize, offset: usize) -> Opti
         Expr::Compare {
             op: CompareOp::Ne, ..
         } => return None,
-        Expr::Compare { op, left, right } if same(left, key) => (*op, Expr::clone(right), None),
-        Expr::Compare { op, left, right } if same(right, key) => {
+        Expr::Compare { op, left, right } if **left == *key => (*op, Expr::clone(right), None),
+        Expr::Compare { op, left, right } if **right == *key => {
             (op.flip(), Expr::clone(left), None)
         }
-        Expr::In(list) if !list.negated && same(&list.expr, key) => {
+        Expr::In(list) if !list.negated && list.expr == *key => {
             listed(Each::List(list.list.clone()))
         }
-        Expr::Any(any) if any.op == CompareOp::Eq && !any.all && same(&any.expr, key) => {
+        Expr::Any(any) if any.op == CompareOp::Eq && !any.all && any.expr == *key => {
             listed(Each::Elements(any.array.clone()))
         }
         _ => return None,

@@ -8,7 +8,7 @@ use crate::catalog::{FunctionDef, Sequence};
 use crate::functions::{Function, Lookup, Volatility};
 use crate::{DataType, Value};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CompareOp {
     Eq,
     Ne,
@@ -197,7 +197,7 @@ impl RoutineCall {
 }
 
 /// An aggregate call of a grouped query.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct AggregateCall {
     pub aggregate: Aggregate,
     pub args: Vec<Expr>,

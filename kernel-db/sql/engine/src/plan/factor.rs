@@ -4,6 +4,7 @@
 //! `a.k = b.k AND (a.x < 9 OR b.x > 99)`. Both forms are equal in three-valued logic.
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use super::expr::{CompareOp, Expr};
 
@@ -12,8 +13,16 @@ pub fn common_conditions(conjuncts: Vec<Expr>) -> Vec<Expr> {
     conjuncts.into_iter().flat_map(factor).collect()
 }
 
-/// The same for conditions that always have the same value. None if another evaluation may differ.
-fn signature(condition: &Expr) -> Option<String> {
+/// The same for conditions that always have the same value.
+#[derive(PartialEq, Eq, Hash)]
+enum Signature<'e> {
+    /// The sides of an equality, in the order of their hashes.
+    Equality([&'e Expr; 2]),
+    Other(&'e Expr),
+}
+
+/// None if another evaluation may differ.
+fn signature(condition: &Expr) -> Option<Signature<'_>> {
     if condition.is_volatile() || condition.has_subquery() {
         return None;
     }
@@ -23,11 +32,11 @@ fn signature(condition: &Expr) -> Option<String> {
             left,
             right,
         } => {
-            let mut sides = [format!("{left:?}"), format!("{right:?}")];
-            sides.sort();
-            sides.join(" = ")
+            let mut sides = [&**left, &**right];
+            sides.sort_by_key(|side| BuildHasherDefault::<DefaultHasher>::new().hash_one(side));
+            Signature::Equality(sides)
         }
-        other => format!("{other:?}"),
+        other => Signature::Other(other),
     })
 }
 
@@ -48,7 +57,7 @@ fn add_branches<'e>(condition: &'e Expr, branches: &mut Vec<Vec<&'e Expr>>) {
 
 /// True for a comparison of columns, parameters and constants. Another condition may fail for the rows that
 /// an earlier one of its branch keeps from it.
-fn cannot_fail(condition: &Expr) -> bool {
+pub(super) fn cannot_fail(condition: &Expr) -> bool {
     let mut is_safe = true;
     condition.walk(&mut |e| {
         is_safe &= e.is_pure() && e.max_column().is_none()
@@ -68,6 +77,7 @@ fn cannot_fail(condition: &Expr) -> bool {
     is_safe
 }
 
+#[allow(clippy::mutable_key_type, reason = "a hash reads no compiled function")]
 fn factor(condition: Expr) -> Vec<Expr> {
     let mut branches = Vec::new();
     if matches!(condition, Expr::Or(_)) {
@@ -83,14 +93,15 @@ fn factor(condition: Expr) -> Vec<Expr> {
         Vec::from_iter(movable.filter_map(|(_, part)| Some((signature(part)?, *part))));
     for branch in others {
         if !common.is_empty() {
-            let own: HashSet<String> = branch.iter().filter_map(|part| signature(part)).collect();
+            let own: HashSet<Signature<'_>> =
+                branch.iter().filter_map(|part| signature(part)).collect();
             common.retain(|(signature, _)| own.contains(signature));
         }
     }
     if common.is_empty() {
         return vec![condition];
     }
-    let (moved, common): (HashSet<String>, Vec<&Expr>) = common.into_iter().unzip();
+    let (moved, common): (HashSet<Signature<'_>>, Vec<&Expr>) = common.into_iter().unzip();
     let rest = |branch: &Vec<&Expr>| {
         let stays = |part: &&Expr| signature(part).is_none_or(|own| !moved.contains(&own));
         Expr::all(branch.iter().copied().filter(stays).cloned().collect())

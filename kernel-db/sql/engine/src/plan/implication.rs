@@ -14,32 +14,6 @@ use crate::exec::eval_pure;
 /// Pairs of conditions that one proof may compare.
 const STEPS_MAX: usize = 2_000;
 
-/// True if two bound expressions are the same.
-pub fn same(a: &Expr, b: &Expr) -> bool {
-    match (a, b) {
-        (Expr::Column(a), Expr::Column(b)) => a == b,
-        _ => {
-            std::mem::discriminant(a) == std::mem::discriminant(b)
-                && fingerprint(a) == fingerprint(b)
-        }
-    }
-}
-
-/// The expression as text, with each user function reduced to its oid.
-fn fingerprint(expr: &Expr) -> String {
-    fn reduce(expr: &mut Expr) {
-        expr.children_mut(&mut reduce);
-        if let Expr::Routine(call) = expr {
-            let mut parts = std::mem::take(&mut call.args);
-            parts.push(Expr::Aggregate(call.def.meta.oid as usize));
-            *expr = Expr::And(parts);
-        }
-    }
-    let mut copy = expr.clone();
-    reduce(&mut copy);
-    format!("{copy:?}")
-}
-
 /// True if `wanted` is true for every row for which all of `known` are true.
 pub fn implies(known: &[Expr], wanted: &Expr) -> bool {
     Prover { steps: STEPS_MAX }.all_imply(known, wanted)
@@ -66,7 +40,7 @@ impl Prover {
         match known {
             Expr::And(parts) => self.all_imply(parts, wanted),
             Expr::Or(parts) => parts.chunks(1).all(|part| self.all_imply(part, wanted)),
-            _ => same(known, wanted) || excludes_null(known, wanted) || narrows(known, wanted),
+            _ => known == wanted || excludes_null(known, wanted) || narrows(known, wanted),
         }
     }
 }
@@ -81,11 +55,11 @@ fn excludes_null(known: &Expr, wanted: &Expr) -> bool {
         return false;
     };
     match known {
-        Expr::Compare { left, right, .. } => same(left, expr) || same(right, expr),
-        Expr::In(list) => !list.list.is_empty() && same(&list.expr, expr),
-        Expr::Any(any) => !any.all && same(&any.expr, expr),
-        Expr::Like { expr: text, .. } => same(text, expr),
-        other => same(other, expr),
+        Expr::Compare { left, right, .. } => **left == **expr || **right == **expr,
+        Expr::In(list) => !list.list.is_empty() && list.expr == **expr,
+        Expr::Any(any) => !any.all && any.expr == **expr,
+        Expr::Like { expr: text, .. } => **text == **expr,
+        other => *other == **expr,
     }
 }
 
@@ -141,7 +115,7 @@ fn narrows(known: &Expr, wanted: &Expr) -> bool {
             .filter_map(|other| sql_compare(own, other));
         orders.any(|order| is_within(known.op, wanted.op, order))
     };
-    same(known.expr, wanted.expr) && known.values.iter().all(covered)
+    known.expr == wanted.expr && known.values.iter().all(covered)
 }
 
 /// True if `x known a` implies `x wanted b`, where a compares with b as `order`.

@@ -1,6 +1,7 @@
 //! The uses of parameters that decide whether a plan can serve as a template for literals.
 
 use super::Expr;
+use crate::DataType;
 
 /// What a plan does with its parameters.
 #[derive(Default)]
@@ -16,6 +17,9 @@ impl ParamUses {
         if matches!(expr, Expr::Cast { .. }) && is_parameter(expr) {
             self.casts.push(expr.clone());
         }
+        // A literal is read with the fields of its interval, and a parameter is only cut to them.
+        let has_fields = matches!(expr, Expr::Cast { to, max_len: Some(_), .. } if to.scalar() == DataType::Interval);
+        self.has_foldable |= has_fields && is_parameter(expr);
         if !expr.is_pure() {
             expr.children(&mut |operand| {
                 let mut has_parameter = false;

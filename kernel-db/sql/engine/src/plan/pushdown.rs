@@ -27,8 +27,16 @@ impl std::fmt::Debug for Unplanned {
     }
 }
 
+/// The planned query decides whether two queries are equal.
+impl PartialEq for Unplanned {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 /// `step.on` holds the step's conditions. `known` are the places with a known value. `links`
 /// pair places of the step with equal places of the prefix, for whose rows the query is to run.
+#[allow(clippy::mutable_key_type, reason = "a hash reads no compiled function")]
 pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &[(usize, usize)]) {
     let Source::Query(query) = &mut step.source else {
         return;
@@ -67,7 +75,7 @@ pub(super) fn push_conditions(step: &mut Step, known: &[(usize, Expr)], links: &
         });
         if is_plain {
             move_inside(&mut condition, own.start, project);
-            if seen.insert(format!("{condition:?}")) {
+            if seen.insert(condition.clone()) {
                 pushed.push(condition);
             }
         }

@@ -10,7 +10,7 @@ use crate::catalog::Table;
 use crate::prepare::Column;
 use kernel_base::transaction::RowLock;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Query {
     pub body: QueryBody,
     /// What the caller sees; rows may carry hidden sort keys behind these while they are made.
@@ -35,6 +35,8 @@ pub struct Query {
     pub locks: Vec<TableLock>,
     /// Of a WITH query that is run once for all its uses: where its rows are kept, as in `Source::Working`.
     pub shared: Option<usize>,
+    /// Of a WITH query with effects that is used once: its `shared`, should that use be repeated.
+    pub single_run: Option<usize>,
     /// Another way to answer EXISTS, which the planner of the outer query may take.
     pub matches: Option<Box<Matches>>,
     /// Of a subquery, view or join in FROM: its name there, for FOR UPDATE OF. It is empty for a
@@ -49,7 +51,7 @@ pub struct Query {
 }
 
 /// A table of FROM whose rows are locked before they are shown.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct TableLock {
     pub table: Arc<Table>,
     /// The place in the row of each column of its primary key.
@@ -57,7 +59,7 @@ pub struct TableLock {
     pub lock: RowLock,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 #[allow(
     clippy::large_enum_variant,
     reason = "the largest variant is the usual one"
@@ -86,7 +88,7 @@ pub enum QueryBody {
 }
 
 /// A query of WITH RECURSIVE that refers to itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Recursive {
     /// Of its rows in `Source::Working`; unique in the statement.
     pub id: usize,
@@ -106,7 +108,7 @@ pub enum SetKind {
 }
 
 /// GROUP BY. Rows after it are the keys, the aggregates' results, and those of GROUPING.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Grouping {
     pub keys: Vec<Expr>,
     pub calls: Vec<AggregateCall>,
@@ -128,7 +130,7 @@ impl Grouping {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct GroupingSet {
     /// For each key, whether the set groups by it. The other keys are NULL in its rows.
     pub has_key: Vec<bool>,
@@ -136,7 +138,7 @@ pub struct GroupingSet {
     pub masks: Vec<i32>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct SortKey {
     /// Place in the projected row.
     pub column: usize,
@@ -168,6 +170,7 @@ impl Query {
             offset: None,
             locks: Vec::new(),
             shared: None,
+            single_run: None,
             matches: None,
             view: None,
             table_key: None,
@@ -196,6 +199,36 @@ impl Query {
             QueryBody::Select { .. } | QueryBody::Values(_) => return,
         };
         sides.into_iter().for_each(|side| side.walk(f));
+    }
+
+    /// As [`Query::walk`], mutable.
+    pub fn walk_mut(&mut self, f: &mut dyn FnMut(&mut Query)) {
+        fn in_expr(expr: &mut Expr, f: &mut dyn FnMut(&mut Query)) {
+            if let Expr::Subquery { query, .. } = expr {
+                query.walk_mut(f);
+            }
+            expr.children_mut(&mut |child| in_expr(child, f));
+        }
+        f(self);
+        self.expressions_mut(&mut |expr| in_expr(expr, f));
+        match &mut self.body {
+            QueryBody::Select { steps, .. } => {
+                for step in steps {
+                    if let Source::Query(query) = &mut step.source {
+                        query.walk_mut(f);
+                    }
+                }
+            }
+            QueryBody::SetOperation { left, right, .. } => {
+                left.walk_mut(f);
+                right.walk_mut(f);
+            }
+            QueryBody::Recursive(recursive) => {
+                recursive.base.walk_mut(f);
+                recursive.step.walk_mut(f);
+            }
+            QueryBody::Values(_) => {}
+        }
     }
 
     /// Calls `f` on every expression evaluated in this query's own row context.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::expr::Expr;
 use crate::functions::set::{Columns, SetFunction};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RowsCall {
     pub name: String,
     pub function: RowsFunction,
@@ -15,7 +15,7 @@ pub struct RowsCall {
     pub as_record: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum RowsFunction {
     BuiltIn(Arc<SetFunction>),
     /// `generate_series` with the arguments start, stop, step, and the zero of the step's type.

@@ -5,20 +5,20 @@
 
 use super::candidates::reads_prefix_only;
 use super::computed::shifted;
-use super::implication::{implies, same};
+use super::implication::implies;
 use super::join::Reads;
 use super::{Access, Each, Expr, HashKeys, Source, Step};
 use crate::DataType;
 use crate::functions::inverted::{Class, Filter, Operator};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Search {
     pub tests: Vec<Test>,
     pub shape: Shape,
 }
 
 /// One condition on a key of an index.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Test {
     /// `Index::id`, and the position of the key in the index.
     pub key: (u16, u8),
@@ -26,7 +26,7 @@ pub struct Test {
     pub operand: Expr,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Shape {
     /// A position in `Search::tests`.
     Test(usize),
@@ -155,8 +155,8 @@ fn test_of<'c>(condition: &'c Expr, class: Class, key: &Expr) -> Option<(Operato
             to: DataType::Text,
             max_len: None,
             ..
-        } if class == Class::Trigram && same(inner, key) => true,
-        _ => same(expr, key),
+        } if class == Class::Trigram && **inner == *key => true,
+        _ => expr == key,
     };
     match condition {
         Expr::Like {

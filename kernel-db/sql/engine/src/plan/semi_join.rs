@@ -12,7 +12,7 @@ use crate::prepare::Column;
 
 /// For a subquery whose only reference to the outer row is `column = outer column`: the values of
 /// the outer column for which it has rows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Matches {
     /// The outer column's place.
     place: usize,

@@ -31,7 +31,7 @@ impl JoinKind {
 }
 
 /// One table, subquery or function of FROM.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     pub source: Source,
     pub kind: JoinKind,
@@ -59,7 +59,7 @@ pub struct Step {
 }
 
 /// Values of a condition `column IN (...)` or `column = ANY (array)` that an access path uses.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Each {
     List(Vec<Expr>),
     Elements(Expr),
@@ -76,7 +76,7 @@ pub enum Each {
 }
 
 /// Partition keys that a step may read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum SiteKeys {
     AnyOf(Vec<Expr>),
     /// Elements of an array.
@@ -112,7 +112,7 @@ impl Each {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct HashKeys {
     /// Expressions over the step's own row, and what they must equal.
     pub own: Vec<Expr>,
@@ -124,7 +124,7 @@ pub struct HashKeys {
     pub scan: Option<Access>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 #[allow(
     clippy::large_enum_variant,
     reason = "the largest variant is the usual one"

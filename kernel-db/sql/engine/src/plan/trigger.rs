@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::Routing;
 use super::sites::Found;
 use crate::DataType;
+use crate::bind::constants::{self, Fix, Place};
 use crate::catalog::{
     Catalog, FunctionDef, Language, Meta, NameScope, Object, Returns, Table, Trigger, TriggerCall,
     TriggerEvent,
@@ -52,6 +53,11 @@ impl BoundTrigger {
 
     fn new(catalog: &Catalog, def: &FunctionDef, call: &Arc<TriggerCall>) -> Self {
         let condition = call.trigger.condition.as_ref().map(|text| {
+            let mut text = text.clone();
+            let _settings = constants::enter_database_settings(catalog);
+            let place = Place::Trigger(&call.table);
+            // Without a time, a literal that cannot be read stays, and nothing fails.
+            let _ = constants::rewrite(catalog, &mut text, place, &mut Fix { now_us: None });
             // The trigger's author wrote the condition, so the function's options do not apply.
             let mut test = FunctionDef::clone(def);
             test.body = format!("BEGIN RETURN ({text}); END");

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use super::{Each, Expr, InsertSource, Plan, Query, QueryBody, SetKind, Source, Step};
 use crate::Value;
-use crate::functions::Volatility;
 
 /// Places of a row.
 type Places = BTreeSet<usize>;
@@ -94,7 +93,7 @@ impl Query {
         match &mut self.body {
             QueryBody::Select { project, .. } => {
                 for (place, e) in project.iter_mut().enumerate().take(self.columns.len()) {
-                    if !read.contains(&place) && !has_effects(e) {
+                    if !read.contains(&place) && !e.calls_volatile() {
                         *e = Expr::Const(Value::Null);
                     }
                 }
@@ -128,7 +127,7 @@ impl Query {
             let (mut may_fail, mut is_needed) = (false, read.contains(&place));
             call.expressions_mut(&mut |e| {
                 may_fail |= !matches!(e, Expr::Column(_));
-                is_needed |= has_effects(e);
+                is_needed |= e.calls_volatile();
             });
             if may_fail && !is_needed && !grouping.first_rows {
                 call.filter = Some(Expr::Const(Value::Bool(false)));
@@ -162,28 +161,4 @@ fn skip_in(expr: &mut Expr) {
         query.skip_unused_inputs();
     }
     expr.children_mut(&mut skip_in);
-}
-
-/// Whether the expression or one of its subqueries calls a volatile function or locks rows.
-fn has_effects(expr: &Expr) -> bool {
-    let mut found = false;
-    expr.walk(&mut |e| {
-        found |= is_volatile_call(e);
-        if let Expr::Subquery { query, .. } = e {
-            query.walk(&mut |inner| {
-                found |= !inner.locks.is_empty();
-                inner.expressions(&mut |e| e.walk(&mut |e| found |= is_volatile_call(e)));
-            });
-        }
-    });
-    found
-}
-
-fn is_volatile_call(expr: &Expr) -> bool {
-    match expr {
-        Expr::Routine(call) => call.def.options.volatility == Volatility::Volatile,
-        Expr::Function { function, .. } => function.volatility == Volatility::Volatile,
-        Expr::NextVal(_) | Expr::CurrVal(_) | Expr::Lookup { .. } => true,
-        _ => false,
-    }
 }

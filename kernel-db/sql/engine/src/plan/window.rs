@@ -6,7 +6,7 @@ use crate::aggregate::Aggregate;
 use kernel_sql_syntax::clauses::Exclusion;
 
 /// One call with its OVER. Its expressions see the row of FROM, or the group's.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct WindowCall {
     pub function: WindowFunction,
     pub args: Vec<Expr>,
@@ -36,7 +36,7 @@ pub enum WindowFunction {
 }
 
 /// Rows of the partition that an aggregate, first_value and the like look at.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct WindowFrame {
     pub units: FrameUnits,
     pub start: FrameBound,
@@ -57,7 +57,7 @@ pub enum FrameUnits {
 }
 
 /// Arithmetic on the ORDER BY key (place 0) and an offset (place 1).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RangeShift {
     pub add: Expr,
     pub subtract: Expr,
@@ -65,7 +65,7 @@ pub struct RangeShift {
     pub zero: Expr,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum FrameBound {
     /// UNBOUNDED PRECEDING as a start, UNBOUNDED FOLLOWING as an end.
     Unbounded,
@@ -75,6 +75,11 @@ pub enum FrameBound {
 }
 
 impl WindowCall {
+    /// True if both calls partition and sort their rows alike.
+    pub fn has_window_of(&self, other: &Self) -> bool {
+        self.partition == other.partition && self.order == other.order
+    }
+
     pub fn expressions(&self, f: &mut dyn FnMut(&Expr)) {
         self.args.iter().for_each(&mut *f);
         self.filter.iter().for_each(&mut *f);

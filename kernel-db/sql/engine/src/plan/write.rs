@@ -63,7 +63,7 @@ pub struct PolicyCheck {
 }
 
 /// The keys and the predicate of an index, over the table's columns.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ComputedIndex {
     /// `Index::id`.
     pub id: u16,

@@ -6,9 +6,13 @@
 //! snapshot. Every committed transaction keeps these rules, so they hold in each snapshot. Steps
 //! therefore need no common snapshot, and concurrent writes cannot cause a false report.
 //!
+//! The first step of a table also reports its definitions that depend on the session
+//! (`definitions`). A view, a domain or a function is listed like a table if it has such a one.
+//!
 //! Not verified: foreign keys that are NOT VALID, indexes that are still being built, and CHECK
 //! constraints.
 
+mod definitions;
 mod entries;
 mod report;
 mod rows;
@@ -20,7 +24,7 @@ use bytes::{Buf, Bytes};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Slot, Store, TxnEnv};
 use kernel_sql_engine::bind;
-use kernel_sql_engine::catalog::{Catalog, Index, IndexState, NameScope, Table};
+use kernel_sql_engine::catalog::{Catalog, Index, IndexState, NameScope, Object, Table};
 use kernel_sql_engine::exec::{ExecCtx, keys, rows_within};
 use kernel_sql_engine::plan::{Link, RowRules};
 use kernel_sql_types::admin::{Report, TableName};
@@ -34,27 +38,36 @@ const BATCH_BYTES: usize = 4 << 20;
 /// The size of a table's rows is unknown at first, so batches start small and grow.
 const BATCH_GROWTH: usize = 8;
 
-/// The stored tables of all databases, in the order of their names. Temporary tables are left out.
-pub fn tables(catalog: &Catalog) -> Vec<TableName> {
-    let stored = catalog.all_tables().filter(|table| !table.is_system);
-    let lasting = stored.filter(|table| !table.schema.starts_with("pg_temp_"));
-    let name = |table: &Arc<Table>| {
-        let database = catalog.object(database_of(catalog, table)?)?;
+/// The stored tables of all databases, and the other objects whose definitions have problems, in
+/// the order of their names. Temporary objects are left out.
+pub fn tables(catalog: &Arc<Catalog>) -> Vec<TableName> {
+    let name = |object: &Object| {
+        let database = catalog.object(catalog.database_of(object.meta())?)?;
         let database = database.as_database().filter(|own| !own.dropped)?;
-        Some(TableName {
+        let schema = catalog.object(object.meta().parent)?.name();
+        let is_listed = match object.as_table() {
+            Some(table) => !table.is_system,
+            None => definitions::problems(&in_database_of(catalog, object), object)
+                .is_ok_and(|problems| !problems.is_empty()),
+        };
+        (is_listed && !schema.starts_with("pg_temp_")).then(|| TableName {
             database: database.name.clone(),
-            schema: table.schema.clone(),
-            table: table.name.clone(),
-            id: table.object_id(),
+            schema: schema.to_owned(),
+            table: object.name().to_owned(),
+            id: object.oid(),
         })
     };
-    let mut names: Vec<TableName> = lasting.filter_map(name).collect();
+    let mut names: Vec<TableName> = catalog.objects().filter_map(name).collect();
     names.sort();
     names
 }
 
-fn database_of(catalog: &Catalog, table: &Table) -> Option<u32> {
-    Some(catalog.object(table.meta.parent)?.meta().parent)
+fn in_database_of(catalog: &Arc<Catalog>, object: &Object) -> Arc<Catalog> {
+    let database = catalog.database_of(object.meta());
+    catalog.scoped(&Arc::new(NameScope {
+        database: database.unwrap_or(catalog.scope().database),
+        ..NameScope::clone(catalog.scope())
+    }))
 }
 
 /// True if a step on the table with this object id means the same in both catalogues.
@@ -106,22 +119,23 @@ pub fn step(
     is_due: &dyn Fn() -> bool,
 ) -> Result<(Report, Option<Bytes>)> {
     // A table that was dropped meanwhile has nothing left to verify.
-    let Some(table) = catalog.table_by_oid(table) else {
+    let Some(object) = catalog.object(table) else {
         return Ok((Report::default(), None));
     };
-    let scope = NameScope {
-        database: database_of(catalog, table).unwrap_or(catalog.scope().database),
-        ..NameScope::clone(catalog.scope())
+    let catalog = in_database_of(catalog, object);
+    let mut report = Report::default();
+    let resumed = (object.as_table()).and_then(|table| Cursor::decode(table, cursor));
+    if resumed.is_none() {
+        report.restarted = !cursor.is_empty();
+        report.problems = definitions::problems(&catalog, object)?;
+    }
+    let Some(table) = object.as_table() else {
+        return Ok((report, None));
     };
-    let catalog = catalog.scoped(&Arc::new(scope)).as_owner_of(table);
+    let catalog = catalog.as_owner_of(table);
     let mut links = Link::outgoing(&catalog, table)?;
     links.retain(|link| !link.key.not_valid);
     let rules = bind::table_rules(&catalog, table)?;
-    let resumed = Cursor::decode(table, cursor);
-    let mut report = Report {
-        restarted: resumed.is_none() && !cursor.is_empty(),
-        ..Report::default()
-    };
     let mut check = Check {
         rules: &rules,
         links: &links,

@@ -34,6 +34,10 @@ pub enum ProblemKind {
     StrayEntry,
     /// The row cannot be decoded, or is not stored under its primary key.
     DamagedRow,
+    /// A definition has a constant that each session reads anew.
+    UnfixedConstant,
+    /// An index or a generated column depends on the settings of the row's writer.
+    NotImmutable,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Buf;
 use kernel_base::error::{Error, Result};
 
-use super::{CastContext, Session, cast_in, fit};
+use super::{CastContext, Session, cast_in, fit, read_with_fields};
 use crate::binary::{from_binary, malformed};
 use crate::record::{Record, RowType};
 use crate::{Category, DataType, Value};
@@ -43,7 +43,9 @@ impl Composite {
         }
         let mut fields = Vec::with_capacity(values.len());
         for (value, &(to, modifier)) in values.iter().zip(&self.types) {
-            let value = cast_in(value, to, CastContext::Assignment, Some(session))?;
+            let interval = (value.as_str()).and_then(|text| read_with_fields(text, to, modifier));
+            let value = interval
+                .unwrap_or_else(|| cast_in(value, to, CastContext::Assignment, Some(session)))?;
             fields.push(match modifier {
                 Some(modifier) => fit(value, modifier, CastContext::Assignment)?,
                 None => value,

@@ -57,6 +57,17 @@ pub fn fit(value: Value, modifier: u32, context: CastContext) -> Result<Value> {
     }
 }
 
+/// Reads the text of an interval with fields, or of an array of them. The fields give the unit of a
+/// bare number, so they must reach the parser. None for any other type.
+pub fn read_with_fields(text: &str, to: DataType, modifier: Option<u32>) -> Option<Result<Value>> {
+    let modifier = modifier.filter(|_| to.scalar() == DataType::Interval)?;
+    let read = |item: &str| crate::interval::parse_as(item, interval_modifier(modifier));
+    Some(match to {
+        DataType::Interval => read(text),
+        _ => array::parse_with(text, DataType::Interval, &read),
+    })
+}
+
 fn cut(text: &str, data_type: DataType, length: usize, context: CastContext) -> Result<&str> {
     let Some((end, _)) = text.char_indices().nth(length) else {
         return Ok(text);

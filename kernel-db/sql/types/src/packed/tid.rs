@@ -6,11 +6,12 @@
 //!
 //! | Key | Bytes, big-endian |
 //! |---|---|
-//! | one integer in `0..2^31` | the key as the block number, and 16 bits of checksum as the offset |
-//! | one integer in `2^31..2^42` | the bits `10`, 42 bits of key, and 4 bits of checksum |
+//! | one integer in `0..2^31` | the key as the block number, and 15 bits of checksum as the offset |
+//! | one integer in `2^31..2^42` | a block from 2^31 on; the offset has 11 bits of key and 4 of checksum |
 //! | any other | [`LONG`], the key's values, and 16 bits of checksum |
 //!
-//! PostgreSQL's `tid` has six bytes. The text of a longer one has the rest in a third, hex field.
+//! Clients read an offset as a signed number, so it is within 1 to 32,767. PostgreSQL's `tid` has six
+//! bytes. A longer one has no binary form, and its text has the rest in a third, hex field.
 
 use std::fmt::Write;
 
@@ -25,7 +26,8 @@ use crate::{DataType, Value};
 const LONG: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
 const SMALL_END: i64 = 1 << 31;
 const LARGE_END: i64 = 1 << 42;
-const LARGE_MARK: i64 = 1 << 47;
+/// The bits of a large key that are part of the offset.
+const OFFSET_KEY_BITS: u32 = 11;
 
 pub(crate) struct Tid;
 
@@ -73,8 +75,9 @@ fn split(bytes: &[u8]) -> Option<(i64, &[u8])> {
     ))
 }
 
+/// As in PostgreSQL, the text outside the parentheses does not count.
 fn parse(text: &str) -> Option<Vec<u8>> {
-    let inner = text.trim().strip_prefix('(')?.strip_suffix(')')?;
+    let inner = text.split_once('(')?.1.split_once(')')?.0;
     let mut fields = inner.splitn(3, ',').map(str::trim_start);
     let block = fields.next()?;
     let block = block
@@ -99,10 +102,13 @@ pub fn of_row(key: &[Value], row: &[Value]) -> Value {
     };
     let sum = checksum(row);
     // Zero is no valid offset.
-    let (wide, narrow) = (1 + (sum % 0xffff) as u16, 1 + (sum % 0xf) as i64);
+    let (wide, narrow) = (1 + (sum % 0x7fff) as u16, 1 + (sum % 0xf) as i64);
     let head = match number {
         Some(number @ 0..SMALL_END) => number << 16 | i64::from(wide),
-        Some(number @ SMALL_END..LARGE_END) => LARGE_MARK | number << 4 | narrow,
+        Some(number @ SMALL_END..LARGE_END) => {
+            let block = SMALL_END + ((number - SMALL_END) >> OFFSET_KEY_BITS);
+            block << 16 | (number % (1 << OFFSET_KEY_BITS)) << 4 | narrow
+        }
         _ => {
             let mut bytes = LONG.to_vec();
             value::put_all(&mut bytes, key);
@@ -120,6 +126,17 @@ fn checksum(row: &[Value]) -> u64 {
         .rposition(|own| !own.is_null())
         .map_or(0, |at| at + 1);
     xxhash_rust::xxh3::xxh3_64(&key::encode(&row[..length], &[]))
+}
+
+/// 0A000 for a `tid` that has no binary form.
+pub(crate) fn check_sendable(stored: &[u8]) -> Result<()> {
+    if stored.len() == LONG.len() {
+        return Ok(());
+    }
+    Err(
+        Error::unsupported("the binary form of the ctid of a row with this key")
+            .hint("read it as ctid::text, or name the row by its primary key"),
+    )
 }
 
 /// Whether [`key_field`] reads this type. Clients can forge a `tid`, so any decoded value of the
@@ -144,10 +161,11 @@ pub fn key_field(tid: &Value, index: usize, of: DataType) -> Value {
                 .into_iter()
                 .nth(index);
         }
-        let number = if head < LARGE_MARK {
-            head >> 16
+        let block = head >> 16;
+        let number = if block < SMALL_END {
+            block
         } else {
-            (head - LARGE_MARK) >> 4
+            SMALL_END + ((block - SMALL_END) << OFFSET_KEY_BITS) + ((head & 0x7fff) >> 4)
         };
         Some(match of {
             DataType::Int2 => Value::Int2(number.try_into().ok()?),

@@ -70,7 +70,7 @@ pub async fn run(args: &CheckArgs) -> Result<()> {
     let noun = if problems == 1 { "problem" } else { "problems" };
     Err(Failure::new(format!("found {problems} {noun}")).hint(
         "delete or correct a row that breaks a constraint; drop and create an index that does not \
-         match its rows",
+         match its rows; replace a definition that depends on the session",
     ))
 }
 
@@ -145,6 +145,7 @@ fn problem_text(problem: &Problem) -> String {
         ProblemKind::DuplicateKey => "unique index",
         ProblemKind::MissingEntry | ProblemKind::StrayEntry => "index",
         ProblemKind::DamagedRow => "primary key",
+        ProblemKind::UnfixedConstant | ProblemKind::NotImmutable => "the definition of",
     };
     let mut text = format!("{what} {}: {}", problem.constraint, problem.detail);
     if let Some(row) = &problem.row {

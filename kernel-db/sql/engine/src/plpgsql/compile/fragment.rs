@@ -4,6 +4,7 @@ use sqlparser::ast;
 
 use super::Compiler;
 use crate::DataType;
+use crate::bind::spelled_out;
 use crate::plpgsql::code::{Place, Value1};
 use crate::prepare::{self, Kind, Prepared, PreparedExpr};
 use kernel_base::error::{Error, Result};
@@ -79,6 +80,22 @@ impl Compiler<'_> {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// As [`Self::value`], for a variable whose type has a modifier.
+    pub(super) fn fitted_value(
+        &mut self,
+        fragment: &Fragment,
+        want: DataType,
+        modifier: Option<u32>,
+    ) -> Result<Value1> {
+        let parsed = (want == DataType::Interval).then(|| parse_expression(&fragment.text).ok());
+        let literal = parsed.flatten();
+        let Some(text) = literal.and_then(|expr| spelled_out(&expr, want, modifier)) else {
+            return self.value(fragment, want);
+        };
+        let at = fragment.at;
+        self.value(&Fragment { text, at }, want)
     }
 
     /// Where a value of type `from` goes in `slot`.

@@ -31,7 +31,7 @@ impl Compiler<'_> {
             Variable::Record(record) => return self.assign_record(record, value),
         };
         let data_type = self.scopes.slots[slot].data_type;
-        let value = self.value(value, data_type)?;
+        let value = self.fitted_value(value, data_type, self.scopes.slots[slot].max_len)?;
         Ok(Code::Assign(self.place(slot, data_type), value))
     }
 

@@ -115,10 +115,9 @@ struct Pass<'q> {
 impl<'q> Pass<'q> {
     /// The pass of the first of `calls`. None if the store has no temporary files.
     fn new(calls: &'q [WindowCall], is_first: bool, ctx: &mut ExecCtx<'_>) -> Result<Option<Self>> {
-        let window = |call: &WindowCall| format!("{:?}", (&call.partition, &call.order));
         let same = calls
             .iter()
-            .take_while(|call| window(call) == window(&calls[0]));
+            .take_while(|call| call.has_window_of(&calls[0]));
         let (calls, later) = calls.split_at(same.count());
         Ok(RowSorter::new(WHAT, ctx)?.map(|sorter| Self {
             calls,

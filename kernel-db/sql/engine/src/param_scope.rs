@@ -1,0 +1,45 @@
+//! The names that stand for parameters while a statement of a procedure is bound.
+
+use std::collections::HashMap;
+
+use crate::DataType;
+
+/// A hidden boolean field of a record variable. Unless it is true, the record is NULL if all its
+/// fields are.
+pub const IS_ROW: &str = "\0row";
+
+/// What a procedure's name stands for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Name {
+    /// A scalar's slot.
+    Slot(usize),
+    /// The slots of a record's fields; none if nothing was assigned to it yet.
+    Row(Vec<usize>),
+    /// A transition table: its id in `Source::Working`, and the table of its trigger.
+    Transition(usize, u32),
+}
+
+/// Names that stand for parameters: the variables of a procedure.
+#[derive(Clone, Debug, Default)]
+pub struct ParamScope {
+    /// Type of each slot; none if it is to be inferred from its use.
+    pub types: Vec<Option<DataType>>,
+    /// Lower-case name, or `label.name` / `record.field`, to what it means.
+    pub names: HashMap<String, Name>,
+    /// `$n` means slot `positional[n - 1]`.
+    pub positional: Vec<usize>,
+    /// A column of the same name is meant, as in LANGUAGE sql; otherwise that is an error, as in plpgsql.
+    pub columns_win: bool,
+}
+
+impl ParamScope {
+    /// `$1`, `$2`, ... only.
+    pub fn positional(types: &[Option<DataType>]) -> Self {
+        Self {
+            types: types.to_vec(),
+            names: HashMap::new(),
+            positional: (0..types.len()).collect(),
+            columns_win: false,
+        }
+    }
+}
