@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import dbos_cluster
+from dbos_cluster.discovery import VARIABLES
 
 
 @pytest.fixture(scope="session")
@@ -25,8 +26,8 @@ def dbos(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_DATA_HOME", str(tmp_path_factory.mktemp("data")))
         patch.setenv("PATH", str(binary.parent), prepend=os.pathsep)
-        patch.delenv("DBOS_TASK_URL", raising=False)
-        patch.delenv("DBOS_CLUSTER_URL", raising=False)
+        for variable in VARIABLES:
+            patch.delenv(variable, raising=False)
         yield run
 
 

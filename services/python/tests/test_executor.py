@@ -63,6 +63,13 @@ def test_calls_and_results_are_limited(executor):
     assert list(executor.map(bytes, large)) == large
 
 
+def test_calls_see_folders_that_join_the_path_later(executor, tmp_path, monkeypatch, name):
+    assert executor.submit(abs, -1).result() == 1
+    (tmp_path / f"{name}.py").write_text("def answer(): return 42")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert executor.submit(__import__(name).answer).result() == 42
+
+
 def test_a_crash_fails_only_its_own_call(executor):
     crashed, later = executor.submit(os._exit, 7), executor.submit(abs, -1)
     with pytest.raises(TaskDied, match="code 7"):

@@ -2,6 +2,7 @@
 
 import os
 import pickle
+from contextlib import nullcontext
 
 import fsspec
 import pytest
@@ -88,15 +89,74 @@ def test_urls_work_and_their_file_system_can_be_pickled(fs, name):
     assert pickle.loads(pickle.dumps(fsspec.filesystem("dbos"))).cat(f"dbos:///{name}/a") == b"text"
 
 
+def test_the_option_target_passes_through_fsspec(fs, cluster, name, monkeypatch):
+    monkeypatch.setenv("DBOS_CLUSTER_URL", "absent")
+    fsspec.get_mapper(f"dbos://{name}", target=cluster.session.conninfo)["key"] = b"value"
+    assert fs.cat(f"{name}/key") == b"value"
+    monkeypatch.undo()
+
+
+def test_the_listing_for_pyarrow_starts_with_the_relative_path(fs, name):
+    fs.pipe(f"{name}/d/a", b"")
+    assert list(fs.find(name, withdirs=True, detail=True)) == [name, f"{name}/d", f"{name}/d/a"]
+
+
+# The files before, the call, and where each file is afterwards. "!" expects an error and no change.
+MOVES_AND_REMOVALS = [
+    ("d/a d/old/b", ("mv", "d/*", "d/old/", True), "!"),
+    ("d/a.txt", ("mv", "d/*.txt", "d/"), "d/a.txt"),
+    ("d/a", ("mv", "d/a", "d"), "d/a"),
+    ("q/a q/d/e/c", ("mv", "q", "r", True, 1), "r/a r/d/e/c"),
+    ("d/a d/s/b e/s/c", ("mv", "d/*", "e", True), "e/a e/s/b e/s/c"),
+    ("d/a d/s/b e/s/c", ("mv", "d/**", "e", True), "e/a e/s/b e/s/c"),
+    ("d/a.txt d/s/a.txt d/b", ("mv", "d/**/*.txt", "e"), "e/a.txt e/s/a.txt d/b"),
+    ("d/a e/a", ("mv", ["d/a", "e/a"], "f"), "!"),
+    ("a b", ("mv", ["a", "b"], ["b", "a"]), "!"),
+    ("a", ("mv", ["a", "absent"], ["b", "c"]), "!"),
+    ("d/a b", ("mv", ["d", "b"], ["e", "c"], True), "e/a c"),
+    ("r[1] r1", ("mv", "r[1]", "s"), "s r1"),
+    ("r[1] r1", ("rm", "r[1]"), "- r1"),
+    ("d[1]/a d1/a", ("rm", "d[1]/*"), "- d1/a"),
+    ("r1 r2", ("rm", "r[1]"), "- r2"),
+    ("d/s/a", ("rm", "d/*", True, 1), "!"),
+]
+
+
+@pytest.mark.parametrize("before, call, after", MOVES_AND_REMOVALS)
+def test_moves_and_removals_lose_no_other_file(cluster, name, before, call, after):
+    def rooted(value):
+        if isinstance(value, list):
+            return [rooted(one) for one in value]
+        return f"/{name}/{value}" if isinstance(value, str) else value
+
+    fs = cluster.files()
+    for path in before.split():
+        fs.pipe(rooted(path), path.encode())
+    with pytest.raises(OSError) if after == "!" else nullcontext():
+        getattr(fs, call[0])(*map(rooted, call[1:]))
+    places = zip(before.split(), (before if after == "!" else after).split(), strict=True)
+    expected = {rooted(new): old.encode() for old, new in places if new != "-"}
+    assert {path: fs.cat(path) for path in fs.find(name)} == expected
+
+
+def test_a_name_with_brackets_is_copied_as_a_name(fs, name, tmp_path):
+    fs.pipe({f"{name}/r[1]": b"named", f"{name}/r1": b"matched"})
+    fs.copy(f"{name}/r[1]", f"{name}/copy")
+    fs.get(f"{name}/r[1]", tmp_path / "copy")
+    assert fs.cat(f"{name}/copy") == (tmp_path / "copy").read_bytes() == b"named"
+
+
 @pytest.mark.long
 def test_pandas_writes_and_reads_parquet(fs, name):
     import pandas
+    import pyarrow.dataset
 
     frame = pandas.DataFrame({"n": range(1000), "part": ["a", "b"] * 500})
     frame.to_parquet(f"dbos://{name}/one.parquet")
     assert pandas.read_parquet(f"dbos://{name}/one.parquet").equals(frame)
     frame.to_parquet(f"dbos://{name}/many", partition_cols=["part"])
     assert sorted(pandas.read_parquet(f"dbos://{name}/many").n) == list(frame.n)
+    assert pyarrow.dataset.dataset(f"{name}/many", filesystem=fs).count_rows() == 1000
 
 
 @pytest.mark.long

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Self
 import psycopg
 
 from .branches import Branches, Snapshots
-from .discovery import default_conninfo, local_conninfo
+from .discovery import default_conninfo, joined, local_conninfo
 from .executor import Executor
 from .jobs import Jobs
 from .messages import Queue, Subscription, Topic
@@ -88,13 +88,14 @@ def connect(
 ) -> Cluster:
     """Connects to a URL or to the local cluster `name`, or wraps a psycopg connection.
 
-    The default is the task's login, or else `DBOS_CLUSTER_URL`, or else the local cluster
-    `default`. Jobs go to `pool`.
+    Without either, it finds the cluster as the command `dbos` does. Jobs go to `pool`.
     """
     if target is None:
         target = default_conninfo() if name is None else local_conninfo(name)
     elif name is not None:
         raise ValueError("give either a target or the name of a local cluster, not both")
-    elif not isinstance(target, str | psycopg.Connection):
+    elif isinstance(target, str):
+        target = joined(target)
+    elif not isinstance(target, psycopg.Connection):
         raise TypeError("the target must be a URL or a synchronous connection of psycopg 3")
     return Cluster(Session(target), pool)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -9,15 +10,32 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from .errors import Error
 
+LOGIN_VARIABLE = "DBOS_TASK_URL"
+SLURM_VARIABLE = "DBOS_SLURM_TARGET"
 URL_VARIABLE = "DBOS_CLUSTER_URL"
+# Each holds a connection string or the name of a local cluster, as in cluster/src/target.rs.
+VARIABLES = (LOGIN_VARIABLE, SLURM_VARIABLE, URL_VARIABLE, "DBOS_TASK_CLUSTER")
 
 
 def default_conninfo() -> str:
-    """The task's login, or else `DBOS_CLUSTER_URL`, or else the task's cluster or `default`."""
-    if url := os.environ.get("DBOS_TASK_URL"):
+    """The cluster of the first variable that is set, or else the local cluster `default`."""
+    if url := os.environ.get(LOGIN_VARIABLE):
         return make_conninfo(url, password=os.environ.get("DBOS_TASK_PASSWORD"))
-    name = os.environ.get("DBOS_TASK_CLUSTER", "default")
-    return os.environ.get(URL_VARIABLE) or local_conninfo(name)
+    value = next(filter(None, map(os.environ.get, VARIABLES)), "default")
+    return joined(value) if "://" in value or "=" in value else local_conninfo(value)
+
+
+def joined(target: str) -> str:
+    """Turns URLs with commas between them, which `dbos` accepts, into libpq's list of hosts."""
+    urls = re.split(r",\s*(?=postgres(?:ql)?://)", target)
+    if len(urls) == 1:
+        return target
+    addresses = [conninfo_to_dict(url) for url in urls]
+    return make_conninfo(
+        urls[0],
+        host=",".join(str(address.get("host", "")) for address in addresses),
+        port=",".join(str(address.get("port", "")) for address in addresses),
+    )
 
 
 def local_conninfo(name: str) -> str:
@@ -29,13 +47,7 @@ def local_conninfo(name: str) -> str:
     nodes = json.loads(status.stdout)["nodes"]
     if not any(node["pid"] for node in nodes):
         raise Error(f"cluster {name} is stopped; start it with `dbos up --name {name}`")
-    addresses = [conninfo_to_dict(node["url"]) for node in nodes]
-    return make_conninfo(
-        nodes[0]["url"],
-        host=",".join(str(address["host"]) for address in addresses),
-        port=",".join(str(address["port"]) for address in addresses),
-        connect_timeout=10,
-    )
+    return make_conninfo(joined(",".join(node["url"] for node in nodes)), connect_timeout=10)
 
 
 def _program() -> str:

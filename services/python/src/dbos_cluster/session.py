@@ -1,8 +1,9 @@
 """One connection, which is the package's own or the caller's, and calls of procedures on it."""
 
+import os
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import psycopg
@@ -12,7 +13,8 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import dict_row
 from psycopg.types.json import Jsonb
 
-from .errors import InTransaction
+from .connection import CURRENT_ROLE, OwnConnection
+from .errors import Error, InTransaction
 
 Row = dict[str, Any]
 
@@ -20,13 +22,11 @@ Row = dict[str, Any]
 WAIT_S_MAX = 1.0
 
 
-class _OwnConnection(psycopg.Connection[Any]):
-    def __del__(self, *unused: Any) -> None:
-        """Closes without a warning, because fsspec never closes a file system."""
-
-
 class Session:
-    """Never commits, closes or reconfigures a connection of the caller."""
+    """Never commits, closes or reconfigures a connection of the caller.
+
+    A forked child and an unpickled copy each open a connection of their own.
+    """
 
     def __init__(
         self, target: str | psycopg.Connection[Any], settings: Mapping[str, str] | None = None
@@ -34,31 +34,61 @@ class Session:
         self._settings = dict(settings or {})
         self._may_reconnect = self._is_owner = isinstance(target, str)
         self._open_transactions = 0
+        self._pid = os.getpid()
         if isinstance(target, str):
             self.conninfo = target
-            self._connection = self._connect()
+            self._connection = self._connect(self._settings)
         else:
             self.conninfo = make_conninfo(target.info.dsn, password=target.info.password or None)
             self._connection = target
 
-    def _connect(self) -> psycopg.Connection[Any]:
-        connection = _OwnConnection.connect(self.conninfo, autocommit=True)
-        for name, value in self._settings.items():
+    def _connect(self, settings: Mapping[str, str]) -> psycopg.Connection[Any]:
+        connection = OwnConnection.open(self.conninfo)
+        for name, value in settings.items():
             connection.execute(sql.SQL("SET {} = {}").format(sql.SQL(name), value))
         return connection
 
+    def _reconnect(self) -> None:
+        old = self._connection
+        settings = {name: value for name, value in self._settings.items() if name != "role"}
+        if isinstance(old, OwnConnection) and old.role:
+            settings["role"] = old.role
+        new = self._connect(settings)
+        if self._connection is old:  # Another thread may have been faster.
+            self._connection = new
+        self._pid = os.getpid()
+
     @property
     def connection(self) -> psycopg.Connection[Any]:
-        """A broken connection is replaced, but never in the middle of a transaction."""
-        if self._connection.broken and self._may_reconnect and not self._open_transactions:
-            self._connection = self._connect()
+        """A broken or inherited connection is replaced, but never within a transaction."""
+        if self._pid != os.getpid():
+            self._check_inherited()
+            self._reconnect()
+        elif self._connection.broken and self._may_reconnect and not self._open_transactions:
+            self._reconnect()
         return self._connection
+
+    def _check_inherited(self) -> None:
+        advice = "call dbos_cluster.connect() in the child"
+        if not self._is_owner:
+            raise Error(f"a forked process cannot use its parent's psycopg connection; {advice}")
+        if not self._may_reconnect:
+            raise Error(f"the connection is closed; {advice}")
+        if self._open_transactions or _has_transaction(self._connection):
+            raise InTransaction(f"a forked process cannot join its parent's transaction; {advice}")
+
+    def __reduce__(self) -> tuple[object, ...]:
+        self.refuse_in_transaction("pickle a connection")
+        return Session, (self.conninfo, self._current_settings())
+
+    def _current_settings(self) -> dict[str, str]:
+        role = self.value(CURRENT_ROLE)
+        return self._settings | ({"role": role} if role else {})
 
     def sibling(self, *, branch: str | None = None, snapshot: str | None = None) -> "Session":
         """Opens another connection with the same login and the same current role."""
-        conninfo, settings = self.conninfo, dict(self._settings)
-        if role := self.value("SELECT nullif(current_user::text, session_user::text)"):
-            settings["role"] = role
+        conninfo = self.conninfo
+        settings = self._current_settings()
         if branch is not None:
             database = self.connection.info.dbname.partition("@")[0]
             conninfo = make_conninfo(conninfo, dbname=f"{database}@{branch}")
@@ -68,25 +98,34 @@ class Session:
 
     def close(self) -> None:
         self._may_reconnect = False
-        if self._is_owner:
+        if self._is_owner and self._pid == os.getpid():
             self._connection.close()
 
     @contextmanager
     def transaction(self) -> Iterator[psycopg.Connection[Any]]:
         connection = self.connection
+        pid = os.getpid()
         self._open_transactions += 1
         try:
-            with connection.transaction():
-                yield connection
+            with ExitStack() as stack:
+                # `connection.transaction()` would roll back when a child's collector frees it.
+                # Only a pipeline needs it.
+                if connection.pgconn.pipeline_status:
+                    stack.enter_context(connection.transaction())
+                else:
+                    stack.enter_context(psycopg.Transaction(connection))
+                try:
+                    yield connection
+                finally:
+                    if os.getpid() != pid:
+                        stack.pop_all()  # Only the parent ends its transaction.
         finally:
             self._open_transactions -= 1
 
     @property
     def in_transaction(self) -> bool:
         """Whether the next statement would be part of an explicit transaction."""
-        status = self.connection.info.transaction_status
-        is_open = status in (TransactionStatus.INTRANS, TransactionStatus.INERROR)
-        return is_open or not self.connection.autocommit
+        return _has_transaction(self.connection)
 
     def refuse_in_transaction(self, action: str) -> None:
         if self.in_transaction:
@@ -120,6 +159,12 @@ class Session:
     def call(self, procedure: str, /, *values: object, **options: object) -> Any:
         """As `call_rows`, for a procedure that returns one value."""
         return _first(self.call_rows(procedure, *values, **options))
+
+
+def _has_transaction(connection: psycopg.Connection[Any]) -> bool:
+    status = connection.info.transaction_status
+    is_open = status in (TransactionStatus.INTRANS, TransactionStatus.INERROR)
+    return is_open or not connection.autocommit
 
 
 def _first(rows: list[Row]) -> Any:

@@ -4,6 +4,7 @@ import atexit
 import concurrent.futures
 import json
 import logging
+import os
 import secrets
 import sys
 import threading
@@ -16,7 +17,8 @@ from typing import ParamSpec, TypeVar
 
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from ..discovery import URL_VARIABLE
+from ..discovery import SLURM_VARIABLE, URL_VARIABLE
+from ..errors import Error
 from ..jobs import UNFINISHED, Job, Jobs
 from ..session import Row
 from . import pickles
@@ -45,6 +47,8 @@ class Executor(concurrent.futures.Executor):
             raise ValueError(f"an executor's job cannot have the key {min(reserved)}")
         jobs.session.refuse_in_transaction("start an executor")
         name, key = f"python.{secrets.token_hex(16)}", secrets.token_hex(32)
+        self._pid = os.getpid()
+        self._path = None if python else _search_path()
         self._backlog = Backlog(max_workers)
         self._outbound = Channel(jobs.session.sibling(), name, key)
         self._inbound = Channel(jobs.session.sibling(), name, key)
@@ -54,7 +58,7 @@ class Executor(concurrent.futures.Executor):
             "pool": jobs.pool,
             "orphan_timeout_s": orphan_timeout_s,
             "version": sys.version_info[:2],
-            "path": [] if python else [str(folder) for folder in sys.path],
+            "path": self._path or [],
         }
         try:
             self._outbound.create()
@@ -71,12 +75,21 @@ class Executor(concurrent.futures.Executor):
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Pickles the call at once, and raises `TooLarge` or pickle's error if that fails."""
+        if self._pid != os.getpid():
+            raise Error("a forked process cannot use its parent's executor; start another one")
+        call = pickles.dump((fn, args, kwargs), "call")
+        if self._path is not None and (path := _search_path()) != self._path:
+            # This process may have changed its directory since the tasks started.
+            path = [one if one in self._path else os.path.abspath(one) for one in path]
+            call = pickles.dump((pickles.run_with_path, (path, call), {}), "call")
         future: Future[T] = Future()
-        self._backlog.add(future, pickles.dump((fn, args, kwargs), "call"))
+        self._backlog.add(future, call)
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Ends the job and drops the queues, once the remaining calls have ended."""
+        if self._pid != os.getpid():
+            return  # The executor is the parent's. Its threads may have held locks at the fork.
         self._backlog.close(cancel_futures)
         # A future's callback runs in one of these threads, which cannot wait for itself.
         if wait and threading.current_thread() not in (self._sender, self._collector):
@@ -84,7 +97,8 @@ class Executor(concurrent.futures.Executor):
 
     def terminate(self) -> None:
         """Stops the running calls too. Unfinished futures fail with `BrokenExecutor`."""
-        self._backlog.fail("the executor was terminated")
+        if self._pid == os.getpid():
+            self._backlog.fail("the executor was terminated")
         self.shutdown()
 
     def __exit__(
@@ -146,10 +160,16 @@ class Executor(concurrent.futures.Executor):
             self._inbound.session.close()
 
 
+def _search_path() -> list[str]:
+    return [str(folder) for folder in sys.path]
+
+
 def _submit(jobs: Jobs, python: str | None, settings: Row, spec: Row) -> Job:
     # The job's row must not hold the submitter's password.
     address = conninfo_to_dict(jobs.session.conninfo)
     url = make_conninfo("", **{k: v for k, v in address.items() if not k.endswith("password")})
-    env = {URL_VARIABLE: url, **(spec.get("env") or {}), SETTINGS_VARIABLE: json.dumps(settings)}
+    # An inherited SLURM_VARIABLE would outrank the URL.
+    env = {SLURM_VARIABLE: "", URL_VARIABLE: url}
+    env |= {**(spec.get("env") or {}), SETTINGS_VARIABLE: json.dumps(settings)}
     command = [python or sys.executable, "-u", "-m", "dbos_cluster.executor.task"]
     return jobs.submit(command, **{"name": "python", "retries": 3, **spec, "env": env})

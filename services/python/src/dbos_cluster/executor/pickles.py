@@ -1,7 +1,9 @@
 """The pickled forms of calls and of their outcomes."""
 
+import importlib
 import io
 import pickle
+import sys
 import traceback
 from concurrent.futures import Future
 from typing import Any
@@ -44,6 +46,15 @@ def run(call: bytes) -> bytes:
         return pickle.dumps((dump(function(*args, **kwargs), "result"), None))
     except BaseException as error:
         return failure(error)
+
+
+def run_with_path(path: list[str], call: bytes) -> object:
+    """Wraps a call whose submitter has changed `sys.path`. Unpickling the call imports modules."""
+    if sys.path[: len(path)] != path:
+        sys.path[:] = path + [folder for folder in sys.path if folder not in path]
+        importlib.invalidate_caches()
+    function, args, kwargs = pickle.loads(call)
+    return function(*args, **kwargs)
 
 
 def failure(error: BaseException) -> bytes:

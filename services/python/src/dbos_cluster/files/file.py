@@ -1,6 +1,7 @@
 """An open file. New content goes to a partial file, which takes the name at the end."""
 
 import errno
+import os
 import posixpath
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -9,17 +10,21 @@ from typing import Any
 import psycopg
 from fsspec.spec import AbstractBufferedFile
 
+from ..errors import Error
 from . import content, paths
 from .paths import os_error
 from .tree import Entry, Kind, Tree
 
 
 class File(AbstractBufferedFile):  # type: ignore[misc]
+    """A forked child may read. What the parent was writing, only the parent stores or discards."""
+
     DEFAULT_BLOCK_SIZE = content.STEP_BYTES_MAX
 
     def __init__(
         self, fs: Any, path: str, mode: str, parallel: bool = False, **options: Any
     ) -> None:
+        self._pid = os.getpid()
         self._tree: Tree = fs.tree
         self._target, entry = self._tree.resolve(path)
         self._partial: str | None = None
@@ -46,6 +51,19 @@ class File(AbstractBufferedFile):  # type: ignore[misc]
     def _fetch_range(self, start: int, end: int) -> bytes:
         return content.read(self._tree, self._target, self._entry, start, end)
 
+    @property
+    def _is_inherited(self) -> bool:
+        return self._pid != os.getpid()
+
+    def write(self, data: Any) -> int:
+        if self._is_inherited:
+            raise Error(f"a forked process cannot write to its parent's open file {self.path}")
+        return int(super().write(data))
+
+    def flush(self, force: bool = False) -> None:
+        if not self._is_inherited:
+            super().flush(force)
+
     def _upload_chunk(self, final: bool = False) -> None:
         with self._discarding_on_error():
             path = self._partial or self._target
@@ -54,14 +72,14 @@ class File(AbstractBufferedFile):  # type: ignore[misc]
             self.commit()
 
     def commit(self) -> None:
-        if self._partial:
+        if self._partial and not self._is_inherited:
             with self._discarding_on_error():
                 self._tree.rename(self._partial, self._target, replace=self.mode == "wb")
             self._partial = None
 
     def discard(self) -> None:
         self.closed = True
-        if self._partial:
+        if self._partial and not self._is_inherited:
             # This must not hide the error that has led here.
             with suppress(OSError, psycopg.Error):
                 self._tree.delete(self._partial)

@@ -37,6 +37,14 @@ def destination(path: str) -> tuple[str, ...]:
     return *split(posixpath.dirname(path)), *split(path)
 
 
+def upwards(path: str) -> Iterator[str]:
+    """An absolute path, and then each directory above it."""
+    yield path
+    while path != "/":
+        path = posixpath.dirname(path)
+        yield path
+
+
 def hidden(path: str) -> str:
     """A partial file beside `path`, named so that `dbos fs put` removes it if it is abandoned."""
     parent, name = posixpath.split(path)
