@@ -11,12 +11,16 @@ use crate::Tree;
 /// it after [`crate::SERVICE`].
 pub const ACCESS: Service = Service {
     name: "files access",
-    tables: &["fs.access", "fs.parallel_home"],
+    tables: &["fs.access", "fs.parallel_home", "fs.proof_key"],
     migrations: &[
         sql_file!("access/0001_tables.sql"),
         sql_file!("access/0002_policies.sql"),
+        sql_file!("access/0003_watch.sql"),
     ],
-    procedures: &[sql_file!("access/sharing.sql")],
+    procedures: &[
+        sql_file!("access/sharing.sql"),
+        sql_file!("access/watch.sql"),
+    ],
     replaceable: &[],
 };
 

@@ -192,7 +192,8 @@ impl Promises {
         });
     }
 
-    fn expire_attributes(&self, ino: INodeNo) {
+    /// Makes Linux ask again for an inode's attributes and access control lists.
+    pub fn expire_attributes(&self, ino: INodeNo) {
         if let Some(notifier) = self.notifier.get() {
             // A negative offset spares the pages. It fails if Linux has forgotten the inode.
             let _ = notifier.inval_inode(ino, -1, 0);

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use dbfs::posix::{Inode, ROOT, Session, Space, Volume};
 use dbos_client::RangeLeases;
@@ -69,6 +69,17 @@ pub(crate) struct Node {
     pub last: Inode,
     /// The version of the content that Linux may have cached.
     pub cached_version: Option<i64>,
+    /// The inode's change time when Linux last got a name for it.
+    changed_at_lookup: SystemTime,
+    /// True if Linux may have cached an access control list.
+    has_had_xattrs: bool,
+}
+
+impl Node {
+    fn note(&mut self, inode: &Inode) {
+        self.has_had_xattrs |= inode.has_xattrs;
+        self.last.clone_from(inode);
+    }
 }
 
 impl State {
@@ -128,9 +139,18 @@ impl State {
             lookups: 0,
             last: inode.clone(),
             cached_version: None,
+            changed_at_lookup: inode.changed,
+            has_had_xattrs: false,
         });
         node.lookups += 1;
-        node.last.clone_from(inode);
+        node.note(inode);
+        let is_list_outdated = node.has_had_xattrs && node.changed_at_lookup != inode.changed;
+        // Linux caches an access control list without a time limit, and keeps it when a new name
+        // leads to a known inode. The lock stays, so that no other reply precedes the notification.
+        if is_list_outdated {
+            self.promises.expire_attributes(self.ino(inode.number));
+        }
+        node.changed_at_lookup = inode.changed;
     }
 
     pub fn forget(&self, number: i64, lookups: u64) {
@@ -147,7 +167,7 @@ impl State {
     /// Records the newest row of an inode that Linux refers to.
     pub fn note(&self, inode: &Inode) {
         if let Some(node) = lock(&self.nodes).get_mut(&inode.number) {
-            node.last.clone_from(inode);
+            node.note(inode);
         }
     }
 

@@ -5,12 +5,14 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use dbos_client::{Params, Result, field, first_field};
+use dbos_client::{Error, Params, Result, field, first_field};
 use tokio::task::JoinHandle;
 
 use super::{Inode, Volume, call_text, fresh_number};
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
+/// After this much silence other mounts expire a session, so waiting longer would gain nothing.
+const LEAVE_WAIT: Duration = Duration::from_secs(10);
 
 /// Keeps a client's open files and locks alive, and deletes the tree's detached inodes.
 pub struct Session {
@@ -89,7 +91,11 @@ impl Session {
     pub async fn leave(&self) -> Result<()> {
         self.tasks.iter().for_each(JoinHandle::abort);
         let volume = &self.state.volume;
-        volume.call("leave_mount", &[&self.mount()]).await?;
+        let args: Params<'_> = &[&self.mount()];
+        let left = tokio::time::timeout(LEAVE_WAIT, volume.call("leave_mount", args)).await;
+        left.map_err(|_| {
+            Error::environment("the database does not answer, so the mount's locks expire later")
+        })??;
         volume.collect().await
     }
 }

@@ -24,7 +24,11 @@ const EVENTS: &str = "SELECT position, kind, at, transaction_id, \
                     AND concat(old_row->'mode', old_row->'uid', old_row->'gid', old_row->'xattrs') \
                       = concat(new_row->'mode', new_row->'uid', new_row->'gid', new_row->'xattrs')) \
           THEN rtrim(key->>'parent', '/') || '/' || (key->>'name') END \
-     FROM dbos_provenance_feed($1, $2, 1000)";
+     FROM ";
+const FEED: &str = "dbos_provenance_feed($1, $2, 1000)";
+/// For a role that the access rules bind. The feed itself would show it nothing.
+const FEED_OF_TREE: &str = "fs.tree_events($1, $2, $3::text::int8, $4, \
+     (SELECT proof FROM fs.read_proofs WHERE user_name = $4))";
 
 /// One committed change of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,13 +44,14 @@ pub struct EntryChange {
 /// Follows a tree from the moment of [`Volume::watch`].
 pub struct Watcher {
     volume: Volume,
+    /// The query for a page of events.
+    query: String,
     /// The last position that was read in each partition. A repartitioning moves the tree.
     positions: HashMap<i32, i64>,
 }
 
 impl Volume {
-    /// 55000 unless the table `directory` records its rows in provenance events. 42501 for a role
-    /// that the access rules bind, because the change feed would show it nothing.
+    /// 55000 unless the table `directory` records its rows in provenance events.
     pub async fn watch(&self) -> Result<Watcher> {
         let client = &self.tree.client;
         if !first_field::<bool>(&client.read_all(IS_CAPTURED, &[]).await?)? {
@@ -56,17 +61,14 @@ impl Volume {
                 Error::request(message).sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE)
             );
         }
-        if first_field(
-            &client
-                .read_all("SELECT row_security_active('directory')", &[])
-                .await?,
-        )? {
-            let message =
-                "permission denied: under access rules, only an administrator can watch a tree";
-            return Err(Error::request(message).sqlstate_is(sqlstate::INSUFFICIENT_PRIVILEGE));
-        }
-        let (volume, positions) = (self.clone(), self.feed_ends().await?);
-        Ok(Watcher { volume, positions })
+        let is_bound = "SELECT row_security_active('directory')";
+        let is_bound: bool = first_field(&client.read_all(is_bound, &[]).await?)?;
+        let feed = if is_bound { FEED_OF_TREE } else { FEED };
+        Ok(Watcher {
+            volume: self.clone(),
+            query: format!("{EVENTS}{feed}"),
+            positions: self.feed_ends().await?,
+        })
     }
 
     async fn feed_ends(&self) -> Result<HashMap<i32, i64>> {
@@ -77,6 +79,7 @@ impl Volume {
 
 impl Watcher {
     /// The changes since the last successful call, in their order. 72000 if the feed has lost some.
+    /// 42501 if the role may not read the tree.
     pub async fn poll(&mut self) -> Result<Vec<EntryChange>> {
         let (tree, mut changes) = (&self.volume.tree, Changes::default());
         let (home, mut positions) = (tree.home.to_string(), self.positions.clone());
@@ -84,7 +87,7 @@ impl Watcher {
             let position = positions.entry(partition).or_default();
             while *position < end {
                 let params: dbos_client::Params<'_> = &[&partition, &*position, &home, &tree.user];
-                let rows = tree.client.read_all(EVENTS, params).await?;
+                let rows = tree.client.read_all(&self.query, params).await?;
                 let mut next = end.min(*position + PAGE);
                 for row in &rows {
                     // Later events may be the first part of a transaction.

@@ -6,8 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
-use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
+use rustix::fs::{Mode, OFlags, XattrFlags, getxattr, removexattr, setxattr};
 use rustix::io::Errno;
 use serde_json::Value;
 
@@ -28,6 +29,7 @@ fn the_habits_of_a_local_file_system_work() {
     system.clear();
     the_call_for_a_line_of_fstab_mounts_in_the_background_with_a_log(&system);
     access_control_lists_are_enforced_inherited_and_coherent(&system);
+    a_revoked_list_does_not_apply_under_a_new_name(&system);
     watch_reports_the_changes_below_a_directory(&system);
 }
 
@@ -135,6 +137,37 @@ fn access_control_lists_are_enforced_inherited_and_coherent(system: &FileSystem)
         assert_eq!(fs::metadata(b.join("d")).unwrap().mode() & 0o2000, bit);
     }
     system.check();
+}
+
+fn a_revoked_list_does_not_apply_under_a_new_name(system: &FileSystem) {
+    if !is_root() {
+        return skip("acting as another user needs root");
+    }
+    let writer = system.mount();
+    let reader = system.mount_with(&["--allow-other"]);
+    let guest_may_read = |name: &str| {
+        let mut test = Command::new("test");
+        test.arg("-r").arg(reader.join(name)).uid(GUEST).gid(GUEST);
+        test.status().unwrap().success()
+    };
+    system.run(&["mkdir", "/before"]);
+    system.run(&["mkdir", "/after"]);
+    let file = writer.join("before/f");
+    fs::write(&file, "secret").unwrap();
+    setxattr(&file, ACCESS, &list(6, 4, 4), XattrFlags::empty()).unwrap();
+    // A file with two names gets no promise, so no recall makes Linux drop its list.
+    fs::hard_link(&file, writer.join("before/link")).unwrap();
+    let _known = rustix::fs::open(reader.join("before/f"), OFlags::PATH, Mode::empty()).unwrap();
+    assert!(guest_may_read("before/f"));
+
+    removexattr(&file, ACCESS).unwrap();
+    fs::remove_file(writer.join("before/link")).unwrap();
+    fs::rename(&file, writer.join("after/f")).unwrap();
+    let renamed = Instant::now();
+    testkit::wait_until("the directory is at rest, and can be leased", || {
+        renamed.elapsed() > Duration::from_secs(2)
+    });
+    assert!(!guest_may_read("after/f"));
 }
 
 fn watch_reports_the_changes_below_a_directory(system: &FileSystem) {

@@ -27,7 +27,8 @@ sys.exit(ctypes.CDLL(None).access(sys.argv[1].encode(), 0))";
     };
     system.put("/f", b"content");
     system.put("/g", b"content");
-    let (used, idle) = (system.mount(), system.mount());
+    let used = system.mount();
+    let mut idle = system.mount();
     let down = system.cluster.command(&["down"]).output().unwrap();
     let warnings = String::from_utf8_lossy(&down.stderr);
     assert!(down.status.success(), "{warnings}");
@@ -56,6 +57,7 @@ sys.exit(ctypes.CDLL(None).access(sys.argv[1].encode(), 0))";
     assert!(refusal.contains("busy"), "{refusal}");
     system.run(&["unmount", text(&idle.root())]);
     assert!(!idle.point.is_mounted());
+    assert_eq!(idle.ended(), Some(1));
 
     // A signal that the program handles does not fail its call.
     system.cluster.dbos(&["cluster", "up"]).unwrap();

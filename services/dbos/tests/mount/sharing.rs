@@ -1,7 +1,9 @@
 //! Mounts of roles that own a tree, or with which it is shared.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{BufRead, BufReader, ErrorKind, Read};
+use std::path::Path;
+use std::process::Stdio;
 
 use serde_json::Value;
 use testkit::LocalCluster;
@@ -17,19 +19,7 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     cluster.dbos(&["install"]).unwrap();
     let (files, keys) = (FileSystem { cluster }, public_dir());
     files.sql("CREATE USER ann; CREATE USER bob");
-    let [ann, bob] = ["ann", "bob"].map(|role| {
-        let issue = [
-            "cluster",
-            "cert",
-            "issue",
-            role,
-            "--json",
-            "--out",
-            text(keys.path()),
-        ];
-        let issued: Value = files.cluster.dbos(&issue).unwrap().parse().unwrap();
-        issued["url"].as_str().unwrap().to_owned()
-    });
+    let [ann, bob] = ["ann", "bob"].map(|role| issue(&files.cluster, role, keys.path()));
     let as_bob = ["--target", &bob, "--user", "ann"];
     let own = files.mount_with(&["--target", &ann]);
     let large = vec![7; LARGE];
@@ -37,8 +27,6 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     fs::write(own.join("large"), &large).unwrap();
 
     files.sql("ALTER TABLE directory SET (dbos.provenance = 'write_data')");
-    let refusal = files.refuse(&["watch", "/", "--target", &ann]);
-    assert!(refusal.contains("only an administrator"), "{refusal}");
     // The policies apply to a batch too, and it stays within one partition's limits.
     let batching = files.mount_with(&["--target", &ann, "--write-back"]);
     fs::create_dir(batching.join("many")).unwrap();
@@ -56,6 +44,14 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     let refused = fs::write(reader.join("new"), "x").unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::ReadOnlyFilesystem);
 
+    let mut watch = files.command(&[&["watch", "/"][..], &as_bob].concat());
+    let watch = watch.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut watch = watch.spawn().unwrap();
+    assert!(next_line(&mut watch.stderr).contains("watching /"));
+    files.run(&["mkdir", "/of-another-tree"]);
+    fs::create_dir(own.join("seen")).unwrap();
+    assert!(next_line(&mut watch.stdout).ends_with("created /seen"));
+
     files.run(&["share", "bob", "--write", "--target", &ann]);
     let writer = files.mount_with(&as_bob);
     fs::write(writer.join("small"), "changed").unwrap();
@@ -69,5 +65,29 @@ fn a_mount_of_a_secure_cluster_has_the_rights_of_its_role() {
     }
     let refused = fs::create_dir(writer.join("d")).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::PermissionDenied);
+    files.run(&["mkdir", "/unseen", "--target", &ann]);
+    let ended = watch.wait_with_output().unwrap();
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("may not read"));
+    assert!(!String::from_utf8_lossy(&ended.stdout).contains("unseen"));
     files.check();
+}
+
+fn next_line(pipe: &mut Option<impl Read>) -> String {
+    let mut lines = BufReader::new(pipe.as_mut().unwrap()).lines();
+    lines.next().unwrap().unwrap()
+}
+
+/// Returns the URL of a role with a new certificate in `folder`.
+fn issue(cluster: &LocalCluster, role: &str, folder: &Path) -> String {
+    let issue = [
+        "cluster",
+        "cert",
+        "issue",
+        role,
+        "--json",
+        "--out",
+        text(folder),
+    ];
+    let issued: Value = cluster.dbos(&issue).unwrap().parse().unwrap();
+    issued["url"].as_str().unwrap().to_owned()
 }
