@@ -29,8 +29,8 @@ mod tree;
 
 pub(crate) use account::Account;
 pub use cgroup::Delegation;
+pub use pool::{ClusterLocation, RUNNER_NAME, Runners};
 pub(crate) use pool::{Output, Pipes};
-pub use pool::{RUNNER_NAME, Runners};
 pub(crate) use protocol::Amendments;
 pub(crate) use protocol::{Cause, Deadline, Ended, ScriptMode, Start};
 pub(crate) use resident::resident_bytes;

@@ -47,7 +47,17 @@ pub struct Runners {
     open_files: Option<Rlimit>,
     pub(crate) host: Option<Arc<dyn Host>>,
     pub(crate) cluster: Option<String>,
+    pub(crate) location: Option<ClusterLocation>,
     idle: Arc<Mutex<Vec<Runner>>>,
+}
+
+/// How a task without a login reaches its worker's cluster.
+#[derive(Clone)]
+pub struct ClusterLocation {
+    /// The worker's `XDG_DATA_HOME`, if the cluster is a local one.
+    pub data_home: Option<String>,
+    /// URLs without a password, separated by commas.
+    pub urls: String,
 }
 
 /// One runner process. Dropping it makes the runner kill its task and exit.
@@ -86,6 +96,7 @@ impl Runners {
             open_files: None,
             host: None,
             cluster: None,
+            location: None,
             idle: Arc::default(),
         }
     }
@@ -93,6 +104,11 @@ impl Runners {
     /// Names the worker's local cluster, which a task's `dbos` commands then use by default.
     pub fn with_cluster(self, cluster: Option<String>) -> Self {
         Self { cluster, ..self }
+    }
+
+    /// Tells tasks where the worker's cluster is, whatever environment they inherit.
+    pub fn with_location(self, location: Option<ClusterLocation>) -> Self {
+        Self { location, ..self }
     }
 
     /// Keeps these environment variables of the worker from its runners and their tasks.

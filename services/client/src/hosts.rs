@@ -1,7 +1,9 @@
 //! Splits a target into URLs that name one host each.
 //!
 //! A comma separates whole URLs, or the hosts of one URL as in libpq:
-//! `postgres://ann@one:5432,two:5432/work`.
+//! `postgres://ann@one:5432,two:5432/work`, or `host=one,two port=5432,5432`.
+
+use crate::login::take_parameters;
 
 const SCHEMES: [&str; 2] = ["postgres://", "postgresql://"];
 const ATTRIBUTES: &str = "target_session_attrs=";
@@ -9,6 +11,9 @@ const ATTRIBUTES: &str = "target_session_attrs=";
 /// One connection string per host. The hosts of a URL with several accept only a server that takes
 /// writes, unless the URL has its own `target_session_attrs`.
 pub fn one_url_per_host(target: &str) -> Vec<String> {
+    if let Some(strings) = expand_pairs(target) {
+        return strings;
+    }
     let mut urls: Vec<String> = Vec::new();
     for piece in target.split(',').map(str::trim).filter(|p| !p.is_empty()) {
         match urls.last_mut() {
@@ -20,6 +25,27 @@ pub fn one_url_per_host(target: &str) -> Vec<String> {
         }
     }
     urls.iter().flat_map(|url| expand(url)).collect()
+}
+
+/// `None` unless `target` is one list of `key=value` pairs with several hosts.
+fn expand_pairs(target: &str) -> Option<Vec<String>> {
+    let (rest, taken) = take_parameters(target, &["host", "port"]);
+    let list = |key: &str| -> Vec<&str> {
+        let values = taken.iter().filter(|(name, _)| name == key);
+        values.flat_map(|(_, value)| value.split(',')).collect()
+    };
+    let hosts = list("host");
+    let ports = list("port");
+    let is_one_list = taken.iter().filter(|(key, _)| key == "host").count() == 1;
+    let has_ports = ports.len() <= 1 || ports.len() == hosts.len();
+    if target.contains("://") || !is_one_list || hosts.len() < 2 || !has_ports {
+        return None;
+    }
+    let with_host = |(index, host): (usize, &&str)| {
+        let port = ports.get(index).or(ports.first()).unwrap_or(&"5432");
+        format!("host='{host}' port='{port}' {}", rest.trim())
+    };
+    Some(hosts.iter().enumerate().map(with_host).collect())
 }
 
 /// The scheme; the login and the hosts; the database and the parameters.
@@ -72,6 +98,15 @@ mod tests {
         assert_eq!(
             one_url_per_host("postgresql://one,two?target_session_attrs=any"),
             ["one", "two"].map(|host| format!("postgresql://{host}?target_session_attrs=any"))
+        );
+    }
+
+    #[test]
+    fn a_list_of_pairs_may_name_several_hosts() {
+        assert_eq!(
+            one_url_per_host("user=ann host=one,two port=1,2 dbname=work"),
+            ["host='one' port='1'", "host='two' port='2'"]
+                .map(|address| format!("{address} user=ann dbname=work"))
         );
     }
 

@@ -1,13 +1,38 @@
-//! Environment variables that change the defaults of a new cluster or node.
+//! Environment variables that locate the local clusters, or change the defaults of a new one.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use dbos_operation::{Failure, Result};
 use kernel_api::NodeConfig;
 
 pub const TICK_VARIABLE: &str = "DBOS_TICK_MS";
+/// Stands in for `XDG_DATA_HOME`, which some tools remove before they call another program.
+pub const DATA_HOME_VARIABLE: &str = "DBOS_DATA_HOME";
+
+/// `$XDG_DATA_HOME`, or `$DBOS_DATA_HOME`, or `~/.local/share`.
+pub fn data_home() -> Result<PathBuf> {
+    let folder = |name: &str| {
+        let set = std::env::var_os(name).filter(|value| !value.is_empty());
+        set.map(PathBuf::from)
+    };
+    let data = folder("XDG_DATA_HOME")
+        .or_else(|| folder(DATA_HOME_VARIABLE))
+        .or_else(|| Some(folder("HOME")?.join(".local/share")));
+    let data = data.ok_or_else(|| {
+        Failure::new("neither XDG_DATA_HOME nor HOME is set")
+            .hint("set one of them to a folder that you may write to")
+    })?;
+    // What is written down about a cluster must be found from any folder.
+    Ok(std::path::absolute(data)?)
+}
+
+/// The folder of the local clusters.
+pub fn home() -> Result<PathBuf> {
+    Ok(data_home()?.join("dbos"))
+}
 
 /// `DBOS_FIRST_PORT`: where the search for free ports begins when `--port` is absent.
 pub fn first_port() -> Result<Option<u16>> {

@@ -12,6 +12,7 @@ use kernel_api::{Durability, NodeAddress, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::addresses::OTHERS;
+use crate::environment::home;
 use crate::machines::Machine;
 use crate::{Target, environment, security};
 
@@ -59,21 +60,6 @@ pub struct ClusterSpec {
     /// Set if the cluster spans machines. The fields above then list only this machine's node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<Machine>,
-}
-
-/// `$XDG_DATA_HOME/dbos`, or `~/.local/share/dbos`.
-pub fn home() -> Result<PathBuf> {
-    let folder = |name: &str| {
-        let set = std::env::var_os(name).filter(|value| !value.is_empty());
-        set.map(PathBuf::from)
-    };
-    let data = folder("XDG_DATA_HOME").or_else(|| Some(folder("HOME")?.join(".local/share")));
-    let data = data.ok_or_else(|| {
-        Failure::new("neither XDG_DATA_HOME nor HOME is set")
-            .hint("set one of them to a folder that you may write to")
-    })?;
-    // What is written down about a cluster must be found from any folder.
-    Ok(std::path::absolute(data)?.join("dbos"))
 }
 
 /// Names become folder names, so they are kept simple.

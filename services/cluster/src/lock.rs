@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 use dbos_operation::{Failure, Result, notify};
 
-use crate::home::{ClusterSpec, home};
+use crate::environment::home;
+use crate::home::ClusterSpec;
 use crate::machines::TOKEN_PREFIX;
 
 /// From then on a command says for whom it waits.

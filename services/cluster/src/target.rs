@@ -5,6 +5,18 @@ use dbos_operation::{Failure, Result, Servers};
 
 use crate::home::ClusterSpec;
 
+/// The variable that `dbos slurm env` sets.
+pub const SLURM_VARIABLE: &str = "DBOS_SLURM_TARGET";
+
+/// Each holds a connection string or the name of a local cluster. The first that is set decides.
+/// The Python package has the same list in `discovery.py`.
+const VARIABLES: [&str; 4] = [
+    "DBOS_TASK_URL",
+    SLURM_VARIABLE,
+    "DBOS_CLUSTER_URL",
+    "DBOS_TASK_CLUSTER",
+];
+
 /// At most one field is set. With neither, it is the local cluster `default`.
 #[derive(Clone, Debug, Default)]
 pub struct Target {
@@ -15,6 +27,18 @@ pub struct Target {
 }
 
 impl Target {
+    /// The target of a client that has not named one (docs/reference/command-line.md).
+    pub fn from_environment() -> Self {
+        let mut values = VARIABLES.iter().filter_map(|name| std::env::var(name).ok());
+        match values.find(|value| !value.is_empty()) {
+            Some(url) if url.contains("://") || url.contains('=') => Self {
+                name: None,
+                url: Some(url),
+            },
+            name => Self { name, url: None },
+        }
+    }
+
     /// The name of the local cluster, or `None` for a URL.
     pub fn local_name(&self) -> Option<&str> {
         let name = self.name.as_deref().unwrap_or("default");
@@ -43,8 +67,8 @@ impl Servers for Target {
                 "--name and --target cannot be used together",
             )
             .hint("use --name for a local cluster, or --target for any other server")),
-            (Some(url), None) => match Login::parse(url) {
-                Ok(_) => Ok(vec![url.clone()]),
+            (Some(url), None) => match Login::parse(&whole_urls(url)[0]) {
+                Ok(_) => Ok(whole_urls(url)),
                 Err(error) => Err(Failure::usage(format!(
                     "--target {:?}: {error}",
                     without_password(url)
@@ -65,4 +89,19 @@ impl Servers for Target {
             self.flags()
         ))
     }
+}
+
+/// Splits a list of URLs, and returns at least one. The hosts of one URL stay together.
+fn whole_urls(text: &str) -> Vec<String> {
+    let mut urls: Vec<String> = Vec::new();
+    for piece in text.split(',') {
+        let starts_url = ["postgres://", "postgresql://"]
+            .iter()
+            .any(|scheme| piece.trim_start().starts_with(scheme));
+        match urls.last_mut() {
+            Some(url) if !starts_url => *url += &format!(",{piece}"),
+            _ => urls.push(piece.trim_start().to_owned()),
+        }
+    }
+    urls
 }

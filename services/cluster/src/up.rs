@@ -7,7 +7,8 @@ use dbos_operation::{Failure, INTERRUPTED, Interrupts, Progress, Result, db, not
 use futures::future::LocalBoxFuture;
 use kernel_api::{Durability, NodeConfig};
 
-use crate::home::{ClusterSpec, FORMAT, check_name, home};
+use crate::environment::home;
+use crate::home::{ClusterSpec, FORMAT, check_name};
 use crate::lock::{Lock, PORTS};
 use crate::ports::{self, check_ports, free_base_port};
 use crate::{background, cores, local_users, machines, node_failure, process, security, zones};

@@ -35,6 +35,12 @@ def test_calls_act_as_their_owner_and_other_roles_cannot_send_any(login):
     assert ann.connection.execute("SELECT queue FROM mq.queues").fetchall() == []
 
 
+def test_commands_in_a_task_use_its_login(login):
+    command = ["dbos", "sql", "--csv", "-c", "SELECT current_user"]
+    job = login("ann").jobs.submit(command, env={"PGPASSWORD": "inherited"})
+    assert job.result() == b"current_user\nann\n"
+
+
 def test_the_administrator_runs_calls_with_its_certificate(login):
     with connect(name="secure").executor(1) as executor:
         user = executor.submit(lambda: connect().session.value("SELECT current_user::text"))

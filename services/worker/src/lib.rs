@@ -30,7 +30,7 @@ use futures::future::LocalBoxFuture;
 use provenance::alerts;
 use scheduler::jobs::Jobs;
 use scheduler::jobs::agent::{self, Mode, Offer, ReplicaDefaults, TaskLogin, TaskUrl};
-use scheduler::runner::{Delegation, Runners};
+use scheduler::runner::{ClusterLocation, Delegation, Runners};
 use scheduler::{Registration, Scheduler, worker};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -186,6 +186,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
     let worker = Worker {
         runners: Runners::new(options.runner.clone(), vec!["runner".into()], cgroup)
             .with_cluster(options.target.name.clone().filter(|name| name != "default"))
+            .with_location(location(&options.target)?)
             .with_sandbox_host(Arc::new(host))
             .hiding(hidden_variables(&urls))
             .with_open_files(dbos_operation::inherited::open_files()),
@@ -273,6 +274,24 @@ fn delegation(options: &Options) -> Result<Option<Delegation>> {
             None => Delegation::detect(),
         },
     )
+}
+
+/// `None` if the target is a URL with credentials, which no task may get.
+fn location(target: &Target) -> Result<Option<ClusterLocation>> {
+    if let Some(spec) = target.cluster()? {
+        let urls: Vec<String> = spec.ids().into_iter().map(|node| spec.url(node)).collect();
+        return Ok(Some(ClusterLocation {
+            data_home: dbos_cluster::data_home()?.to_str().map(Into::into),
+            urls: urls.join(","),
+        }));
+    }
+    let urls = target.urls()?.join(",");
+    let servers = dbos_client::Target::parse(&urls)?;
+    let logs_in = servers.logins().iter().any(Login::has_credentials);
+    Ok((!logs_in).then_some(ClusterLocation {
+        data_home: None,
+        urls,
+    }))
 }
 
 /// A worker that logs in keeps the variables with credentials from its tasks.

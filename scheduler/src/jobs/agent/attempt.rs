@@ -146,8 +146,8 @@ async fn prepare(
     let (is_atomic, is_reviewed, branch) = (launch.atomic, launch.review, launch.branch.clone());
     let mut allocation = Allocation::of(context, order, &launch, wanted.is_some());
     let (mut start, check) = order.prepare(launch, gpus.as_deref(), &defaults, owner.as_ref())?;
-    if let (Some(name), None) = (context.runners.cluster.clone(), &wanted) {
-        start.variables.insert("DBOS_TASK_CLUSTER".into(), name);
+    if wanted.is_none() {
+        super::discovery::set_variables(&context.runners, owner.as_ref(), &mut start)?;
     }
     let member = allocation.enter(context, order, &mut start).await?;
     let (mut access, mut atomic) = (None, None);

@@ -7,6 +7,7 @@
 mod allocation;
 mod atomic;
 mod attempt;
+mod discovery;
 mod duties;
 mod expiry;
 mod gang;

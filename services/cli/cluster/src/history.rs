@@ -24,9 +24,16 @@ pub struct HistoryArgs {
 
 /// Replaces this process, so it returns only with an error.
 pub fn run(args: HistoryArgs) -> Result<()> {
-    let mut target = (*args.target).clone();
+    let mut target = if args.target.is_explicit {
+        (*args.target).clone()
+    } else {
+        Target::default()
+    };
     let words = take_target(args.words, &mut target)?;
-    let is_default = target.name.is_none() && target.url.is_none();
+    if target.name.is_none() && target.url.is_none() {
+        target = Target::from_environment();
+    }
+    let is_default = target.local_name() == Some("default");
     // Help needs no cluster. The other commands report that there is none.
     let mut history = match is_default && ClusterSpec::load("default")?.is_none() {
         true => without_target()?,

@@ -10,6 +10,8 @@ use dbos_operation::{Failure, Result, Servers};
 #[derive(Clone, Debug, Default)]
 pub struct TargetArgs {
     target: Target,
+    /// True if a flag has chosen the target, and false if the environment has.
+    pub is_explicit: bool,
     /// All connections are in this branch.
     pub branch: Option<String>,
 }
@@ -38,17 +40,15 @@ impl Args for TargetArgs {
 impl FromArgMatches for TargetArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Flags { name, target } = Flags::from_arg_matches(matches)?;
-        // A sandbox has no local cluster, only its socket.
-        let is_sandboxed = name.is_none() && std::env::var_os("DBOS_SANDBOX").is_some();
-        let url = target.or_else(|| std::env::var("DBOS_TASK_URL").ok().filter(|_| is_sandboxed));
-        // A task belongs to its worker's cluster.
-        let name = name.or_else(|| {
-            std::env::var("DBOS_TASK_CLUSTER")
-                .ok()
-                .filter(|_| url.is_none())
-        });
+        let is_explicit = name.is_some() || target.is_some();
+        let target = if is_explicit {
+            Target { name, url: target }
+        } else {
+            Target::from_environment()
+        };
         Ok(Self {
-            target: Target { name, url },
+            target,
+            is_explicit,
             branch: None,
         })
     }

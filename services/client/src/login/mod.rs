@@ -20,6 +20,7 @@ use crate::error::{Error, LOGIN_REFUSED, Result};
 use crate::stagger::first_success;
 pub use demands::without_inherited_demands;
 use failure::{TLS_FAILED, refused};
+pub(crate) use text::take_parameters;
 pub use text::{url_encode, without_password};
 use tls::{Mode, Tls};
 
@@ -69,7 +70,8 @@ impl Login {
             let found = found.or_else(|| variable(&format!("PG{}", key.to_uppercase())));
             found.filter(|value| !value.is_empty())
         };
-        if let Some(password) = value("password").filter(|_| config.get_password().is_none()) {
+        let password = task_password(&config, &variable).or_else(|| value("password"));
+        if let Some(password) = password.filter(|_| config.get_password().is_none()) {
             config.password(password);
         }
         let [roots, certificate, key] =
@@ -279,6 +281,14 @@ pub async fn cancel(token: &CancelToken) -> Result<()> {
     let connector = Tls::default().connector().map_err(Error::environment)?;
     let sent = token.cancel_query(connector).await;
     sent.map_err(|error| failure::of_attempt(&error))
+}
+
+/// The password of a task's login, if `config` names that login. It outranks `PGPASSWORD`, which a
+/// task inherits from its submitter.
+fn task_password(config: &Config, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let user = variable("DBOS_TASK_USER")?;
+    let password = variable("DBOS_TASK_PASSWORD")?;
+    (config.get_user() == Some(&user) && !password.is_empty()).then_some(password)
 }
 
 /// As [`first_success`], but a refused login ends the search: the other nodes would refuse it too.

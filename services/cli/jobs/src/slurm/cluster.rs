@@ -11,9 +11,6 @@ use serde::Deserialize;
 
 use super::variable;
 
-/// The name of a local cluster, or a URL.
-pub const VARIABLE: &str = "DBOS_SLURM_TARGET";
-
 pub struct Cluster {
     pub client: Client,
     /// Pool 0 is the first.
@@ -71,20 +68,6 @@ impl Partition {
     }
 }
 
-fn target() -> Target {
-    let login = variable("DBOS_TASK_URL").map(|url| match variable("DBOS_TASK_PASSWORD") {
-        Some(password) => url.replacen('@', &format!(":{password}@"), 1),
-        None => url,
-    });
-    match login.or_else(|| variable(VARIABLE)) {
-        Some(url) if url.contains("://") => Target {
-            name: None,
-            url: Some(url),
-        },
-        name => Target { name, url: None },
-    }
-}
-
 impl Cluster {
     pub async fn connect() -> Result<Self> {
         Self::read(true).await
@@ -100,9 +83,9 @@ impl Cluster {
             nodes: Vec<Node>,
         }
         let client = if has_all_pools {
-            service::client(&target()).await?
+            service::client(&Target::from_environment()).await?
         } else {
-            service::brief_client(&target()).await?
+            service::brief_client(&Target::from_environment()).await?
         };
         let text: String = first_field(&if has_all_pools {
             client

@@ -16,6 +16,7 @@ mod sinfo;
 mod squeue;
 mod srun;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
@@ -23,6 +24,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use cli_console::exit::{self, BROKEN_PIPE, tell};
 use cli_console::{TargetArgs, block_on};
+use dbos_cluster::{DATA_HOME_VARIABLE, SLURM_VARIABLE, data_home};
 use dbos_operation::{Failure, Result, program};
 use scheduler::jobs::slurm::{COMMANDS, folder};
 use scheduler::jobs::spec::sbatch::{MALFORMED, SBATCH, SRUN};
@@ -56,20 +58,22 @@ pub fn run(command: SlurmCommand) -> Result<()> {
         .as_deref()
         .or(target.local_name())
         .unwrap_or_default();
+    let mut variables = BTreeMap::from([(SLURM_VARIABLE, value.to_owned())]);
+    if target.url.is_none() && variable("XDG_DATA_HOME").is_some() {
+        variables.insert(DATA_HOME_VARIABLE, data_home()?.display().to_string());
+    }
     if json {
         println!(
             "{}",
-            serde_json::json!({"folder": folder, "variables": {cluster::VARIABLE: value}})
+            serde_json::json!({"folder": folder, "variables": variables})
         );
         return Ok(());
     }
     let quoted = |text| shlex::try_quote(text).map_err(Failure::new);
-    println!(
-        "export PATH={}:\"$PATH\"\nexport {}={}",
-        quoted(&folder)?,
-        cluster::VARIABLE,
-        quoted(value)?
-    );
+    println!("export PATH={}:\"$PATH\"", quoted(&folder)?);
+    for (name, value) in &variables {
+        println!("export {name}={}", quoted(value)?);
+    }
     Ok(())
 }
 

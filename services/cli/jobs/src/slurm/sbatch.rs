@@ -1,12 +1,13 @@
 //! `sbatch`. The command line overrides the `SBATCH_` variables, which override the script.
 
 use cli_console::exit::tell;
+use dbos_cluster::SLURM_VARIABLE;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, hostlist, job_of};
 use scheduler::jobs::spec::{Environment, Grants, JobSpec};
 use scheduler::jobs::{Jobs, failure, slurm};
 
-use super::cluster::{Cluster, Node, VARIABLE};
+use super::cluster::{Cluster, Node};
 use super::variable;
 use crate::jobs::job::{outcome, wait_for_end};
 
@@ -134,14 +135,12 @@ pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<
     }
     task.sandbox = variable("DBOS_SANDBOX").map(|_| Grants::default());
     // Others may read the job, and under the access rules its tasks have a login of their own.
-    task.env.extend(variable(VARIABLE).map(|value| {
-        (
-            VARIABLE.to_owned(),
-            dbos_client::without_password(&value).to_string(),
-        )
-    }));
-    if let Environment::Given(inherited) = &mut spec.environment {
-        inherited.remove(VARIABLE);
+    if let Some(url) = variable(SLURM_VARIABLE).filter(|value| value.contains([':', '='])) {
+        let url = dbos_client::without_password(&url);
+        task.env.insert(SLURM_VARIABLE.to_owned(), url);
+        if let Environment::Given(inherited) = &mut spec.environment {
+            inherited.remove(SLURM_VARIABLE);
+        }
     }
     Ok((cluster.jobs(partition.pool), spec))
 }
