@@ -319,7 +319,7 @@ repro-publish:
 check: setup-history setup-check any-rocksdb
 	$(STEP) 'Checking formats, scripts, Python and JavaScript'
 	$(CARGO) fmt --all --check
-	shellcheck --severity=warning .ci/run scripts/*/*.sh services/dbos/tests/commands/boot/*.sh
+	shellcheck --severity=warning .ci/run scripts/*/*.sh scripts/package/debian/* services/dbos/tests/commands/boot/*.sh
 	"$(CLIENTS)/python/bin/ruff" check --no-cache kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/ruff" format --no-cache --check kernel-db/tests/clients services/dashboard/tests services/dbos/tests services/history/tests services/python services/workflows bench/duckdb bench/mount scripts/build/notices.py ipc/examples
 	"$(CLIENTS)/python/bin/mypy" --strict --cache-dir "$(CARGO_TARGET_DIR)/mypy" services/workflows/examples bench/duckdb bench/mount scripts/build/notices.py ipc/examples

@@ -57,6 +57,7 @@ architecture=$(dpkg --print-architecture)
 deb=dbos_${version//-/\~}_$architecture.deb
 echo "dist: packing $deb" >&2
 mkdir "$package/DEBIAN"
+install -m 755 "$(dirname "$0")"/debian/{postinst,prerm} "$package/DEBIAN"
 # dpkg-shlibdeps expects a source package around it.
 printf 'Source: dbos\n\nPackage: dbos\nArchitecture: any\n' >"$work/debian/control"
 depends=$(cd "$work" && dpkg-shlibdeps -O debian/dbos/usr/bin/*)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a built dbos binary, stripped, with its shell completions, man pages, systemd unit,
-# licence, third-party notices and manual.
+# AppArmor profile, licence, third-party notices and manual.
 # The binary gets the second name dbosctl, because the DBOS Transact packages install a script named
 # dbos. Such a script is never replaced or removed.
 # DESTDIR, if set, is put before PREFIX. The installed files are listed in
@@ -51,7 +51,7 @@ remove() {
 
 # Builds the complete tree in $2, so that a failure here leaves PREFIX unchanged.
 stage() {
-  local binary=$1 tree=$2 name page unit units=(dbos)
+  local binary=$1 tree=$2 name page profile unit units=(dbos)
   local share=$tree/share
   mkdir -p "$tree/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,doc/dbos}
   "${STRIP:-strip}" -o "$tree/bin/dbos" -- "$binary"
@@ -77,6 +77,9 @@ stage() {
     unit=$(<"$source/scripts/package/systemd/$name.service")
     printf '%s\n' "${unit/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/systemd/system/$name.service"
   done
+  mkdir -p "$tree/lib/dbos/apparmor"
+  profile=$(<"$source/scripts/package/apparmor/dbos")
+  printf '%s\n' "${profile/@PREFIX@/"$(realpath -ms -- "$prefix")"}" >"$tree/lib/dbos/apparmor/dbos"
   install -D -m 644 "$source/docs/third-party-notices.txt" "$share/doc/dbos/docs/third-party-notices.txt"
   # The pages keep their relative paths, so the links between them work.
   (cd "$source" && find LICENSE ./*.md docs -type f \( -name LICENSE -o -name '*.md' -o -name '*.svg' -o -name '*.png' \)) |

@@ -9,7 +9,7 @@ use testkit::Home;
 const BINARY: &str = env!("CARGO_BIN_EXE_dbos");
 
 /// Files that every installation has below its prefix.
-const COMMON_FILES: [&str; 13] = [
+const COMMON_FILES: [&str; 14] = [
     "bin/dbos",
     "bin/dbosctl",
     "bin/dbos-history",
@@ -19,6 +19,7 @@ const COMMON_FILES: [&str; 13] = [
     "share/bash-completion/completions/dbos",
     "share/fish/vendor_completions.d/dbos.fish",
     "lib/systemd/system/dbos.service",
+    "lib/dbos/apparmor/dbos",
     "share/doc/dbos/LICENSE",
     "share/doc/dbos/README.md",
     "share/doc/dbos/docs/operating/running.md",
@@ -91,6 +92,8 @@ fn uninstall_removes_exactly_what_install_added() {
     };
     install(BINARY);
     check_local_tree(&prefix);
+    let profile = std::fs::read_to_string(prefix.join("lib/dbos/apparmor/dbos")).unwrap();
+    assert!(profile.contains(r#"profile dbos "/opt/dbos/bin/{dbos,dbosctl}""#));
     assert!(!prefix.join(stale).exists());
     assert_eq!(std::fs::read_dir(&clusters).unwrap().count(), 1);
     for _ in 0..2 {
@@ -131,6 +134,23 @@ fn the_dbos_script_of_another_package_survives_install_and_uninstall() {
     let left = run(Command::new("find").arg(prefix.path()).args(["-type", "f"]));
     assert_eq!(Path::new(left.trim()), theirs);
     assert_eq!(std::fs::read_to_string(&theirs).unwrap(), text);
+}
+
+#[test]
+fn the_debian_package_enables_its_profile_only_for_apparmor_4() {
+    let root = tempfile::tempdir().unwrap();
+    let profiles = root.path().join("etc/apparmor.d");
+    let is_enabled_after = |name: &str, action: &str| {
+        run(script(name).arg(action).env("DPKG_ROOT", root.path()));
+        profiles.join("dbos").is_symlink()
+    };
+    std::fs::create_dir_all(profiles.join("abi")).unwrap();
+    assert!(!is_enabled_after("debian/postinst", "configure"));
+    std::fs::write(profiles.join("abi/4.0"), "").unwrap();
+    assert!(is_enabled_after("debian/postinst", "configure"));
+    assert!(is_enabled_after("debian/prerm", "upgrade"));
+    assert!(is_enabled_after("debian/postinst", "configure"));
+    assert!(!is_enabled_after("debian/prerm", "remove"));
 }
 
 /// The profile `ci` may link a shared RocksDB, which no Debian package provides.
