@@ -33,6 +33,13 @@ pub struct Launched {
 }
 
 impl Launched {
+    /// Writes to the task's error file, if it has one.
+    pub(super) fn note(&self, text: &str) {
+        if let Some(mut file) = self.error_file.as_ref() {
+            let _ = file.write_all(text.as_bytes());
+        }
+    }
+
     /// Notes in the task's error file why the task was stopped, and removes the script's copy.
     pub fn finish(self, start: &Start, cause: Cause) {
         let reason = match cause {
@@ -113,13 +120,14 @@ pub(super) fn start_process(
     }
     command.envs(&start.variables).process_group(0);
     let error_file = redirect::apply(&mut command, start, cwd, pause)?;
-    // A command without a pre_exec hook uses posix_spawn, which is faster than fork.
+    let mut limits = start.limits.clone();
     if procs.is_some() {
         sys::confine(&mut command, procs, Vec::new());
     } else if let Some(limit) = start.time_limit.filter(|_| start.cgroup.is_none()) {
         let limit = cpu_limit(Some(limit + start.grace.unwrap_or_default()), start.cpus);
-        sys::confine(&mut command, None, vec![(Resource::Cpu, limit)]);
+        limits.bound_processor_time(limit.current);
     }
+    limits.apply(&mut command)?;
     // The steps above may have waited for a slow file system.
     pause(Duration::ZERO)?;
     let child = command.spawn();

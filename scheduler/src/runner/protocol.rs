@@ -71,6 +71,8 @@ pub struct Start {
     /// At a stop, a process that handles SIGTERM gets time to end its own children.
     pub drains: bool,
     pub umask: Option<u32>,
+    #[serde(default)]
+    pub limits: super::Limits,
     /// 0 means no limit, as for `memory`.
     pub cpus: u32,
     pub memory: u64,

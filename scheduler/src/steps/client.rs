@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, Error, Write};
+use std::io::{self, Error, ErrorKind, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -75,13 +75,17 @@ impl Nodes {
 async fn connect(address: &str, key: &str) -> io::Result<TcpStream> {
     let late = Instant::now() + CONNECT_TIMEOUT;
     loop {
-        match timeout_at(late, TcpStream::connect(address)).await? {
-            Ok(mut stream) => {
-                return timeout_at(late, wire::authenticate(&mut stream, key, address, false))
-                    .await?
-                    .map(|()| stream);
+        let attempt = async {
+            let mut stream = TcpStream::connect(address).await?;
+            wire::authenticate(&mut stream, key, address, false).await?;
+            io::Result::Ok(stream)
+        };
+        match timeout_at(late, attempt).await? {
+            Ok(stream) => return Ok(stream),
+            // A sandbox accepts connections before its step server does, and closes them.
+            Err(error) if error.kind() != ErrorKind::Other && Instant::now() + TICK < late => {
+                sleep(CONNECT_PAUSE).await;
             }
-            Err(_) if Instant::now() + TICK < late => sleep(CONNECT_PAUSE).await,
             Err(error) => return Err(error),
         }
     }
@@ -116,6 +120,8 @@ impl Step {
                     .push(("PMI_PORT".into(), listener.local_addr()?.to_string()));
                 task.variables
                     .push(("PMI_ID".into(), pmi.id_of(task.rank).to_string()));
+                task.variables
+                    .extend(pmi.pmix_variables(task.rank, listener.local_addr()?));
             }
             wire::send(
                 node,
@@ -130,10 +136,21 @@ impl Step {
         if !self.launch.owns_job {
             rustix::thread::set_name(crate::runner::STEP_CLIENT)?;
         }
-        let code = tokio::select! {
+        let mut code = tokio::select! {
             code = self.follow(&mut nodes, signals, &pmi, failed) => code?,
             never = pmi.serve(&listener) => match never {},
         };
+        let abort = pmi
+            .abort()
+            .or_else(|| pmi.unfinalized(None).filter(|_| code == 0));
+        if let Some(abort) = abort {
+            if code == 0 {
+                code = abort.code;
+            }
+            if let Some(reason) = abort.reason {
+                dbos_operation::notify(format!("error: {reason}"));
+            }
+        }
         nodes.tell(Request::Finish(code)).await;
         // A close with unread reports would reset the connection, and could discard the exit code.
         while let Some((_, Ok(_)) | (1.., _)) = nodes.reports.next().await {}
@@ -228,9 +245,15 @@ impl Step {
                         _ => Request::Signal(number),
                     }).await;
                 }
-                aborted = pmi.aborted(), if code == 0 => code = aborted,
+                aborted = pmi.aborted(), if code == 0 => {
+                    code = aborted.code;
+                    ticks.reset_immediately();
+                }
                 _ = ticks.tick(), if !is_killed => {
-                    is_killed = code != 0 && (self.ends_at_failure || pmi.is_used())
+                    if left < self.size() && code == 0 {
+                        pmi.break_barrier();
+                    }
+                    is_killed = code != 0 && (self.ends_at_failure || pmi.is_used() || pmi.abort().is_some())
                         || self.time_limit.is_some_and(|limit| began.elapsed() > limit);
                     if is_killed {
                         nodes.tell(Request::Signal(libc::SIGKILL)).await;

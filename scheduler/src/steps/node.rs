@@ -140,6 +140,7 @@ fn command(launch: &Launch, task: &Task, is_remote: bool) -> io::Result<Command>
         launch.cwd.as_deref().unwrap_or(Path::new(".")),
     );
     command.args(arguments).current_dir(cwd);
+    launch.limits.apply(command.as_std_mut())?;
     if let Some(environment) = &launch.environment {
         let is_own = |name: &std::ffi::OsStr| {
             is_remote
@@ -172,6 +173,7 @@ fn command(launch: &Launch, task: &Task, is_remote: bool) -> io::Result<Command>
         let Some(path) = path else {
             return Ok(Stdio::piped());
         };
+        check_lasting(launch, &cwd.join(path)).map_err(|error| named(path, error))?;
         let file = File::options()
             .append(true)
             .create(true)
@@ -184,6 +186,15 @@ fn command(launch: &Launch, task: &Task, is_remote: bool) -> io::Result<Command>
     });
     command.stdout(stdout?).stderr(stderr?);
     Ok(command)
+}
+
+/// Refuses an output file that would end with the step's sandbox.
+fn check_lasting(launch: &Launch, file: &Path) -> io::Result<()> {
+    let is_sandboxed = std::env::var_os("DBOS_SANDBOX").is_some();
+    if launch.owns_job && is_sandboxed && crate::runner::is_scratch(&std::path::absolute(file)?) {
+        return Err(io::Error::other("the sandbox lacks its directory"));
+    }
+    Ok(())
 }
 
 fn spawn(mut command: Command, terminal: Option<[u16; 2]>) -> io::Result<Process> {

@@ -2,11 +2,15 @@
 //!
 //! A rank connects to `PMI_PORT`, and names itself by `PMI_ID`. It then sends lines such as
 //! `cmd=put kvsname=dbos key=K value=V`. The ids follow from a secret, so they also keep others out.
+//!
+//! Open MPI speaks only PMIx, and runs alone if it finds no server. The ranks therefore get this port
+//! as their PMIx server too, and a rank that connects in that protocol ends all of them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -19,6 +23,38 @@ const LINE_BYTES_MAX: u64 = 2048;
 const KEYS_PER_RANK_MAX: usize = 256;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// A rank that has crashed gets this long to end the others with its own exit code.
+const EXIT_WAIT: Duration = Duration::from_secs(2);
+/// Each version of PMIx reads the server's address from one of these.
+const PMIX_ADDRESSES: [&str; 4] = [
+    "PMIX_SERVER_URI21",
+    "PMIX_SERVER_URI3",
+    "PMIX_SERVER_URI4",
+    "PMIX_SERVER_URI41",
+];
+const NEEDS_PMIX: &str = "the program needs PMIx, as Open MPI does, so each rank would run alone; \
+    start it with its mpirun in a job of one node, or build it with MPICH";
+
+/// Why all ranks must end.
+#[derive(Clone)]
+pub struct Abort {
+    pub code: u8,
+    /// None for `MPI_Abort`, which prints its own message.
+    pub reason: Option<String>,
+}
+
+impl Abort {
+    fn because(reason: impl Into<String>) -> Self {
+        Self {
+            code: 1,
+            reason: Some(reason.into()),
+        }
+    }
+
+    fn unfinalized(rank: usize) -> Self {
+        Self::because(format!("rank {rank} ended without MPI_Finalize"))
+    }
+}
 
 pub struct Pmi {
     first_id: usize,
@@ -26,7 +62,11 @@ pub struct Pmi {
     values: Mutex<HashMap<String, String>>,
     barrier: Barrier,
     is_used: AtomicBool,
-    abort: watch::Sender<Option<u8>>,
+    /// The ranks that wait at the barrier.
+    waiting: AtomicUsize,
+    /// The ranks that have connected, and have not finalized since.
+    active: watch::Sender<BTreeSet<usize>>,
+    abort: watch::Sender<Option<Abort>>,
 }
 
 fn field<'l>(line: &'l str, name: &str) -> &'l str {
@@ -61,6 +101,8 @@ impl Pmi {
             values: Mutex::new(mapping.into_iter().collect()),
             barrier: Barrier::new(size),
             is_used: AtomicBool::new(false),
+            waiting: AtomicUsize::new(0),
+            active: watch::Sender::default(),
             abort: watch::Sender::default(),
         }
     }
@@ -74,15 +116,69 @@ impl Pmi {
         self.is_used.load(Ordering::Relaxed)
     }
 
-    /// Returns the exit code once a rank calls `MPI_Abort`. The caller must then end all ranks.
-    pub async fn aborted(&self) -> u8 {
-        let mut abort = self.abort.subscribe();
-        let code = abort
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|code| *code);
-        code.unwrap_or(1).max(1)
+    /// What leads a rank that speaks PMIx to `address`. A single rank may run alone.
+    pub fn pmix_variables(&self, rank: usize, address: SocketAddr) -> Vec<(String, String)> {
+        if self.size == 1 {
+            return Vec::new();
+        }
+        let family = if address.is_ipv4() { 4 } else { 6 };
+        let uri = format!("dbos.0;tcp{family}://{address}");
+        let mut variables = Vec::from(PMIX_ADDRESSES.map(|name| (name.into(), uri.clone())));
+        variables.push(("PMIX_NAMESPACE".into(), self.pmix_namespace()));
+        variables.push(("PMIX_RANK".into(), rank.to_string()));
+        // MPICH 5 refuses to choose if it finds the variables of both protocols.
+        variables.push(("MPIR_CVAR_PMI_VERSION".into(), "1".into()));
+        variables
+    }
+
+    fn pmix_namespace(&self) -> String {
+        format!("dbos-{}", self.first_id)
+    }
+
+    /// Returns once the caller must end all ranks.
+    pub async fn aborted(&self) -> Abort {
+        let mut changes = self.abort.subscribe();
+        loop {
+            if let Some(abort) = self.abort() {
+                return abort;
+            }
+            let _ = changes.changed().await;
+        }
+    }
+
+    pub fn abort(&self) -> Option<Abort> {
+        self.abort.borrow().clone()
+    }
+
+    /// The failure of a rank that has ended without finalizing: of `rank`, or of any.
+    pub fn unfinalized(&self, rank: Option<usize>) -> Option<Abort> {
+        let active = self.active.borrow();
+        let found = active
+            .iter()
+            .find(|found| rank.is_none_or(|rank| rank == **found));
+        found
+            .filter(|_| self.size > 1)
+            .map(|rank| Abort::unfinalized(*rank))
+    }
+
+    /// Returns once no rank needs this server.
+    pub async fn all_finalized(&self) {
+        let _ = self.active.subscribe().wait_for(BTreeSet::is_empty).await;
+    }
+
+    /// Call this after a rank has ended. The others can then never pass a barrier.
+    pub fn break_barrier(&self) {
+        if self.waiting.load(Ordering::Relaxed) > 0 {
+            self.end_all(Abort::because(
+                "a rank has ended, and the others wait for it",
+            ));
+        }
+    }
+
+    /// The first reason counts.
+    fn end_all(&self, abort: Abort) {
+        self.abort
+            .send_modify(|first| _ = first.get_or_insert(abort));
     }
 
     pub async fn serve(&self, listener: &TcpListener) -> Infallible {
@@ -99,25 +195,62 @@ impl Pmi {
     }
 
     async fn converse(&self, mut stream: BufReader<TcpStream>) -> io::Result<()> {
-        let greeting = tokio::time::timeout(GREETING_TIMEOUT, read_line(&mut stream)).await??;
+        let greeting = tokio::time::timeout(GREETING_TIMEOUT, self.greeting(&mut stream)).await??;
+        let Some(greeting) = greeting else {
+            self.end_all(Abort::because(NEEDS_PMIX));
+            // After a close, the rank would go on alone.
+            return std::future::pending().await;
+        };
         let rank = field(&greeting, "pmiid")
             .parse()
             .ok()
             .and_then(|id: usize| id.checked_sub(self.first_id));
-        let (rank, size) = (
-            rank.filter(|rank| *rank < self.size)
-                .ok_or(io::ErrorKind::PermissionDenied)?,
-            self.size,
-        );
+        let rank = rank
+            .filter(|rank| *rank < self.size)
+            .ok_or(io::ErrorKind::PermissionDenied)?;
         self.is_used.store(true, Ordering::Relaxed);
+        self.active.send_modify(|active| _ = active.insert(rank));
+        let mut has_finalized = false;
         let mut response = Some(format!(
-            "initack\ncmd=set size={size}\ncmd=set rank={rank}\ncmd=set debug=0"
+            "initack\ncmd=set size={}\ncmd=set rank={rank}\ncmd=set debug=0",
+            self.size
         ));
-        while let Some(text) = response {
-            stream.write_all(format!("cmd={text}\n").as_bytes()).await?;
-            response = self.respond(&read_line(&mut stream).await?).await;
+        while let Some(text) = response
+            && stream
+                .write_all(format!("cmd={text}\n").as_bytes())
+                .await
+                .is_ok()
+            && let Ok(line) = read_line(&mut stream).await
+        {
+            if field(&line, "cmd") == "finalize" {
+                has_finalized = true;
+                self.active.send_modify(|active| _ = active.remove(&rank));
+            }
+            response = self.respond(&line).await;
+        }
+        drop(stream);
+        if !has_finalized && self.size > 1 {
+            tokio::time::sleep(EXIT_WAIT).await;
+            self.end_all(Abort::unfinalized(rank));
         }
         Ok(())
+    }
+
+    /// The first line of PMI 1, or None for a rank that speaks PMIx.
+    async fn greeting(&self, stream: &mut BufReader<TcpStream>) -> io::Result<Option<String>> {
+        if stream.fill_buf().await?.starts_with(b"c") {
+            return read_line(stream).await.map(Some);
+        }
+        // Its binary handshake has the namespace as a C string.
+        let namespace = self.pmix_namespace() + "\0";
+        let mut handshake = stream.take(LINE_BYTES_MAX);
+        let mut bytes = Vec::new();
+        while handshake.read_until(0, &mut bytes).await? > 0 {
+            if bytes.ends_with(namespace.as_bytes()) {
+                return Ok(None);
+            }
+        }
+        Err(io::ErrorKind::PermissionDenied.into())
     }
 
     /// None closes the connection: as for spawning and name services.
@@ -140,12 +273,21 @@ impl Pmi {
                 None => "get_result rc=-1 msg=key_not_found value=unknown".into(),
             },
             "barrier_in" => {
-                self.barrier.wait().await;
+                self.waiting.fetch_add(1, Ordering::Relaxed);
+                if self.barrier.wait().await.is_leader() {
+                    self.waiting.fetch_sub(self.size, Ordering::Relaxed);
+                }
                 "barrier_out".into()
             }
             "abort" => {
-                self.abort
-                    .send_replace(Some(field(line, "exitcode").parse().unwrap_or(1)));
+                // As for `exit`, only the lowest byte counts.
+                let code = field(line, "exitcode")
+                    .parse()
+                    .map_or(1, |code: i64| code as u8);
+                self.end_all(Abort {
+                    code: code.max(1),
+                    reason: None,
+                });
                 // The rank would go on after a response, and after a close.
                 std::future::pending().await
             }

@@ -28,7 +28,12 @@ pub async fn serve() -> io::Result<u8> {
     let address = peers.split(',').nth(rank).unwrap_or_default();
     rustix::thread::set_name(crate::runner::STEP_SERVER)?;
     let mut terminated = signal(SignalKind::terminate())?;
-    let listener = TcpListener::bind(address).await;
+    let mut listener = TcpListener::bind(address).await;
+    if listener.is_err() && std::env::var_os("DBOS_SANDBOX").is_some() {
+        // A sandbox without the worker's network forwards the port to its loopback interface.
+        let port = address.rsplit(':').next().unwrap_or_default();
+        listener = TcpListener::bind(format!("127.0.0.1:{port}")).await;
+    }
     let listener =
         listener.map_err(|error| Error::other(format!("cannot listen on {address}: {error}")))?;
     let (awaits_client, late) = (Cell::new(rank == 0), Instant::now() + CLIENT_TIMEOUT);

@@ -28,6 +28,8 @@ pub struct Launch {
     pub has_terminal: bool,
     /// The job ends with this step.
     pub owns_job: bool,
+    #[serde(default)]
+    pub limits: crate::runner::Limits,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

@@ -74,6 +74,11 @@ def test_controls_hold_a_submitted_job(cluster):
     assert second.wait(60) == "succeeded"
 
 
+def test_a_sandbox_that_lacks_a_named_directory_fails_the_task(cluster, tmp_path):
+    assert cluster.jobs.submit(["true"], sandbox=True).wait(60) == "succeeded"
+    assert cluster.jobs.submit(["true"], sandbox=True, cwd=tmp_path).wait(60) == "failed"
+
+
 def test_a_task_does_not_pass_on_its_own_variables(monkeypatch):
     own = ["DBOS_JOB_ID", "DBOS_TASK_PASSWORD", "DBOS_INSTANCE", "DBOS__VMID", "SLURM_JOB_ID"]
     own += ["DBOS_GANG_RANK", "RANK", "PMI_FD"]

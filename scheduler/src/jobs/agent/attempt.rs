@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use dbos_client::first_field;
+use futures::FutureExt;
 use serde::Serialize;
 use tokio::sync::{OnceCell, mpsc, oneshot, watch};
 
@@ -18,7 +19,8 @@ use super::owner::{Owner, harmless_variables};
 use super::sandbox::{self, Access, Identity, Sandboxes};
 use super::{ReplicaDefaults, TaskUrl};
 use crate::jobs::Jobs;
-use crate::runner::{Amendments, Cause, Deadline, Ended, Output, Runners, Start};
+use crate::runner::{Amendments, Cause, Deadline, Ended, Link, Output, Runners, Start};
+use crate::steps::pmi::Abort;
 use crate::worker::may_pass;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -225,12 +227,44 @@ async fn execute(
     }
 }
 
-/// Returns the exit code if the reason is an `MPI_Abort` in the gang.
-async fn await_stop(stop: oneshot::Receiver<()>, member: Option<&Member>) -> Option<u8> {
+/// Returns the reason if MPI ends the gang.
+async fn await_stop(stop: oneshot::Receiver<()>, member: Option<&Member>) -> Option<Abort> {
     tokio::select! {
         _ = stop => None,
-        Some(code) = async { Some(member?.pmi.aborted().await) } => Some(code),
+        Some(abort) = async { Some(member?.pmi.aborted().await) } => Some(abort),
     }
+}
+
+/// Runs the task's processes. Rank 0 of a gang has the PMI server, so its attempt lasts until all
+/// ranks have finalized, and fails if one never does.
+async fn run_processes(
+    context: &Context,
+    link: &mut Link,
+    start: Start,
+    stop: oneshot::Receiver<()>,
+    member: Option<&Member>,
+) -> Ended {
+    let stop = await_stop(stop, member).shared();
+    let lease = context.lease.clone();
+    let mut ended = link.run(start, lease, stop.clone().map(drop)).await;
+    let mut abort = stop.peek().cloned().flatten();
+    if let Some(Member { pmi, .. }) = member
+        && ended.cause == Cause::Exit
+        && ended.exit_code == Some(0)
+    {
+        abort = pmi.abort().or_else(|| pmi.unfinalized(Some(0)));
+        if abort.is_none() {
+            abort = tokio::select! {
+                abort = stop => abort,
+                () = pmi.all_finalized() => None,
+            };
+        }
+    }
+    let Some(abort) = abort else {
+        return ended;
+    };
+    ended.detail = abort.reason.or(ended.detail);
+    ended.or_aborted(Some(abort.code))
 }
 
 /// Runs the process, with its health checks.
@@ -278,15 +312,13 @@ async fn supervise(
     context.attempts.begin(order.id, runner.link.pid);
     let (finished, has_finished) = oneshot::channel();
     let process = async {
-        let mut aborted = None;
-        let stop = async { aborted = await_stop(stop, member.as_ref()).await };
         let ended = tokio::select! {
-            ended = runner.link.run(start, context.lease.clone(), stop) => ended,
+            ended = run_processes(context, &mut runner.link, start, stop, member.as_ref()) => ended,
             never = watch_health => match never {},
         };
         context.attempts.end(order.id);
         drop(finished);
-        ended.or_aborted(aborted)
+        ended
     };
     let output = async {
         if let Some(pipes) = &mut runner.pipes {
@@ -295,5 +327,9 @@ async fn supervise(
     };
     let (ended, ()) = tokio::join!(process, output);
     context.runners.put_back(runner);
+    // Only MPI gives a reason for an exit code.
+    if let (Cause::Exit, Some(reason)) = (ended.cause, &ended.detail) {
+        log.notice(reason);
+    }
     Ok(ended)
 }

@@ -70,6 +70,9 @@ impl Member {
             });
         }
         let pmi = Pmi::new(&key, peers.len(), is_sandboxed);
+        start
+            .variables
+            .extend(pmi.pmix_variables(id.task_index as usize, address));
         let (rank, size) = (&*id.task_index.to_string(), &*peers.len().to_string());
         let (address, pmi_id) = (
             &*address.to_string(),

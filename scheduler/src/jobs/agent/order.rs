@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
+use crate::jobs::spec::NAMED_DIRECTORY;
 use crate::jobs::variables::{self as names, SlurmTask};
 use crate::jobs::{slurm, spec::Controls};
 use crate::runner::{Account, Amendments, Grants, ScriptMode, Start, TaskSignal};
@@ -50,9 +51,9 @@ pub struct Launch {
     pub owned: bool,
     command: Vec<String>,
     script: Option<String>,
-    cwd: Option<PathBuf>,
+    pub cwd: Option<PathBuf>,
     #[serde(default)]
-    env: BTreeMap<String, String>,
+    pub env: BTreeMap<String, String>,
     stdout: Option<String>,
     stderr: Option<String>,
     health: Option<Check>,
@@ -174,6 +175,8 @@ impl Order {
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
         self.add_slurm_variables(&mut variables, launch.script.as_deref())?;
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
+        variables.remove(NAMED_DIRECTORY);
+        let limits = launch.controls.limits();
         let input = launch.controls.stdin_base64;
         let input = input.map(|text| BASE64_STANDARD.decode(text));
         let open_mode = variables.remove(names::OPEN_MODE);
@@ -201,6 +204,7 @@ impl Order {
             truncate_stderr,
             drains: self.is_service(),
             umask: launch.umask,
+            limits,
             cpus: self.cpus.try_into().unwrap_or(0),
             memory: self.memory.try_into().unwrap_or(0),
             time_limit: seconds(self.time_limit_s),

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::TaskSignal;
+use super::{Limits, TaskSignal};
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(default)]
@@ -64,6 +64,14 @@ impl Controls {
     /// Stores the standard input of every attempt.
     pub fn set_input(&mut self, bytes: &[u8]) {
         self.stdin_base64 = Some(BASE64_STANDARD.encode(bytes));
+    }
+
+    /// The limits that `sbatch` has passed on.
+    pub(crate) fn limits(&self) -> Limits {
+        let stored = self.slurm.as_ref().and_then(|slurm| slurm.get("limits"));
+        stored
+            .and_then(|limits| Limits::deserialize(limits).ok())
+            .unwrap_or_default()
     }
 
     /// The fields that are set.

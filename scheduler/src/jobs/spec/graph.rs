@@ -144,15 +144,16 @@ impl Entry {
     }
 
     fn options(&self, cwd: &Path) -> Result<TaskSpec, String> {
-        let absolute = |path: &PathBuf| cwd.join(path).to_string_lossy().into_owned();
         let mut spec = TaskSpec {
-            cwd: self.cwd.as_ref().map(absolute),
             cpus: self.cpus.map(Into::into),
             retries: self.retries,
             constraints: self.constraints.as_ref().map(|all| all.list().to_vec()),
             resources: self.resources.clone(),
             ..TaskSpec::default()
         };
+        if let Some(path) = &self.cwd {
+            spec.name_directory(cwd.join(path).to_string_lossy());
+        }
         for (name, value) in &self.env {
             if name.is_empty() || name.contains('=') || value.is_object() || value.is_array() {
                 return Err(format!("env: \"{name}\" must be a name with a plain value"));
@@ -282,7 +283,8 @@ mod tests {
     #[test]
     fn toml_and_json_give_the_same_sorted_graph() {
         let expected = json!({"memory": 1 << 30, "tasks": [
-            {"name": "a", "command": ["echo", "x y"], "after": [], "cwd": "/home/in"},
+            {"name": "a", "command": ["echo", "x y"], "after": [], "cwd": "/home/in",
+             "env": {"DBOS_TASK_CWD": "named"}},
             {"name": "b", "command": ["true"], "after": ["a"], "env": {"N": "1"}, "time_limit_s": 90.0},
         ]});
         let list = "memory = '1G'\n[[task]]\nname = 'b'\ncommand = ['true']\nafter = 'a'\n\

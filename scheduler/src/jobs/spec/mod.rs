@@ -9,6 +9,7 @@
 mod array;
 mod controls;
 mod graph;
+mod rules;
 pub mod sbatch;
 mod script;
 mod submission;
@@ -19,13 +20,15 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-pub use crate::runner::{Grants, Recipients, TaskSignal};
+pub use crate::runner::{Grants, Limits, Recipients, TaskSignal};
 pub use array::Array;
 pub use controls::{Controls, Steps};
 pub use submission::{Submission, directory, no_command, read_text, with_user};
 
 /// The limit of `sched.submit`.
 const BYTES_MAX: u64 = 4 << 20;
+/// An entry of `env` that says that the user has named `cwd`. The worker removes it.
+pub(crate) const NAMED_DIRECTORY: &str = "DBOS_TASK_CWD";
 
 /// A job. It has one task, unless one of `array`, `gang` and `tasks` is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -222,6 +225,12 @@ fn list_or<T>(list: Vec<T>, default: Vec<T>) -> Vec<T> {
 }
 
 impl TaskSpec {
+    /// Sets `cwd` to a directory that the user has named. A sandbox that lacks it fails the task.
+    pub fn name_directory(&mut self, path: impl Into<String>) {
+        self.cwd = Some(path.into());
+        self.set_variable(NAMED_DIRECTORY, "named");
+    }
+
     fn fields(&self) -> Map<String, Value> {
         let time_limit_s = self.time_limit.map(|limit| limit.as_secs_f64());
         present([

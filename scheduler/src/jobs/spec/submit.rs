@@ -37,6 +37,7 @@ impl JobSpec {
                 _ => error.into(),
             })?;
         }
+        self.tell_of_rules(jobs).await;
         check_workers(jobs, self).await
     }
 }

@@ -1,10 +1,12 @@
 //! What a sandboxed task may reach beyond the system's directories.
 
+use std::fs::File;
 use std::io::{self, Error};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use serde::{Deserialize, Serialize};
 
 use super::{RUNTIME, Sandbox};
@@ -26,8 +28,40 @@ pub struct Grants {
     pub rootfs: Option<String>,
 }
 
+/// A granted path that has passed the checks.
+pub(super) struct Granted {
+    pub given: PathBuf,
+    /// Without symbolic links.
+    pub path: PathBuf,
+    pub file: OwnedFd,
+    pub is_writable: bool,
+}
+
+/// Opens a path without symbolic links, if any Unix user may read the file.
+pub fn open_public(path: &Path, flags: OFlags) -> Option<File> {
+    let flags = flags | OFlags::CLOEXEC;
+    let opened = rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
+    let file = File::from(opened.ok()?);
+    (file.metadata().ok()?.mode() & 0o004 != 0).then_some(file)
+}
+
 impl Grants {
-    fn covers(&self, path: &Path, writes: bool) -> bool {
+    /// What to ask for on behalf of a job that takes all that `rules` allow.
+    pub(crate) fn allowed_by(rules: &[Self], cwd: Option<&Path>) -> Self {
+        let paths = rules
+            .iter()
+            .flat_map(|rule| rule.allow_read.iter().chain(&rule.allow_write));
+        // The task's user may be able to reach its directory, but not the allowed one above.
+        let cwd = cwd.map(|cwd| cwd.to_string_lossy().into_owned());
+        let paths = std::collections::BTreeSet::from_iter(paths.cloned().chain(cwd));
+        Self {
+            allow_write: paths.into_iter().collect(),
+            allow_network: rules.iter().all(|rule| rule.allow_network),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn covers(&self, path: &Path, writes: bool) -> bool {
         let readable = self
             .allow_read
             .iter()
@@ -49,14 +83,37 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Opens a granted path, and returns it without symbolic links. The checks apply to what was
-    /// opened, because another task may replace a link at any moment.
-    pub(super) fn open_grant(&self, given: &str, writes: bool) -> io::Result<(OwnedFd, PathBuf)> {
+    /// Opens the paths of `--allow-read` and `--allow-write`.
+    pub(super) fn open_grants(&self) -> io::Result<Vec<Granted>> {
+        let writable = self.grants.allow_write.iter();
+        if self.takes_allowed {
+            let open = |given: &String| {
+                let for_writing = self.open_grant(given, true);
+                for_writing.or_else(|_| self.open_grant(given, false))
+            };
+            return Ok(writable.flat_map(open).collect());
+        }
+        let readable = self.grants.allow_read.iter();
+        readable
+            .map(|given| self.open_grant(given, false))
+            .chain(writable.map(|given| self.open_grant(given, true)))
+            .collect()
+    }
+
+    /// The checks apply to what was opened, because another task may replace a link at any moment.
+    pub(super) fn open_grant(&self, given: &str, writes: bool) -> io::Result<Granted> {
         let open = || {
             let file = rustix::fs::open(given, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
             let path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
-            self.objection(&path, writes)
-                .map_or(Ok((file, path)), |reason| Err(Error::other(reason)))
+            if let Some(reason) = self.objection(&path, writes) {
+                return Err(Error::other(reason));
+            }
+            Ok(Granted {
+                given: given.into(),
+                path,
+                file,
+                is_writable: writes,
+            })
         };
         let verb = if writes { "write" } else { "read" };
         open().map_err(context(format!("cannot let the task {verb} {given}")))

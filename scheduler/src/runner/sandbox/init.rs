@@ -6,7 +6,9 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::io::Errno;
 use rustix::process::{self, DumpableBehavior, Pid, PidfdFlags, Signal, WaitOptions};
@@ -14,14 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use super::root::Root;
 use super::service::{Checks, Listeners};
-use super::{Sandbox, dedicated, restrict, sys};
+use super::{Sandbox, dedicated, missing, restrict, sys};
 use crate::runner::Account;
 use crate::runner::environment::Variables;
 use crate::runner::launch::{Launched, start_process};
 use crate::runner::protocol::{Ended, Start, context, encode};
 
 pub(super) const NO_NAMESPACES: &str = "Linux refuses the namespaces of a sandbox (see the settings \
-    user.max_user_namespaces and kernel.apparmor_restrict_unprivileged_userns)";
+    user.max_user_namespaces and kernel.apparmor_restrict_unprivileged_userns; for the latter, load \
+    the AppArmor profile lib/dbos/apparmor/dbos of the installation)";
 
 /// The only message of process 1.
 #[derive(Deserialize, Serialize)]
@@ -47,6 +50,7 @@ impl Init {
         stored: Option<&Variables>,
         procs: Option<File>,
     ) -> io::Result<Self> {
+        static HAS_WARNED: AtomicBool = AtomicBool::new(false);
         sandbox.check_network()?;
         let filter = dedicated::prepare(sandbox)?;
         let (mut channel, theirs) = UnixStream::pair()?;
@@ -57,11 +61,14 @@ impl Init {
         if !sandbox.grants.allow_network && !sandbox.isolates_runner() {
             namespaces |= libc::CLONE_NEWNET;
         }
+        // This runner serves one job, whose further tasks would only repeat the warnings.
+        let warns = !HAS_WARNED.swap(true, Ordering::Relaxed);
         let run = move || {
+            let environments = warns.then(|| missing::environments(start, stored));
             let confined = confine(start, sandbox, &theirs, filter)
                 .map_err(context("cannot set up the sandbox"));
-            match confined.and_then(|()| launch(&mut start.clone(), stored, listeners)) {
-                Ok((command, checks)) => reap(&command, &checks, &theirs),
+            match confined.and_then(|()| launch(start, sandbox, stored, listeners, environments)) {
+                Ok((command, checks)) => reap(command, &checks, &theirs),
                 Err(error) => send(&theirs, &Report::Refused(Ended::not_started(&error))),
             }
         };
@@ -190,61 +197,49 @@ fn confine(
     restrict::apply(&writable, filter, start)
 }
 
+/// Without `environments`, an earlier task has warned of what the job lacks.
 fn launch(
-    start: &mut Start,
+    start: &Start,
+    sandbox: &Sandbox,
     stored: Option<&Variables>,
     listeners: Listeners,
+    environments: Option<Vec<PathBuf>>,
 ) -> io::Result<(Launched, Checks)> {
-    start.cwd = start
-        .cwd
-        .take()
-        .filter(|cwd| cwd.is_dir())
-        .or(Some("/tmp".into()));
-    keep_output(start)?;
-    let checks = listeners.serve(start, stored)?;
+    let mut start = start.clone();
+    let of_directory = missing::choose_directory(&mut start, sandbox)?;
+    let mut warnings = missing::keep_output(&mut start, sandbox)?;
+    if let Some(environments) = &environments {
+        warnings.extend(of_directory);
+        warnings.extend(missing::of_environments(environments));
+    }
+    let warnings = String::from_iter(warnings.iter().map(|text| format!("dbos: {text}\n")));
+    io::stderr().write_all(warnings.as_bytes())?;
+    let checks = listeners.serve(&start, stored)?;
     let mut pause = |time| {
         std::thread::sleep(time);
         Ok(())
     };
-    match start_process(start, stored, None, &mut pause) {
+    let command = match start_process(&start, stored, None, &mut pause) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let hint = "a sandbox needs --allow-read for your paths, or --sandbox for a script";
-            Err(io::Error::new(error.kind(), format!("{error}; {hint}")))
+            return Err(io::Error::new(error.kind(), format!("{error}; {hint}")));
         }
-        started => Ok((started?, checks)),
-    }
-}
-
-/// A stream whose file would end with the private `/tmp` goes to the job's log instead.
-fn keep_output(start: &mut Start) -> io::Result<()> {
-    use std::os::unix::fs::MetadataExt;
-    let device = |path: &std::path::Path| Some(path.metadata().ok()?.dev());
-    let granted = start.sandbox.iter().flat_map(|own| &own.grants.allow_write);
-    let lasting = Vec::from_iter(granted.map(|path| device(path.as_ref())));
-    let cwd = start.cwd.clone().unwrap_or_default();
-    for stream in [&mut start.stdout, &mut start.stderr] {
-        let lost = stream.take_if(|file| {
-            let own = cwd.join(file).ancestors().take(2).find_map(device);
-            own == device("/tmp".as_ref()) && !lasting.contains(&own)
-        });
-        if let Some(file) = lost {
-            let notice = format!(
-                "dbos: {} needs --allow-write, so the job's log has its text\n",
-                file.display()
-            );
-            io::stderr().write_all(notice.as_bytes())?;
-        }
-    }
-    Ok(())
+        started => started?,
+    };
+    command.note(&warnings);
+    Ok((command, checks))
 }
 
 /// Collects processes until none is left. After a stop, the others may outlive the command.
-fn reap(command: &Launched, checks: &Checks, runner: &UnixStream) {
-    let mut command = Some(command.pid);
+fn reap(command: Launched, checks: &Checks, runner: &UnixStream) {
+    // Dropping it removes the copy of its script, which may be in a granted directory.
+    let mut command = Some(command);
     loop {
         match process::wait(WaitOptions::empty()) {
             Ok(Some((pid, status)))
-                if command.take_if(|own| *own == pid.as_raw_pid()).is_some() =>
+                if command
+                    .take_if(|first| first.pid == pid.as_raw_pid())
+                    .is_some() =>
             {
                 send(runner, &Report::Ended(status.as_raw()));
             }

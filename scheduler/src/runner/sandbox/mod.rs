@@ -4,9 +4,11 @@
 //! IPC namespaces. The child is process 1 there. It refuses the task if one of its steps fails:
 //!
 //! 1. It waits until the runner has mapped its ids and moved it into the task's cgroup.
-//! 2. It builds a new root directory (`root`), from the paths that the task may have (`grants`).
+//! 2. It builds a new root directory (`root`, `mounts`), from the paths that the task may have
+//!    (`grants`).
 //! 3. It gives up its capabilities, and applies Landlock and a seccomp filter (`restrict`).
-//! 4. It starts the command, and reports its status. For a service it also forwards the port and
+//! 4. It checks that the task has its directory (`missing`).
+//! 5. It starts the command, and reports its status. For a service it also forwards the port and
 //!    runs the health checks (`service`).
 //!
 //! Linux kills all processes of the namespace when process 1 ends.
@@ -17,6 +19,8 @@
 mod dedicated;
 mod grants;
 mod init;
+mod missing;
+mod mounts;
 mod restrict;
 mod root;
 mod service;
@@ -28,8 +32,9 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::agent::TaskLogin;
-pub use grants::Grants;
+pub use grants::{Grants, open_public};
 pub use init::Init;
+pub use missing::is_scratch;
 pub use service::Service;
 
 /// Where a task finds what its worker provides. The last part is `dbos_client::RELAY_DIRECTORY`.
@@ -37,6 +42,19 @@ pub const RUNTIME: &str = "/run/dbos-task";
 pub const SOCKET_NAME: &str = ".s.PGSQL.5432";
 pub const FILES: &str = "/run/dbos-task/files";
 pub const PROGRAMS: &str = "/run/dbos-task/bin";
+/// The system's directories.
+pub const SYSTEM: [&str; 9] = [
+    "bin", "etc", "lib", "lib32", "lib64", "nix", "opt", "sbin", "usr",
+];
+
+/// What any Unix user may read of the system's directories.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct SystemView {
+    /// A directory with a copy of each of [`SYSTEM`].
+    pub copy: PathBuf,
+    /// The files and trees that are mounted instead of copied.
+    pub mounted: Vec<PathBuf>,
+}
 
 /// What sandboxes need of the program that runs the worker.
 pub trait Host: Send + Sync {
@@ -64,6 +82,15 @@ pub struct Sandbox {
     pub grants: Grants,
     /// Each of these must cover the grants.
     pub rules: Vec<Grants>,
+    /// The task gets each path of `grants.allow_write` as far as it can have it: for writing, for
+    /// reading or not at all.
+    #[serde(default)]
+    pub takes_allowed: bool,
+    /// The submitter has named the task's directory, so no other will do.
+    #[serde(default)]
+    pub needs_directory: bool,
+    /// Without it, the task has another Unix user than the worker, and that user's rights.
+    pub system: Option<SystemView>,
     /// The job is an administrator's, so its grants may name all that the worker can reach.
     pub is_trusted: bool,
     /// No grant shows these paths, which have no symbolic links.

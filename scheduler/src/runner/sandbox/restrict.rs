@@ -159,7 +159,11 @@ pub fn apply(writable: &[PathBuf], filter: &Filter, start: &Start) -> io::Result
             inheritable: none,
         },
     )?;
-    for path in writable.iter().filter(|path| *path != Path::new(FILES)) {
+    let has_asked = start.sandbox.iter().any(|sandbox| !sandbox.takes_allowed);
+    for path in writable
+        .iter()
+        .filter(|path| has_asked && *path != Path::new(FILES))
+    {
         if rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_err() {
             let user = start
                 .account

@@ -6,22 +6,26 @@
 use std::ffi::{CStr, CString, OsString};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::os::unix::fs::symlink;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, FileType, Mode};
-use rustix::mount::{
-    self, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags,
-    UnmountFlags,
-};
-use rustix::process::{chdir, chroot, pivot_root, umask};
+use rustix::fs::{CWD, Mode, OFlags};
+use rustix::mount::{self, MountAttrFlags, MountFlags, MountPropagationFlags, UnmountFlags};
+use rustix::process::{Resource, Rlimit, chdir, chroot, getrlimit, pivot_root, setrlimit, umask};
 
-use super::{FILES, PROGRAMS, RUNTIME, SOCKET_NAME, Sandbox, sys};
+use super::grants::{Granted, open_public};
+use super::mounts::{self, Mounts, PLAIN, Tree, path_of};
+use super::{FILES, PROGRAMS, RUNTIME, SOCKET_NAME, SYSTEM, Sandbox, SystemView, sys};
 use crate::runner::protocol::context;
 
-const SYSTEM: [&str; 9] = [
-    "bin", "etc", "lib", "lib32", "lib64", "nix", "opt", "sbin", "usr",
+/// The parts of `/sys` that describe the hardware. The others show cgroups, mounts and traces.
+const HARDWARE: [&str; 6] = [
+    "/sys/block",
+    "/sys/bus",
+    "/sys/class",
+    "/sys/dev",
+    "/sys/devices",
+    "/sys/kernel/mm",
 ];
 /// Another root directory does not supply these.
 const OWN: [&str; 5] = ["dev", "proc", "run", "sys", "tmp"];
@@ -43,26 +47,14 @@ const LINKS: [(&str, &str); 6] = [
 /// The size of `/tmp` is the task's memory, up to this.
 const TMP_BYTES_MAX: u64 = 1 << 30;
 const TMP_BYTES_PER_FILE: u64 = 4096;
-const PLAIN: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
-
-/// A detached copy of a mount.
-struct Tree {
-    mount: OwnedFd,
-    /// Where it comes from, if it may contain secrets.
-    source: Option<PathBuf>,
-    target: PathBuf,
-    is_writable: bool,
-}
 
 pub struct Root<'a> {
     sandbox: &'a Sandbox,
     trees: Vec<Tree>,
     /// Each with its destination.
     links: Vec<(PathBuf, PathBuf)>,
-}
-
-fn path_of(file: &OwnedFd) -> PathBuf {
-    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+    /// The task's limit. Each tree takes a descriptor until it is attached.
+    open_files: Rlimit,
 }
 
 impl<'a> Root<'a> {
@@ -71,7 +63,17 @@ impl<'a> Root<'a> {
             "/",
             MountPropagationFlags::PRIVATE | MountPropagationFlags::REC,
         )?;
+        let open_files = getrlimit(Resource::Nofile);
+        let current = open_files.maximum;
+        setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current,
+                ..open_files
+            },
+        )?;
         Ok(Self {
+            open_files,
             sandbox,
             trees: Vec::new(),
             links: Vec::new(),
@@ -85,22 +87,18 @@ impl<'a> Root<'a> {
         target: PathBuf,
         is_writable: bool,
     ) -> io::Result<&mut Tree> {
-        let flags = OpenTreeFlags::OPEN_TREE_CLONE
-            | OpenTreeFlags::OPEN_TREE_CLOEXEC
-            | OpenTreeFlags::AT_RECURSIVE
-            | OpenTreeFlags::AT_EMPTY_PATH
-            | OpenTreeFlags::AT_SYMLINK_NOFOLLOW;
         let mut attributes = MountAttrFlags::MOUNT_ATTR_NOSUID;
         attributes.set(MountAttrFlags::MOUNT_ATTR_RDONLY, !is_writable);
         let copy = || {
-            let mount = mount::open_tree(directory, path, flags)?;
+            let mount = mounts::detach(directory, path)?;
             sys::set_mount_attributes(mount.as_fd(), attributes).map(|()| mount)
         };
         let mount = copy().map_err(context(format!("cannot mount {}", target.display())))?;
         let at = self.trees.len();
         self.trees.push(Tree {
             mount,
-            source: None,
+            secrets: Vec::new(),
+            is_system: false,
             target,
             is_writable,
         });
@@ -112,6 +110,13 @@ impl<'a> Root<'a> {
         let sandbox = self.sandbox;
         for device in DEVICES.map(Path::new) {
             self.add((CWD, device), device.into(), true)?;
+        }
+        for path in HARDWARE
+            .map(Path::new)
+            .into_iter()
+            .filter(|path| path.exists())
+        {
+            self.add((CWD, path), path.into(), false)?;
         }
         self.add(
             (CWD, &sandbox.socket),
@@ -143,56 +148,83 @@ impl<'a> Root<'a> {
 
     /// Adds the system's directories and the granted paths.
     pub fn add_granted(&mut self) -> io::Result<()> {
-        let (sandbox, grants) = (self.sandbox, &self.sandbox.grants);
-        if let Some(rootfs) = &grants.rootfs {
-            let (directory, path) = sandbox.open_grant(rootfs, false)?;
-            let entries = fs::read_dir(path_of(&directory))
-                .map_err(context(rootfs))?
-                .flatten();
-            // An empty directory would only be in the way of a granted path.
-            let is_empty = |entry: &fs::DirEntry| {
-                !entry.path().is_symlink()
-                    && fs::read_dir(entry.path()).is_ok_and(|mut all| all.next().is_none())
-            };
-            let names = entries
-                .filter(|entry| !is_empty(entry))
-                .map(|entry| entry.file_name());
-            self.add_system(
-                &directory,
-                &path,
-                names.filter(|name| !OWN.iter().any(|own| name == own)),
-            )?;
+        let sandbox = self.sandbox;
+        let grants = sandbox.open_grants()?;
+        if let Some(rootfs) = &sandbox.grants.rootfs {
+            self.add_rootfs(rootfs)?;
+        } else if let Some(view) = &sandbox.system {
+            self.add_view(view, &grants)?;
         } else {
-            self.add_system(
-                &File::open("/")?.into(),
-                Path::new("/"),
-                SYSTEM.into_iter().map(Into::into),
-            )?;
+            let root = File::open("/")?.into();
+            self.add_system(&root, Path::new("/"), SYSTEM.map(Into::into).into())?;
         }
-        for (paths, writes) in [(&grants.allow_read, false), (&grants.allow_write, true)] {
-            for given in paths {
-                let (file, path) = sandbox.open_grant(given, writes)?;
-                self.add((&file, Path::new("")), path.clone(), writes)?
-                    .source = Some(path.clone());
-                self.links.push((given.into(), path));
+        for Granted {
+            given,
+            path,
+            file,
+            is_writable,
+        } in grants
+        {
+            self.add((&file, Path::new("")), path.clone(), is_writable)?
+                .secrets = secrets_in(sandbox, &path, &path);
+            self.links.push((given, path));
+        }
+        Ok(())
+    }
+
+    fn add_rootfs(&mut self, rootfs: &str) -> io::Result<()> {
+        let Granted { file, path, .. } = self.sandbox.open_grant(rootfs, false)?;
+        let entries = fs::read_dir(path_of(&file))
+            .map_err(context(rootfs))?
+            .flatten();
+        // An empty directory would only be in the way of a granted path.
+        let is_empty = |entry: &fs::DirEntry| {
+            !entry.path().is_symlink()
+                && fs::read_dir(entry.path()).is_ok_and(|mut all| all.next().is_none())
+        };
+        let names = entries
+            .filter(|entry| !is_empty(entry))
+            .map(|entry| entry.file_name())
+            .filter(|name| !OWN.iter().any(|provided| name == provided));
+        self.add_system(&file, &path, names.collect())
+    }
+
+    fn add_view(&mut self, view: &SystemView, grants: &[Granted]) -> io::Result<()> {
+        let sandbox = self.sandbox;
+        let copy = File::open(&view.copy)?.into();
+        self.add_system(&copy, &view.copy, SYSTEM.map(Into::into).into())?;
+        let is_granted = |path: &Path| grants.iter().any(|grant| path.starts_with(&grant.path));
+        for path in view.mounted.iter().filter(|path| !is_granted(path)) {
+            // The file may have changed since it was listed.
+            if let Some(file) = open_public(path, OFlags::PATH) {
+                let tree = self.add((&file, Path::new("")), path.clone(), false)?;
+                tree.secrets = secrets_in(sandbox, path, path);
+                tree.is_system = true;
             }
         }
         Ok(())
     }
 
+    /// Adds these entries of `directory`, which is at `path`, to the root.
     fn add_system(
         &mut self,
         directory: &OwnedFd,
         path: &Path,
-        names: impl Iterator<Item = OsString>,
+        names: Vec<OsString>,
     ) -> io::Result<()> {
-        for name in names.map(PathBuf::from) {
-            let (source, target) = (path.join(&name), Path::new("/").join(&name));
+        let sandbox = self.sandbox;
+        for name in names.into_iter().map(PathBuf::from) {
+            let source = path.join(&name);
+            let target = Path::new("/").join(&name);
             match fs::read_link(path_of(directory).join(&name)) {
                 Ok(destination) => self.links.push((target, destination)),
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(_) if self.sandbox.secrets.contains(&source) => {}
-                Err(_) => self.add((directory, &name), target, false)?.source = Some(source),
+                Err(_) if sandbox.secrets.contains(&source) => {}
+                Err(_) => {
+                    let tree = self.add((directory, &name), target, false)?;
+                    tree.secrets = secrets_in(sandbox, &source, &tree.target);
+                    tree.is_system = source == tree.target;
+                }
             }
         }
         Ok(())
@@ -204,23 +236,19 @@ impl<'a> Root<'a> {
         switch_root(memory.clamp(1 << 20, TMP_BYTES_MAX))?;
         // Parents come before their children.
         self.trees.sort_by(|a, b| a.target.cmp(&b.target));
+        let mut mounts = Mounts::default();
         for tree in &self.trees {
-            tree.attach()
-                .map_err(context(format!("cannot mount {}", tree.target.display())))?;
-        }
-        for tree in &self.trees {
-            self.sandbox
-                .secrets
-                .iter()
-                .try_for_each(|secret| tree.hide(secret))?;
+            let failed = context(format!("cannot mount {}", tree.target.display()));
+            mounts.attach(tree).map_err(failed)?;
         }
         self.links
             .extend(LINKS.map(|(path, destination)| (path.into(), destination.into())));
         for (path, destination) in &self.links {
             // A mount at the same place wins.
-            let _ = create(path, || symlink(destination, path));
+            let _ = mounts.link(path, destination);
         }
-        mount::mount_remount("/", PLAIN | MountFlags::BIND | MountFlags::RDONLY, "")?;
+        mounts.finish()?;
+        setrlimit(Resource::Nofile, self.open_files)?;
         umask(own_umask);
         let writable = self.trees.into_iter().filter(|tree| tree.is_writable);
         Ok(writable
@@ -230,15 +258,13 @@ impl<'a> Root<'a> {
     }
 }
 
-/// Runs `make`, which creates `path`, and creates the directories above only if they are missing.
-fn create(path: &Path, make: impl Fn() -> io::Result<()>) -> io::Result<()> {
-    match (make(), path.parent()) {
-        (Err(error), Some(parent)) if error.kind() == ErrorKind::NotFound => {
-            fs::create_dir_all(parent).and_then(|()| make())
-        }
-        (Err(error), _) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        (made, _) => made,
-    }
+/// The secrets below `source`, by the paths that they have once it is mounted at `target`.
+fn secrets_in(sandbox: &Sandbox, source: &Path, target: &Path) -> Vec<PathBuf> {
+    let below = sandbox
+        .secrets
+        .iter()
+        .flat_map(|secret| secret.strip_prefix(source));
+    below.map(|rest| target.join(rest)).collect()
 }
 
 /// Moves to a root that has only `/proc` and `/tmp`.
@@ -269,57 +295,4 @@ fn switch_root(tmp_bytes: u64) -> io::Result<()> {
         chroot(".")?;
     }
     Ok(chdir("/")?)
-}
-
-impl Tree {
-    fn attach(&self) -> io::Result<()> {
-        // A look at the files' mount would cost a request to the database.
-        let is_directory = self.target == Path::new(FILES)
-            || FileType::from_raw_mode(rustix::fs::fstat(&self.mount)?.st_mode).is_dir();
-        if is_directory {
-            fs::create_dir_all(&self.target)?;
-        } else {
-            let (kind, mode) = (FileType::RegularFile, Mode::empty());
-            create(&self.target, || {
-                Ok(rustix::fs::mknodat(CWD, &self.target, kind, mode, 0)?)
-            })?;
-        }
-        Ok(mount::move_mount(
-            &self.mount,
-            "",
-            CWD,
-            &self.target,
-            MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH,
-        )?)
-    }
-
-    /// Covers `secret` if it is in this tree.
-    fn hide(&self, secret: &Path) -> io::Result<()> {
-        let Some(rest) = self
-            .source
-            .as_ref()
-            .and_then(|source| secret.strip_prefix(source).ok())
-        else {
-            return Ok(());
-        };
-        let path = path_of(&self.mount).join(rest);
-        match path.metadata() {
-            Ok(found) if found.is_dir() => mount::mount(
-                "hidden",
-                path,
-                "tmpfs",
-                PLAIN | MountFlags::RDONLY,
-                c"mode=0",
-            )?,
-            Ok(_) => mount::mount_bind("/dev/null", path)?,
-            // The task cannot reach what this process cannot.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::NotFound | ErrorKind::PermissionDenied
-                ) => {}
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
 }

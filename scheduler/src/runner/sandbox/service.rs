@@ -23,7 +23,7 @@ use crate::runner::protocol::{Start, context};
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The replica in a sandbox.
+/// The replica in a sandbox, or the step server of an interactive job.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Service {
     pub host: String,

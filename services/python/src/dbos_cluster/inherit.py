@@ -104,7 +104,7 @@ def _belongs_to_task(name: str) -> bool:
         return "DBOS_INSTANCE" in os.environ
     if name in PARALLEL_NAMES and "DBOS_GANG_RANK" in os.environ:
         return True
-    if name in SLURM_NAMES or name.startswith((*SUBMISSION_VARIABLES, "PMI_")):
+    if name in SLURM_NAMES or name.startswith((*SUBMISSION_VARIABLES, "PMI_", "PMIX_")):
         return "DBOS_JOB_ID" in os.environ
     return name.startswith(WORKER_VARIABLES)
 

@@ -137,7 +137,9 @@ class Jobs:
         """
         if isinstance(command, str):
             raise TypeError("the command must be a list of words, such as ['sh', '-c', 'a | b']")
-        spec = inherit.defaults() | spec | {"command": command}
+        spec = inherit.defaults() | _with_named_directory(spec) | {"command": command}
+        if spec.get("tasks"):
+            spec["tasks"] = [_with_named_directory(task) for task in spec["tasks"]]
         spec = {key: value for key, value in spec.items() if value is not None}
         if "cwd" in spec:
             spec["cwd"] = os.path.abspath(spec["cwd"])
@@ -149,6 +151,13 @@ class Jobs:
     def list(self, *states: str, user: str | None = None, limit: int = 100) -> list[Row]:
         """The newest jobs, in any state or in one of `states`."""
         return self.session.call_rows("sched.jobs", self.pool, list(states) or None, user, limit)
+
+
+def _with_named_directory(spec: dict[str, Any]) -> dict[str, Any]:
+    """Marks `cwd` as the caller's choice. A sandbox that lacks it then fails the task."""
+    if spec.get("cwd") is None:
+        return spec
+    return spec | {"env": {**(spec.get("env") or {}), "DBOS_TASK_CWD": "named"}}
 
 
 def _json(value: object) -> Jsonb:

@@ -9,7 +9,7 @@ use std::io::{self, Error};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dbos_client::{RELAY_DIRECTORY, url_encode};
 use rustix::mount::{UnmountFlags, unmount};
@@ -20,6 +20,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
 use super::socket::{self, Identity, Relay};
+use super::system::SystemCopy;
 use crate::runner::{self, Account, Host, SOCKET_NAME};
 
 /// A mount stays for so many polls after its last task, for the job's next one.
@@ -28,6 +29,8 @@ const POLL: Duration = Duration::from_millis(100);
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const MOUNT_POINT: &str = "files";
+/// The tasks of a job share one listing of the system's directories for this long.
+const LISTING_AGE_MAX: Duration = Duration::from_secs(1);
 
 type Slot = Arc<OnceCell<Arc<Mount>>>;
 /// A job, and its named branch.
@@ -45,6 +48,7 @@ pub struct Mount {
     pub program: Option<PathBuf>,
     /// The limit of a task without `--memory`: half of the machine's.
     pub default_memory: u64,
+    system: tokio::sync::Mutex<Option<(Instant, Arc<SystemCopy>)>>,
 }
 
 impl Mount {
@@ -59,7 +63,21 @@ impl Mount {
                 .collect(),
             program: host.program().and_then(|path| path.canonicalize().ok()),
             default_memory: dbos_operation::machine::memory() / 2,
+            system: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// The system's directories, for a task that runs as the worker's user.
+    pub(super) async fn system(&self) -> io::Result<Arc<SystemCopy>> {
+        let mut latest = self.system.lock().await;
+        if let Some((listed_at, copy)) = &*latest
+            && listed_at.elapsed() < LISTING_AGE_MAX
+        {
+            return Ok(Arc::clone(copy));
+        }
+        let copy = SystemCopy::current(self.secrets.clone()).await?;
+        *latest = Some((Instant::now(), Arc::clone(&copy)));
+        Ok(copy)
     }
 
     pub fn directory(&self) -> Result<PathBuf, &String> {

@@ -6,6 +6,7 @@
 mod files;
 pub mod local;
 mod socket;
+mod system;
 
 use std::collections::BTreeMap;
 use std::io::{self, Error};
@@ -17,11 +18,13 @@ use super::ReplicaDefaults;
 use super::health::Check;
 use super::order::{Launch, Order};
 use super::owner::Owner;
-use crate::runner::{Account, FILES, PROGRAMS, RUNTIME, Runners, Sandbox, Service, Start};
+use crate::jobs::spec::{NAMED_DIRECTORY, Steps};
+use crate::runner::{Account, FILES, Grants, PROGRAMS, RUNTIME, Runners, Sandbox, Service, Start};
 pub use files::{Endpoint, Sandboxes};
 use files::{Mount, Server};
 pub use socket::Identity;
 use socket::Relay;
+use system::SystemCopy;
 
 /// The relay ignores the user that a client names.
 const USER: &str = "task";
@@ -45,6 +48,7 @@ pub struct Access {
     files: Arc<Mount>,
     /// The mount, if no other attempt shares it.
     server: Option<Server>,
+    _system: Option<Arc<SystemCopy>>,
 }
 
 /// The sandbox that the job asks for, or that a rule requires.
@@ -58,10 +62,20 @@ pub fn wanted(
     if launch.sandbox.is_none() && rules.is_empty() {
         return Ok(None);
     }
-    let grants = launch.sandbox.clone().unwrap_or_default();
-    if order.peers.is_some() && !grants.allow_network {
+    let is_slurm = launch.controls.slurm.is_some();
+    // Slurm's commands have no options for grants.
+    let takes_allowed = is_slurm && launch.sandbox.is_none();
+    let grants = if takes_allowed {
+        Grants::allowed_by(&rules, launch.cwd.as_deref())
+    } else {
+        launch.sandbox.clone().unwrap_or_default()
+    };
+    let is_interactive = launch.controls.steps == Some(Steps::Client);
+    // The sandbox forwards the port at which a client reaches its only member.
+    let needs_network = |peers: &String| !is_interactive || peers.contains(',');
+    if order.peers.as_ref().is_some_and(needs_network) && !grants.allow_network {
         return Err(Error::other(
-            "the members of a sandboxed gang need --allow-network to reach each other, and so does an interactive job",
+            "the members of a sandboxed gang need --allow-network to reach each other; for a job of several Slurm nodes, the rule must allow it",
         ));
     }
     let is_trusted = owner.is_none_or(|owner| owner.is_administrator);
@@ -69,6 +83,8 @@ pub fn wanted(
         job_id: order.id.job_id,
         grants,
         rules,
+        takes_allowed,
+        needs_directory: launch.env.contains_key(NAMED_DIRECTORY) || is_slurm && !is_interactive,
         is_trusted,
         aliases: launch
             .controls
@@ -149,6 +165,10 @@ impl Access {
         sandbox.secrets.clone_from(&files.secrets);
         sandbox.program.clone_from(&files.program);
         sandbox.files = files.directory().ok();
+        let mut system = None;
+        if start.account.is_none() && sandbox.grants.rootfs.is_none() {
+            sandbox.system = Some(system.insert(files.system().await?).view());
+        }
         if let Some(service) = &mut sandbox.service {
             service.check_socket = relay.check_path();
         }
@@ -167,6 +187,7 @@ impl Access {
             relay,
             files,
             server,
+            _system: system,
         })
     }
 
@@ -185,11 +206,11 @@ impl Access {
     }
 }
 
-/// How the sandbox of a service's replica forwards its port and runs its health checks.
+/// How a sandbox forwards the port of a replica or a step server, and runs a replica's health checks.
 pub fn service(order: &Order, host: &str, check: Option<&Check>) -> Option<Service> {
     Some(Service {
         host: host.to_owned(),
-        port: order.port.filter(|_| order.is_service())? as u16,
+        port: order.port? as u16,
         check_socket: Default::default(),
         check_command: match check {
             Some(Check::Command(command)) => Some(command.clone()),

@@ -1,7 +1,7 @@
 //! The sockets of sandboxes, in a directory that all workers of one Unix user share.
 //!
 //! Every sandbox hides that one directory, and with it the sockets and mounts of all other tasks.
-//! It holds mounts of users' files, so nothing here removes a directory recursively.
+//! It holds mounts of users' files, so only the copies of `system` are removed recursively.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, Error};

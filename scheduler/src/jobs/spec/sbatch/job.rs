@@ -10,10 +10,12 @@ use dbos_operation::{Failure, Result, notify};
 use serde_json::json;
 
 use super::options::{ALIASES, Directive, FLAGS, VALUED};
-use super::{Allocation, Options, PREFIX, Syntax, apply, header, hostlist, values};
+use super::{Allocation, Options, PREFIX, Syntax, apply, header, hostlist, pbs, values};
 use crate::jobs::slurm;
 use crate::jobs::spec::script::Script;
-use crate::jobs::spec::{BYTES_MAX, JobSpec, Recipients, Steps, TaskSignal, directory, submission};
+use crate::jobs::spec::{
+    BYTES_MAX, JobSpec, Limits, Recipients, Steps, TaskSignal, directory, submission,
+};
 use crate::runner::Account;
 
 /// The exit code of `sbatch` and `srun` for an option that they cannot read.
@@ -108,6 +110,26 @@ impl BatchScript {
         }
         Ok(all)
     }
+
+    /// The options in the directives of other schedulers, which Slurm reads too.
+    pub fn foreign_directives(&self) -> Result<Options> {
+        let text = self.0.readable_text().replace('\u{a0}', " ");
+        let mut options = Options::default();
+        for (number, line) in (1..).zip(header(&text)) {
+            let translated = match line.split_once([' ', '\t']) {
+                Some(("#PBS", rest)) => shlex::split(rest)
+                    .ok_or_else(|| "a quote is not closed".to_owned())
+                    .and_then(|words| pbs::translate(&words, &mut options)),
+                Some(("#BSUB", _)) => Err("cannot honour #BSUB".into()),
+                _ => Ok(()),
+            };
+            translated.map_err(|problem| {
+                Failure::new(format!("line {number}: {problem}"))
+                    .hint("write it as #SBATCH, or skip #PBS and #BSUB lines with --ignore-pbs")
+            })?;
+        }
+        Ok(options)
+    }
 }
 
 fn honour(
@@ -144,6 +166,7 @@ fn honour(
         "mail-type" => {
             notify("warning: no mail is sent; `dbos job submit --notify` publishes to a topic")
         }
+        "propagate" => drop(Limits::propagated(Some(value))?),
         "kill-on-invalid-dep" if value == "yes" => {}
         "clusters" if ["dbos", "all"].contains(&value) => {}
         _ if COMMON.split(' ').any(|own| own == name) => {
@@ -337,7 +360,10 @@ fn describe(spec: &mut JobSpec, options: &Options, partition: &Partition) {
             .into_iter()
             .for_each(|value| task.set_variable(name, value));
     }
+    // The step of an interactive job brings its own.
+    let limits = Limits::propagated(options.get("propagate")).ok();
     spec.controls.slurm = Some(json!({
+        "limits": limits.filter(|_| task.script.is_some()),
         "stdout": task.stdout, "stderr": task.stderr, "is_batch": task.script.is_some(),
         "account": options.get("account"), "qos": options.get("qos"),
         "tasks": task.env.get("SLURM_NTASKS"), "cpus_per_task": options.get("cpus-per-task"),

@@ -8,6 +8,7 @@ mod command_line;
 pub mod hostlist;
 mod job;
 mod options;
+mod pbs;
 pub mod values;
 
 use std::path::Path;
@@ -101,7 +102,7 @@ fn apply(
             Some('t' | 'T') => spec.task.set_variable(OPEN_MODE, TRUNCATE),
             _ => return Err("expected append or truncate".into()),
         },
-        "chdir" => spec.task.cwd = Some(cwd.join(value).to_string_lossy().into()),
+        "chdir" => spec.task.name_directory(cwd.join(value).to_string_lossy()),
         "array" => spec.array = Some(value.trim_matches(['[', ']']).parse()?),
         "begin" => spec.at = Some(values::begin(value)?),
         "time" => spec.task.time_limit = values::time_limit(value)?,

@@ -168,10 +168,31 @@ pub fn dependencies(
     Ok(())
 }
 
+/// Splits at the commas outside quotes. As in Slurm, only quotes around a whole item are removed.
+fn export_items(value: &str) -> Result<Vec<&str>, String> {
+    let mut quote = None;
+    let items = Vec::from_iter(value.split(|letter| {
+        if quote.is_none() && ['"', '\''].contains(&letter) {
+            quote = Some(letter);
+        } else if quote == Some(letter) {
+            quote = None;
+        }
+        letter == ',' && quote.is_none()
+    }));
+    if quote.is_some() && items.last().is_some_and(|item| item.contains(',')) {
+        return Err("a quote is not closed".into());
+    }
+    let unquoted = items.into_iter().map(|item| {
+        let inside = |quote: char| item.strip_prefix(quote)?.strip_suffix(quote);
+        inside('"').or_else(|| inside('\'')).unwrap_or(item)
+    });
+    Ok(unquoted.collect())
+}
+
 /// `ALL`, `NONE`, `NIL` and variables. Without `ALL`, the job gets only the listed variables.
 pub fn export(spec: &mut JobSpec, value: &str) -> Result<(), String> {
     spec.environment = Environment::Worker;
-    for part in value.split(',') {
+    for part in export_items(value)? {
         match (part.to_ascii_lowercase().as_str(), part.split_once('=')) {
             ("all", _) => spec.environment = Environment::Unspecified,
             ("none" | "nil", _) => {}

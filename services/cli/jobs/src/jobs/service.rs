@@ -40,7 +40,9 @@ pub async fn run(command: ServiceCommand, args: &PoolArgs) -> Result<()> {
                     .unwrap_or(options.scale.rule().is_none().into()),
             );
             let sql = "SELECT sched.create_service($1, $2, $3, $4::text::jsonb)";
-            let spec = options.spec(true)?.to_json().to_string();
+            let spec = options.spec(true)?;
+            spec.job.tell_of_rules(jobs).await;
+            let spec = spec.to_json().to_string();
             execute(jobs, sql, &[&name.service, &replicas, &spec]).await?;
             (name, "created")
         }

@@ -10,15 +10,13 @@ use super::args::{BatchArgs, ServiceArgs, SubmitArgs, TaskArgs};
 
 impl TaskArgs {
     fn options(&self) -> Result<JobSpec> {
-        let cwd = self.cwd.as_deref().map(|path| directory(Some(path)));
         let grants = self.grants.with_root(self.rootfs.as_deref())?;
         let is_sandboxed = self.sandbox
             || grants != Grants::default()
             || std::env::var_os("DBOS_SANDBOX").is_some();
-        let task = TaskSpec {
+        let mut task = TaskSpec {
             sandbox: is_sandboxed.then_some(grants),
             command: self.command.clone(),
-            cwd: cwd.transpose()?,
             env: self.env.iter().cloned().collect(),
             cpus: self.cpus.map(Into::into),
             memory: self.memory,
@@ -26,6 +24,9 @@ impl TaskArgs {
             constraints: Some(self.constraint.clone()).filter(|all| !all.is_empty()),
             ..TaskSpec::default()
         };
+        if let Some(path) = &self.cwd {
+            task.name_directory(directory(Some(path))?);
+        }
         Ok(JobSpec {
             priority: self.priority.map(Into::into),
             environment: if self.no_env {

@@ -2,7 +2,7 @@
 
 use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
-use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, hostlist, job_of};
+use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, SBATCH, hostlist, job_of};
 use scheduler::jobs::spec::{Environment, Grants, JobSpec};
 use scheduler::jobs::{Jobs, failure, slurm};
 
@@ -11,8 +11,35 @@ use super::variable;
 use crate::jobs::job::{outcome, wait_for_end};
 
 /// The options that a variable can give, each under its own name or under the one after `=`.
-const FROM_VARIABLES: &str = "account array=ARRAY_INX constraint error exclusive export gpus gpus-per-node gres input \
-    job-name mem=MEM_PER_NODE mem-per-cpu no-requeue open-mode output partition qos requeue signal time=TIMELIMIT wait";
+const FROM_VARIABLES: &str = "account acctg-freq array=ARRAY_INX batch bb=BURST_BUFFER cluster-constraint \
+    clusters constraint container container-id core-spec cpu-freq=CPU_FREQ_REQ cpus-per-gpu delay-boot \
+    distribution error exclusive export get-user-env gpu-bind gpu-freq gpus gpus-per-node gpus-per-socket \
+    gpus-per-task gres gres-flags hint ignore-pbs input job-name mem=MEM_PER_NODE mem-bind mem-per-cpu \
+    mem-per-gpu network no-kill no-requeue open-mode output overcommit partition power profile qos requeue \
+    reservation segment=SEGMENT_SIZE signal spread-job switches=REQ_SWITCH thread-spec threads-per-core \
+    time=TIMELIMIT tres-bind tres-per-task use-min-nodes wait wait-all-nodes wckey";
+
+/// The options in sbatch(1)'s input variables.
+fn from_variables() -> Options {
+    let mut options = Options::default();
+    if let Some(clusters) = variable("SLURM_CLUSTERS") {
+        options.set("clusters", clusters);
+    }
+    for entry in FROM_VARIABLES.split(' ') {
+        let (option, name) = entry.split_once('=').unwrap_or((entry, entry));
+        let is_flag = SBATCH
+            .flags
+            .iter()
+            .any(|list| list.split(' ').any(|flag| flag == option));
+        let is_off =
+            |value: &String| is_flag && ["0", "no", "off"].contains(&&*value.to_lowercase());
+        let value = variable(&format!("SBATCH_{}", name.replace('-', "_").to_uppercase()));
+        if let Some(value) = value.filter(|value| !is_off(value)) {
+            options.set(option, value);
+        }
+    }
+    options
+}
 
 pub async fn run(mut given: Options) -> Result<u8> {
     let (name, script) = match (given.get("wrap"), given.operands.first()) {
@@ -40,15 +67,14 @@ pub async fn run(mut given: Options) -> Result<u8> {
         .into_iter()
         .chain(given.operands.into_iter().skip(1))
         .collect();
+    let given = from_variables().then(&given);
     let mut options = script.directives()?;
-    for entry in FROM_VARIABLES.split(' ') {
-        let (option, name) = entry.split_once('=').unwrap_or((entry, entry));
-        variable(&format!("SBATCH_{}", name.replace('-', "_").to_uppercase()))
-            .into_iter()
-            .for_each(|own| options.set(option, own));
+    if !options.has("ignore-pbs") && !given.has("ignore-pbs") {
+        options = options.then(&script.foreign_directives()?);
     }
     let options = options.then(&given);
     let (jobs, spec) = prepare(&options, Some(&script)).await?;
+    spec.tell_of_rules(&jobs).await;
     if options.has("test-only") {
         tell("sbatch: the job is valid, and was not submitted");
         return Ok(0);

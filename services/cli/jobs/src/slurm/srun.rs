@@ -9,7 +9,7 @@ use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::slurm;
 use scheduler::jobs::spec::sbatch::{MALFORMED, Options, values};
-use scheduler::jobs::spec::{Environment, JobSpec, with_user};
+use scheduler::jobs::spec::{Environment, JobSpec, Limits, with_user};
 use scheduler::steps::{Input, Launch, Place, Step, Task};
 
 use super::layout::{Allocation, Layout};
@@ -135,7 +135,8 @@ fn inherited(options: &Options) -> Result<Launch> {
                 .any(|own| name.starts_with(own.as_bytes()))
     };
     let kept = std::env::vars_os().filter(|(name, _)| {
-        is_kept(name.as_encoded_bytes()) && !name.as_encoded_bytes().starts_with(b"PMI_")
+        let name = name.as_encoded_bytes();
+        is_kept(name) && !name.starts_with(b"PMI_") && !name.starts_with(b"PMIX_")
     });
     Ok(Launch {
         cwd: Some(std::path::absolute(options.get("chdir").unwrap_or("."))?),
@@ -291,6 +292,8 @@ fn step_variables(options: &Options, step_id: u64, places: &[Place]) -> Vec<(Str
 }
 
 async fn start(options: &Options, job: &Allocation, mut step: Step) -> Result<u8> {
+    step.launch.limits = Limits::propagated(options.get("propagate"))
+        .map_err(|problem| Failure::new(format!("Invalid --propagate specification: {problem}")))?;
     let layout = job.lay_out(options).await?;
     step.places = places(options, job, &layout);
     step.launch

@@ -12,6 +12,7 @@ mod processes;
 mod quotas;
 mod resources;
 mod sandbox;
+mod sandbox_system;
 mod scripts;
 mod services;
 mod slurm;

@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 
 use testkit::{Home, wait_until};
 
+use super::sandbox_system::a_task_sees_only_what_any_user_may_read;
 use super::{Process, Site};
 
 /// No file of the machine belongs to this user.
@@ -117,6 +118,24 @@ fn check_reach(uid: Option<u32>) {
         127,
         "cannot write",
     );
+    let url = a_renewed_key_stays_hidden(&site, &ann, key.trim(), uid);
+    if let Some(uid) = uid {
+        a_task_sees_only_what_any_user_may_read(&site, &url, uid, &ann);
+    }
+}
+
+/// Returns the worker's URL.
+fn a_renewed_key_stays_hidden(site: &Site, ann: &str, key: &str, uid: Option<u32>) -> String {
+    let job = site.submit(&format!(
+        "{ann} --allow-read wrk --allow-write open --cwd open -- sh -c \
+         'echo > began; until test -e renewed; do sleep 0.1; done; test ! -e {key}'"
+    ));
+    site.lines("open/began", 1);
+    let url = certificate(site, "wrk");
+    let owner = uid.unwrap_or(rustix::process::geteuid().as_raw());
+    site.sh(&format!("chown -R {owner} wrk; touch open/renewed"));
+    site.ok(&format!("job wait {job}"));
+    url
 }
 
 #[test]
@@ -144,6 +163,11 @@ fn a_new_secure_cluster_sandboxes_users_and_provenance_has_their_true_job() {
         126,
         "network is not allowed",
     );
+    let is_told = |target: &str| {
+        let submitted = site.run(&format!("job submit {target} --hold -- true"));
+        submitted.stderr.contains("a rule runs this job")
+    };
+    assert!(is_told(&ann) && !is_told(""));
 
     site.sh(&format!("echo hello | dbos fs {ann} put - /notes"));
     let appended = site.run(&format!(
@@ -188,6 +212,7 @@ fn a_sandbox_has_its_own_root_and_limits() {
     let site = Site::new(1);
     let _worker = site.worker("--cpus 4");
     a_task_runs_in_another_root_directory(&site);
+    site.play_with("sandbox_rule", "slurm.sh", super::slurm_commands::OURS);
     a_task_that_exhausts_its_sandbox_ends_alone(&site);
 }
 

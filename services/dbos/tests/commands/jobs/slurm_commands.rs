@@ -2,7 +2,7 @@
 
 use super::Site;
 
-const OURS: &str = r#"eval "$(dbos slurm env)"; bash"#;
+pub const OURS: &str = r#"eval "$(dbos slurm env)"; bash"#;
 const DEBIAN: &str = r#""$HERE/../../../../../../scripts/slurm/with-slurm.sh" "$BUILT/peers" bash"#;
 
 fn play(name: &str) {
@@ -23,6 +23,11 @@ fn long_slurm_itself_behaves_so() {
 #[test]
 fn what_differs_from_slurm_is_refused_or_exact() {
     play("slurm_own");
+}
+
+#[test]
+fn limits_directives_and_the_ends_of_ranks_take_effect() {
+    play("slurm_input");
 }
 
 #[test]
