@@ -190,6 +190,8 @@ pub struct Queue {
     pub is_followed: Cell<bool>,
     /// Nothing is added any more.
     pub ended: Cell<bool>,
+    /// Why a result could not be encoded. The connection ends once the client has that error.
+    failure: RefCell<Option<Error>>,
 }
 
 impl Queue {
@@ -214,6 +216,7 @@ impl Queue {
             standing: RefCell::default(),
             is_followed: Cell::new(false),
             ended: Cell::new(false),
+            failure: RefCell::default(),
         }
     }
 
@@ -270,9 +273,19 @@ impl Queue {
     ) -> Poll<Result<bool>> {
         // The client has what was written before.
         self.writing.set(None);
+        if let Some(error) = self.failure.take() {
+            return Poll::Ready(Err(error));
+        }
         while out.len() < WRITE_BYTES && !self.is_idle() {
             let before = out.len();
-            if self.poll_oldest(cx, conn, out)?.is_pending() {
+            let polled = self.poll_oldest(cx, conn, out);
+            if let Poll::Ready(Err(error)) = polled {
+                // The transaction may have committed, so an ordinary error would mislead.
+                reply::error(out, &error, true)?;
+                self.failure.replace(Some(error));
+                break;
+            }
+            if polled.is_pending() {
                 if self.flushes_last.get() && !self.is_urgent.get() {
                     return Poll::Pending;
                 }

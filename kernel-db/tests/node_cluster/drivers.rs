@@ -1,7 +1,7 @@
 //! What drivers and tools rely on beyond a statement's result.
 
 use kernel_db::node::Durability;
-use testkit::raw::{self, Client};
+use testkit::raw::Client;
 
 use crate::cluster::{Cluster, query, stamp, state};
 use crate::commit_path::ready;
@@ -30,12 +30,15 @@ async fn a_ctid_stays_within_the_range_of_postgresqls() {
         "SELECT ctid FROM named WHERE k = 'a'",
         "SELECT ARRAY[ctid] FROM named",
     ] {
-        let refused = client.query(sql, &[]).await.unwrap_err();
+        let reader = cluster.connect(1).await;
+        let refused = reader.query(sql, &[]).await.unwrap_err();
         assert_eq!(refused.code().unwrap().code(), "0A000", "{sql}");
     }
     let mut copier = Client::connect(cluster.address(1).port());
     let copy = "COPY (SELECT ctid FROM named) TO STDOUT (FORMAT binary)";
-    assert_eq!(raw::sqlstate(&copier.query(copy).ask()), "0A000");
+    copier.query(copy).send();
+    let error = std::iter::from_fn(|| copier.reply()).find(|reply| reply.kind == 'E');
+    assert_eq!(error.unwrap().field('C').unwrap(), "0A000");
     let by_text = "SELECT k FROM named WHERE ctid = (SELECT ctid::text::tid FROM named)";
     assert_eq!(query(&client, by_text).await, "a");
 }

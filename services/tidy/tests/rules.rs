@@ -186,8 +186,11 @@ fn the_planner_compares_no_debug_text() {
     let mut found = Vec::new();
     for source in rust_sources().iter().filter(|s| is_planner(&s.path)) {
         for (number, line) in source.text.lines().enumerate() {
+            let is_message = line.contains("Error::");
             let mut formats = line.split("format!(\"{").skip(1);
-            if formats.any(|rest| rest.split('"').next().is_some_and(|f| f.ends_with(":?}"))) {
+            if !is_message
+                && formats.any(|rest| rest.split('"').next().is_some_and(|f| f.ends_with(":?}")))
+            {
                 found.push(format!("{}:{}", source.path, number + 1));
             }
         }

@@ -276,12 +276,9 @@ impl Binder<'_> {
             .map(|c| (c.name.clone(), c.data_type))
             .collect();
         let visible = table.visible_columns().len();
-        if table.is_system && !self.authority.is_stored {
-            self.system_relations.push(std::sync::Arc::clone(&table));
-        }
         // A view may name a materialized view without rows, so only the executor refuses it.
         let source = if table.is_system || !table.is_populated() {
-            Source::System { table }
+            self.system_source(table)
         } else {
             let shown = alias.map_or_else(|| plain.clone(), |a| ident(&a.name));
             let reader = match self.looks_up_opt_outs(&table) {
@@ -333,6 +330,13 @@ impl Binder<'_> {
         }
         let shown = schema.map_or_else(|| plain.to_string(), |s| format!("{s}.{plain}"));
         self.at(no_relation(&shown), name_span(name))
+    }
+
+    fn system_source(&mut self, table: std::sync::Arc<Table>) -> Source {
+        if table.is_system && !self.authority.is_stored {
+            self.system_relations.push(table.clone());
+        }
+        Source::System { table }
     }
 
     /// A WITH query is bound anew at each use; it sees only those before it.

@@ -28,12 +28,19 @@ pub(super) struct Bound {
     pub sort: Vec<SortKey>,
 }
 
+impl Bound {
+    /// The select list with its hidden keys, and HAVING.
+    fn results(&mut self) -> Vec<&mut Expr> {
+        let project = self.selected.project.iter_mut();
+        project.chain(&mut self.having).collect()
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn plan_select(&mut self, mut bound: Bound, limited: bool) -> Result<Query> {
         let level = self.aggregates.last_mut().map(std::mem::take);
         let mut level = level.ok_or_else(|| Error::internal("no query level"))?;
-        let results = bound.selected.project.iter_mut().chain(&mut bound.having);
-        separate_volatile(&mut level, results.collect());
+        separate_volatile(&mut level, bound.results());
         let types = self.ordered_joins(&mut bound, &mut level)?;
         let has_calls = !level.calls.is_empty() || !level.groupings.is_empty();
         let grouped = has_calls || !bound.group_by.is_empty() || bound.having.is_some();
