@@ -166,9 +166,17 @@ impl Server {
             tokio::select! {
                 (socket, peer) = accept(self.listener.as_ref(), lobby) => {
                     let room = Room::of(&socket);
-                    if room != Room::None && let Some(seat) = shared.dispatcher.seat(sockets_max) {
+                    if room == Room::None {
+                        continue;
+                    }
+                    if let Some(seat) = shared.dispatcher.seat(sockets_max) {
                         let guest = lobby.map(Lobby::enter);
                         clients.spawn_local(client(shared.clone(), socket, peer, seat, guest, room));
+                    } else {
+                        // Nothing is read, and the error fits the empty socket, so no client can
+                        // make this wait.
+                        let error = too_many_clients(shared.limits.connections);
+                        let _ = tokio::time::timeout(CLOSE_TIMEOUT, refuse(socket, &error)).await;
                     }
                 }
                 Some(transfer) = self.transfers.recv() => match transfer {
@@ -331,6 +339,13 @@ async fn close(mut socket: Socket, _seat: Seat) {
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, socket.shutdown()).await;
 }
 
+fn too_many_clients(connections_max: usize) -> Error {
+    let message =
+        format!("sorry, too many clients already: the limit is {connections_max} per node");
+    Error::retry(sqlstate::TOO_MANY_CONNECTIONS, message)
+        .hint("connect to another node, or raise connections_max")
+}
+
 async fn refuse_login(shared: &Shared, socket: Socket, login: &Login, error: &Error) {
     if login.method.is_some() {
         shared.backend.login_refused(login, error.message());
@@ -368,10 +383,7 @@ async fn start(
     };
     let (pids, connections_max) = (shared.backend.pids(), shared.limits.connections);
     let Some(pid) = seat.register(key.to_bytes(), &pids, connections_max) else {
-        let message =
-            format!("sorry, too many clients already: the limit is {connections_max} per node");
-        return Err(Error::retry(sqlstate::TOO_MANY_CONNECTIONS, message)
-            .hint("connect to another node, or raise connections_max"));
+        return Err(too_many_clients(connections_max));
     };
     if login.method.is_some() {
         shared.backend.logged_in(login, pid);

@@ -43,7 +43,8 @@ fn connections(port: u16, _: usize) -> Vec<Reply> {
         .map(|_| Client::open(port))
         .collect();
     for client in &mut open {
-        client.socket.write_all(&greeting).unwrap();
+        // The node may have refused it already.
+        let _ = client.socket.write_all(&greeting);
     }
     let end = |client: &mut Client| {
         std::iter::from_fn(|| client.reply()).find(|reply| matches!(reply.kind, 'Z' | 'E'))
