@@ -1,4 +1,4 @@
-//! Extends the roles' storage quotas from their tables to their files, queues and topics.
+//! Extends the roles' storage quotas from tables to files, queues, topics and job output.
 //!
 //! The kernel knows no service. A worker therefore tells it what the services store for each role,
 //! and adds triggers that ask it whether a role is over its quota. Any worker may do so at any time.
@@ -64,11 +64,13 @@ async fn round(connection: &Client) -> Result<()> {
         }
         (true, true) => {}
     }
+    let mut reports = include_str!("../sql/quotas/reports.sql").to_owned();
+    if state.get(2) {
+        let part = include_str!("../sql/quotas/job_output.sql");
+        reports = reports.replace("-- {job_output}", part);
+    }
     let mut result = Ok(());
-    for report in connection
-        .query(include_str!("../sql/quotas/reports.sql"), &[])
-        .await?
-    {
+    for report in connection.query(&reports, &[]).await? {
         result = result.and(connection.batch_execute(report.get(0)).await);
     }
     Ok(result?)

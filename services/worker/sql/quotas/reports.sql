@@ -1,6 +1,6 @@
--- The statements that report the bytes of each role's files and messages. Each is a schema change,
--- so a difference below a hundredth of the quota is reported only for a role that is over it. An
--- entry of a directory and a message count 128 bytes beside their contents.
+-- The statements that report the bytes of each role's files, messages and job output. Each is a
+-- schema change, so a difference below a hundredth of the quota is reported only for a role that is
+-- over it. An entry of a directory and a message count 128 bytes beside their contents.
 WITH part (role_name, bytes) AS (
     SELECT fs.role_name(a.owner), (
         SELECT sum(128 + fs.stored_bytes(d.size, d.blocks, d.block_size)) FROM public.directory d
@@ -12,6 +12,7 @@ WITH part (role_name, bytes) AS (
           UNION ALL SELECT t.grants, t.bytes + 128 * t.messages FROM mq.topic t) o, unnest(o.grants) g
     WHERE starts_with(g, 'own:')
     UNION ALL
+    -- {job_output}
     SELECT r.rolname::text, 0 FROM pg_roles r
 ), total AS (
     SELECT dbos_quota_holder(role_name) AS name, sum(bytes)::int8 AS bytes FROM part GROUP BY 1

@@ -19,6 +19,23 @@ fn bad_quotas_are_refused(site: &Site, ann: &str) {
     site.assert_fails("quota set ann --connections 1 --cpus=-1", 1, "negative");
 }
 
+fn job_output_counts(site: &Site, bob: &str) {
+    site.ok("quota set bob --storage 2M");
+    let job = r#"SELECT sched.submit(0, '{"command": ["true"], "hold": true}')"#;
+    site.write("job.sql", job);
+    site.ok(&format!("sql {bob} -f job.sql"));
+    let output = "SELECT sched.append_output(1, 0, 0, 1, 0, '{stdout}', \
+                  ARRAY[repeat('x', 500000)::bytea], 1000000)";
+    site.write("output.sql", output);
+    site.ok("sql -f output.sql");
+    wait_until("the output counts beside bob's file", || {
+        let is_counted = |row: &serde_json::Value| row["used"].as_i64() > Some(900_000);
+        site.rows(&format!("quota {bob}")).iter().any(is_counted)
+    });
+
+    site.ok("quota set bob --storage none");
+}
+
 #[test]
 fn storage_counts_tables_files_and_queues_together() {
     let site = Site::new(1);
@@ -76,6 +93,7 @@ fn storage_counts_tables_files_and_queues_together() {
     wait_until("ann has room again", || site.run(&insert).code == Some(0));
     site.ok(&format!("queue {ann} send q hi"));
 
+    job_output_counts(&site, &bob);
     site.ok("quota set ann --storage none --cpus none");
     assert!(site.rows("quota").is_empty());
     let triggers = "sql -c \"SELECT tgname FROM pg_trigger WHERE tgname LIKE 'require_storage%'\"";
