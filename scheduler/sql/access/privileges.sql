@@ -48,7 +48,7 @@ GRANT EXECUTE ON FUNCTION
     sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
     sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
-    sched.fold_case, sched.output_terms
+    sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

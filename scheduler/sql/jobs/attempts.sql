@@ -150,7 +150,7 @@ BEGIN
         free_memory = w.free_memory + r.memory, tasks = w.tasks - 1,
         free_resources = sched.add_resources(w.free_resources, r.resources, 1)
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id RETURNING w.limits INTO enforced;
-    SELECT x.kind, x.user_name, x.max_failures - x.failed AS failures_left,
+    SELECT x.kind, x.user_name, x.throttle, x.max_failures - x.failed AS failures_left,
            x.cancelled_at IS NOT NULL OR r.stop = 'cancelled' AS cancelled INTO j FROM sched.job x
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
     INSERT INTO sched.attempt (pool, job_id, task_index, attempt, user_name, worker_id, cpus,
@@ -178,8 +178,12 @@ BEGIN
         failed = x.failed + (outcome = 'failed')::int4,
         cancelled = x.cancelled + (outcome = 'cancelled')::int4
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    IF j.throttle IS NOT NULL THEN
+        PERFORM sched.apply_throttle(in_pool, in_job_id);
+    END IF;
     IF j.failures_left <= (outcome = 'failed')::int4 THEN
-        PERFORM sched.abort_queued(in_pool, in_job_id);
+        PERFORM sched.drop_unstarted(in_pool, in_job_id, 'aborted')
+        WHERE NOT sched.is_being_dropped(in_pool, in_job_id);
     ELSIF j.kind = 'graph' THEN
         PERFORM sched.advance_graph(in_pool, in_now, in_job_id, in_task_index, outcome);
     ELSIF j.kind = 'gang' THEN
@@ -189,7 +193,7 @@ BEGIN
         DELETE FROM sched.attempt a WHERE a.pool = in_pool AND a.job_id = in_job_id
             AND a.task_index = in_task_index AND a.attempt <= in_attempt - 100;
         UPDATE sched.pool p SET next_tick = '-infinity' WHERE p.pool = in_pool;
-        UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
+        PERFORM sched.retry_unfit(in_pool);
     END IF;
     PERFORM sched.update_job(in_pool, in_now, in_job_id);
 END

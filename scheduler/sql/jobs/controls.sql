@@ -25,7 +25,7 @@ BEGIN
         throttle int4, at timestamptz, time_limit_s float8, retries int4, cpus int4, memory int8);
     SELECT x.kind, x.tasks, s.controls, q.priority, q.cpus INTO j FROM sched.job x
     JOIN sched.step s ON s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0
-    LEFT JOIN sched.quota q ON q.pool = in_pool AND q.user_name = x.user_name
+    LEFT JOIN sched.quota q ON q.pool = in_pool AND q.user_name = sched.quota_key(in_pool, x.user_name)
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
     PERFORM sched.require(false, x.message) FROM (VALUES
         (in_changes <> '{}', 'there is nothing to change'),

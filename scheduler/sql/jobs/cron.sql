@@ -111,6 +111,7 @@ DECLARE
     either   bool := left(f[4], 1) <> '*' AND left(f[6], 1) <> '*';
     first    date := (in_after AT TIME ZONE in_time_zone)::date;
     on_day   date;
+    midnight timestamptz;
     due      timestamptz;
 BEGIN
     -- Eight years reach the next 29 February.
@@ -121,14 +122,17 @@ BEGIN
               >= CASE WHEN either THEN 1 ELSE 2 END
         ORDER BY d LIMIT 3
     LOOP
+        -- AT TIME ZONE gives the later of two midnights, so the day before has to tell the first.
+        midnight := least(on_day::timestamp AT TIME ZONE in_time_zone,
+            ((on_day - interval '1 minute') AT TIME ZONE in_time_zone) + interval '1 minute');
         SELECT min(m + make_interval(secs => s)) INTO due FROM unnest(seconds) s, (
           SELECT m FROM (
             SELECT m FROM sched.cron_moments(on_day, CASE WHEN cardinality(hours) < 24 THEN hours END,
                 minutes, in_time_zone, left(f[2], 1) = '*' OR left(f[3], 1) = '*') m
             UNION ALL
-            SELECT t FROM generate_series(0, 70) i, LATERAL (SELECT date_trunc('minute',
-                greatest(in_after, on_day::timestamp AT TIME ZONE in_time_zone), 'UTC')
-                + i * interval '1 minute' AS t) x
+            -- After a change of offset by half an hour, a minute comes again only in 90 minutes.
+            SELECT t FROM generate_series(0, 100) i, LATERAL (SELECT date_trunc('minute',
+                greatest(in_after, midnight), 'UTC') + i * interval '1 minute' AS t) x
             WHERE cardinality(hours) = 24 AND (t AT TIME ZONE in_time_zone)::date = on_day
               AND date_part('minute', t AT TIME ZONE in_time_zone)::int4 = ANY (minutes)
           ) c WHERE m + make_interval(secs => seconds[cardinality(seconds)]) > in_after

@@ -6,30 +6,6 @@
 -- The head keeps its place until it starts or a higher priority arrives, whatever the policy says.
 -- No policy can therefore oversubscribe a worker or starve a large job.
 
--- The entries that a policy chooses from: the first of each lane.
-CREATE OR REPLACE FUNCTION sched.candidates(in_pool int4)
-RETURNS TABLE (job_id int8, task_index int8, priority int4, user_name text, request text,
-               tasks int8, members int4, cpus int4, memory int8, shard int4, time_limit_s float8,
-               queued_at timestamptz)
-LANGUAGE plpgsql AS $$
-DECLARE
-    current text := '';
-    depth   int4;
-BEGIN
-    SELECT p.lane_window INTO depth FROM sched.pool p WHERE p.pool = in_pool;
-    LOOP
-        SELECT q.lane INTO current FROM sched.queue q
-        WHERE q.pool = in_pool AND q.hold = '' AND q.lane > current ORDER BY q.lane LIMIT 1;
-        EXIT WHEN NOT FOUND;
-        RETURN QUERY
-        SELECT q.job_id, q.task_index, q.priority, q.user_name, q.request, q.tasks, q.members,
-               q.cpus, q.memory, q.shard, q.time_limit_s, q.queued_at
-        FROM sched.queue q WHERE q.pool = in_pool AND q.hold = '' AND q.lane = current
-        ORDER BY q.priority DESC, q.job_id, q.task_index LIMIT depth;
-    END LOOP;
-END
-$$;
-
 -- How many tasks with the given needs a worker may take now, given the reservation. Workers that
 -- share a machine have one reservation, under their budget_id.
 CREATE OR REPLACE FUNCTION sched.spare_slots(
@@ -119,8 +95,12 @@ BEGIN
         RETURN;
     END IF;
     SELECT x.kind, least(x.throttle - x.running, sched.quota_slots(in_pool, q.user_name, q.cpus))
-        AS allowed INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    IF j.allowed < q.members THEN
+               AS allowed,
+           CASE WHEN x.cancelled_at IS NOT NULL OR x.failed >= x.max_failures
+                THEN sched.is_being_dropped(in_pool, in_job_id) END AS is_dropped,
+           CASE x.kind WHEN 'array' THEN x.slurm_origin END AS slurm_origin
+    INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    IF j.allowed < q.members OR j.is_dropped THEN
         RETURN;
     END IF;
     wanted := CASE j.kind WHEN 'gang' THEN q.members ELSE least(q.tasks, j.allowed, in_limit) END;
@@ -158,6 +138,9 @@ BEGIN
             INTO features FROM sched.model m, sched.account a
             WHERE m.pool = in_pool AND a.pool = in_pool AND a.user_name = q.user_name;
         END IF;
+        IF j.slurm_origin IS NOT NULL THEN
+            PERFORM sched.number_task(in_pool, in_job_id, in_task_index, j.slurm_origin);
+        END IF;
         PERFORM sched.start_attempt(in_pool, in_now, in_job_id, in_task_index,
             CASE j.kind WHEN 'gang' THEN started ELSE in_task_index END, chosen, in_estimate_s,
             j.kind, features);
@@ -193,6 +176,9 @@ BEGIN
     UPDATE sched.job x SET state = 'running', running = x.running + started,
                            started_at = coalesce(x.started_at, in_now)
     WHERE x.pool = in_pool AND x.job_id = in_job_id;
+    IF q.is_throttled THEN
+        PERFORM sched.apply_throttle(in_pool, in_job_id);
+    END IF;
     UPDATE sched.account a SET cpus = a.cpus + q.cpus::int8 * started, updated_at = in_now,
                                usage_s = sched.usage(a.usage_s, a.cpus, a.updated_at, in_now)
     WHERE a.pool = in_pool AND a.user_name = q.user_name;
@@ -408,13 +394,15 @@ BEGIN
 END
 $$;
 
--- Starts what fits, up to 256 tasks, and returns their number. The caller holds the pool's lock.
+-- Does a step of the backlog. Then starts what fits, up to 256 tasks, and returns their number. The
+-- caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.dispatch(in_pool int4, in_now timestamptz)
 RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     total int4 := 0;
     more  int4;
 BEGIN
+    PERFORM sched.advance_backlog(in_pool, in_now);
     LOOP
         more := sched.dispatch_pass(in_pool, in_now, 256 - total);
         total := total + more;

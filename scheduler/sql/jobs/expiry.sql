@@ -11,6 +11,7 @@ BEGIN
     SELECT j.job_id INTO id FROM sched.job j
     WHERE j.pool = in_pool AND j.finished_at IS NOT NULL AND j.finished_at < cutoff
       AND NOT EXISTS (SELECT 1 FROM sched.notice n WHERE n.pool = in_pool AND n.job_id = j.job_id)
+      AND NOT EXISTS (SELECT 1 FROM sched.backlog b WHERE b.pool = in_pool AND b.job_id = j.job_id)
     ORDER BY j.finished_at LIMIT 1;
     UPDATE sched.job j SET expired = true WHERE j.pool = in_pool AND j.job_id = id;
     RETURN id;
@@ -101,6 +102,8 @@ BEGIN
         DELETE FROM sched.attempt a
         WHERE a.pool = in_pool AND a.job_id = in_job_id AND a.task_index <= last;
         DELETE FROM sched.success s
+        WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index <= last;
+        DELETE FROM sched.slurm_id s
         WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.task_index <= last;
         DELETE FROM sched.edge e
         WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index <= last;

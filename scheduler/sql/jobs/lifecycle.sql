@@ -4,153 +4,7 @@
 --      |          ^----------+       (a retry, or the loss of the worker)
 --      +-> aborted                   (a dependency did not succeed)
 
--- Makes one row of sched.task pending, and queues it for in_at or later. For a gang, task 0 stands
--- for all members.
-CREATE OR REPLACE FUNCTION sched.enqueue(
-    in_pool int4, in_now timestamptz, in_job_id int8, in_task_index int8, in_at timestamptz)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    t     record;
-    j     record;
-    s     record;
-    needs jsonb;
-BEGIN
-    UPDATE sched.task x SET state = 'pending'
-    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = in_task_index
-    RETURNING x.step, x.losses, (x.task_index - x.first_index) / x.stride + 1 AS tasks INTO t;
-    SELECT * INTO j FROM sched.job x WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    SELECT x.name, x.cpus, x.memory, x.resources, x.labels, x.time_limit_s, x.controls,
-           x.controls ?| ARRAY['workers', 'exclude', 'spread', 'placement'] AS is_restricted
-    INTO s FROM sched.step x
-    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.step = t.step;
-    needs := s.resources;
-    -- Each worker has one unit of "quarantine". It separates a task that kills its workers from the
-    -- tasks that were lost beside it, so that only the culprit reaches losses_max.
-    IF t.losses >= 2 AND j.kind NOT IN ('gang', 'service') THEN
-        needs := coalesce(needs, '{}') || '{"quarantine": 1}';
-    END IF;
-    IF j.kind = 'gang' AND s.controls ? 'spread' THEN
-        needs := coalesce(needs, '{}') || '{"/spread": 0}';
-    END IF;
-    INSERT INTO sched.queue (pool, job_id, task_index, hold, lane, priority, user_name, request,
-        tasks, members, cpus, memory, resources, labels, shard, time_limit_s, queued_at, is_restricted)
-    VALUES (in_pool, in_job_id, in_task_index,
-        CASE WHEN j.held THEN 'user' WHEN in_at > in_now THEN 'time' ELSE '' END,
-        -- The lanes of entries without cpus sort below '1'.
-        ceil(ln(s.cpus + 1::float8) / ln(2::float8))::int4 || '/' || md5(concat_ws('/',
-            ceil(ln(s.memory + 1::float8)), needs, s.labels, 's' || j.shard,
-            CASE j.kind WHEN 'gang' THEN 'g' || ceil(ln(j.tasks::float8) / ln(2::float8)) END,
-            s.controls -> 'workers', s.controls -> 'exclude', s.controls -> 'placement',
-            CASE WHEN j.throttle IS NOT NULL THEN j.job_id END, j.user_name)),
-        j.priority, j.user_name,
-        format('%s/%s/%s', s.cpus, s.time_limit_s, coalesce(s.name, j.name)),
-        CASE j.kind WHEN 'gang' THEN j.tasks ELSE t.tasks END,
-        CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END,
-        s.cpus, s.memory, needs, s.labels, j.shard, s.time_limit_s, greatest(in_at, in_now),
-        s.is_restricted);
-    UPDATE sched.pool p SET reserved_job_id = NULL
-    WHERE p.pool = in_pool AND p.reserved_job_id IS NOT NULL AND p.reserved_priority < j.priority;
-END
-$$;
-
--- Queues the waiting tasks of a job whose dependencies are met, or aborts the job if one of
--- them has ended otherwise.
-CREATE OR REPLACE FUNCTION sched.release_job(in_pool int4, in_now timestamptz, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    doomed bool;
-BEGIN
-    SELECT bool_or(NOT EXISTS (SELECT 1 FROM sched.job b WHERE b.pool = in_pool
-                               AND b.job_id = d.after_job_id AND b.finished_at IS NULL))
-    INTO doomed FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = in_job_id;
-    IF doomed THEN
-        PERFORM sched.abort_jobs(in_pool, in_now, ARRAY[in_job_id]);
-    ELSIF doomed IS NULL THEN
-        PERFORM sched.queue_ready(in_pool, in_now, in_job_id);
-    END IF;
-END
-$$;
-
--- As sched.release_job, for a job without dependencies.
-CREATE OR REPLACE FUNCTION sched.queue_ready(in_pool int4, in_now timestamptz, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    j     record;
-    ready int8;
-BEGIN
-    SELECT x.kind, x.not_before INTO j FROM sched.job x
-    WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.finished_at IS NULL;
-    IF NOT FOUND THEN
-        RETURN;
-    ELSIF j.kind = 'gang' THEN
-        UPDATE sched.task t SET state = 'pending' WHERE t.pool = in_pool AND t.job_id = in_job_id;
-        PERFORM sched.enqueue(in_pool, in_now, in_job_id, 0, j.not_before);
-    ELSE
-        FOR ready IN SELECT t.task_index FROM sched.task t WHERE t.pool = in_pool
-                     AND t.job_id = in_job_id AND t.state = 'waiting' AND t.blockers = 0
-        LOOP
-            PERFORM sched.enqueue(in_pool, in_now, in_job_id, ready, j.not_before);
-        END LOOP;
-    END IF;
-END
-$$;
-
--- True if a job that has ended in this state meets a dependency of this kind.
-CREATE OR REPLACE FUNCTION sched.meets(in_state text, in_kind text)
-RETURNS bool LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE in_kind WHEN 'end' THEN true WHEN 'failure' THEN in_state <> 'succeeded'
-                        ELSE in_state = 'succeeded' END
-$$;
-
--- Removes the dependencies that some ended jobs meet, and queues the jobs that have no other.
-CREATE OR REPLACE FUNCTION sched.release_followers(
-    in_pool int4, in_now timestamptz, in_job_ids int8[], in_state text)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    follower int8;
-BEGIN
-    FOR follower IN WITH met AS (
-        DELETE FROM sched.dependency d WHERE d.pool = in_pool AND d.after_job_id = ANY (in_job_ids)
-        AND sched.meets(in_state, d.kind) RETURNING d.job_id) SELECT DISTINCT m.job_id FROM met m
-    LOOP
-        PERFORM 1 FROM sched.dependency d WHERE d.pool = in_pool AND d.job_id = follower LIMIT 1;
-        IF NOT FOUND THEN
-            PERFORM sched.queue_ready(in_pool, in_now, follower);
-        END IF;
-    END LOOP;
-END
-$$;
-
--- Aborts jobs that have not begun, and all jobs that need their success.
-CREATE OR REPLACE FUNCTION sched.abort_jobs(in_pool int4, in_now timestamptz, in_job_ids int8[])
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    ids int8[] := in_job_ids;
-BEGIN
-    WHILE ids IS NOT NULL LOOP
-        WITH hit AS (
-            UPDATE sched.job j SET state = 'aborted', aborted = j.tasks - j.cancelled,
-                finished_at = in_now,
-                aborted_by = (
-                    SELECT min(d.after_job_id) FROM sched.dependency d
-                    WHERE d.pool = in_pool AND d.job_id = j.job_id AND NOT EXISTS (
-                        SELECT 1 FROM sched.job b WHERE b.pool = in_pool
-                        AND b.job_id = d.after_job_id AND b.finished_at IS NULL))
-            WHERE j.pool = in_pool AND j.job_id = ANY (ids) AND j.finished_at IS NULL
-            RETURNING j.job_id)
-        SELECT array_agg(h.job_id) INTO ids FROM hit h;
-        EXIT WHEN ids IS NULL;
-        UPDATE sched.task t SET state = 'aborted'
-        WHERE t.pool = in_pool AND t.job_id = ANY (ids) AND t.state <> 'cancelled';
-        PERFORM sched.add_notice(in_pool, id) FROM unnest(ids) id;
-        PERFORM sched.release_followers(in_pool, in_now, ids, 'aborted');
-        SELECT array_agg(DISTINCT d.job_id) INTO ids FROM sched.dependency d
-        WHERE d.pool = in_pool AND d.after_job_id = ANY (ids);
-    END LOOP;
-END
-$$;
-
--- Derives a job's state from its counters. A job that ends releases or aborts those that follow.
+-- Derives a job's state from its counters.
 CREATE OR REPLACE FUNCTION sched.update_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -173,13 +27,7 @@ BEGIN
     ELSIF topic IS NOT NULL THEN
         PERFORM sched.add_notice(in_pool, in_job_id);
     END IF;
-    PERFORM 1 FROM sched.dependency d WHERE d.pool = in_pool AND d.after_job_id = in_job_id LIMIT 1;
-    IF FOUND THEN
-        PERFORM sched.release_followers(in_pool, in_now, ARRAY[in_job_id], outcome);
-        PERFORM sched.abort_jobs(in_pool, in_now, (
-            SELECT array_agg(d.job_id) FROM sched.dependency d
-            WHERE d.pool = in_pool AND d.after_job_id = in_job_id));
-    END IF;
+    PERFORM sched.defer_followers(in_pool, in_job_id);
 END
 $$;
 
@@ -189,9 +37,8 @@ CREATE OR REPLACE FUNCTION sched.advance_graph(
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     next   record;
-    link   record;
-    doomed bool[];
-    hits   int8;
+    doomed int8[] := ARRAY[in_task_index];
+    done   int4 := 0;
 BEGIN
     IF in_state = 'succeeded' THEN
         FOR next IN UPDATE sched.task t SET blockers = t.blockers - 1
@@ -205,28 +52,23 @@ BEGIN
             END IF;
         END LOOP;
     END IF;
-    IF in_state NOT IN ('failed', 'cancelled') OR NOT EXISTS (
-        SELECT 1 FROM sched.edge e
-        WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = in_task_index)
-    THEN
+    IF in_state NOT IN ('failed', 'cancelled') THEN
         RETURN;
     END IF;
-    -- Edges lead from lower to higher indexes, so one pass in that order finds all that follows.
-    SELECT array_fill(false, ARRAY[j.tasks::int4]) INTO doomed FROM sched.job j
-    WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    FOR link IN SELECT e.task_index::int4 AS before, e.next_index::int4 AS after FROM sched.edge e
-                WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index >= in_task_index
-                ORDER BY e.task_index
-    LOOP
-        IF (link.before = in_task_index OR doomed[link.before + 1]) AND NOT doomed[link.after + 1]
-        THEN
-            doomed[link.after + 1] := true;
-        END IF;
+    -- The search ends at a task that no longer waits, so all calls together read each edge once.
+    WHILE done < cardinality(doomed) LOOP
+        done := done + 1;
+        FOR next IN SELECT e.next_index FROM sched.edge e
+                    WHERE e.pool = in_pool AND e.job_id = in_job_id AND e.task_index = doomed[done]
+        LOOP
+            UPDATE sched.task t SET state = 'aborted' WHERE t.pool = in_pool
+                AND t.job_id = in_job_id AND t.task_index = next.next_index AND t.state = 'waiting';
+            IF FOUND THEN
+                doomed := doomed || next.next_index;
+            END IF;
+        END LOOP;
     END LOOP;
-    UPDATE sched.task t SET state = 'aborted' WHERE t.pool = in_pool AND t.job_id = in_job_id
-        AND t.state = 'waiting' AND doomed[t.task_index::int4 + 1];
-    GET DIAGNOSTICS hits = ROW_COUNT;
-    UPDATE sched.job j SET aborted = j.aborted + hits
+    UPDATE sched.job j SET aborted = j.aborted + done - 1
     WHERE j.pool = in_pool AND j.job_id = in_job_id;
 END
 $$;
@@ -317,34 +159,13 @@ $$;
 -- Cancels a job. False: it had ended. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.cancel_job(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS bool LANGUAGE plpgsql AS $$
-DECLARE
-    unstarted int8;
-    queued    int8[];
-    dropped   int8;
 BEGIN
-    UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now),
-                           cancelled = j.tasks - j.running - j.succeeded - j.failed - j.aborted
-    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL
-    RETURNING j.cancelled INTO unstarted;
+    UPDATE sched.job j SET cancelled_at = coalesce(j.cancelled_at, in_now)
+    WHERE j.pool = in_pool AND j.job_id = in_job_id AND j.finished_at IS NULL;
     IF NOT FOUND THEN
         RETURN false;
     END IF;
-    WITH gone AS (DELETE FROM sched.queue q WHERE q.pool = in_pool AND q.job_id = in_job_id
-                  RETURNING q.task_index, q.tasks / q.members AS tasks)
-    SELECT array_agg(g.task_index), coalesce(sum(g.tasks), 0) INTO queued, dropped FROM gone g;
-    UPDATE sched.task t SET state = 'cancelled'
-    WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = ANY (queued);
-    -- The queue accounts for all unstarted tasks of an array that has begun, so its rows, which may
-    -- be millions, are not scanned.
-    IF dropped < unstarted AND NOT EXISTS (
-        SELECT 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id
-        AND j.kind = 'array' AND j.started_at IS NOT NULL)
-    THEN
-        UPDATE sched.task t SET state = 'cancelled'
-        WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.state IN ('waiting', 'pending');
-    END IF;
-    UPDATE sched.pool p SET reserved_job_id = NULL
-    WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
+    PERFORM sched.drop_unstarted(in_pool, in_job_id, 'cancelled');
     PERFORM sched.stop_attempts(in_pool, in_job_id, 'cancelled');
     PERFORM sched.update_job(in_pool, in_now, in_job_id);
     RETURN true;
@@ -390,7 +211,8 @@ BEGIN
     SELECT min(d.after_job_id) INTO blocker FROM sched.dependency d
     WHERE d.pool = in_pool AND d.job_id = in_job_id AND NOT EXISTS (
         SELECT 1 FROM sched.job b
-        WHERE b.pool = in_pool AND b.job_id = d.after_job_id AND b.finished_at IS NULL)
+        WHERE b.pool = in_pool AND b.job_id = d.after_job_id
+          AND (b.finished_at IS NULL OR sched.meets(b.state, d.kind)))
       AND NOT (sched.in_explicit_transaction() AND EXISTS (
         SELECT 1 FROM sched.request r
         WHERE r.pool = in_pool AND r.job_id = d.after_job_id AND r.action = 'retry'));
@@ -415,7 +237,8 @@ DECLARE
 BEGIN
     UPDATE sched.job j SET state = 'pending', failed = 0, cancelled = 0, aborted = 0,
         succeeded = CASE j.kind WHEN 'gang' THEN 0 ELSE j.succeeded END,
-        cancelled_at = NULL, finished_at = NULL, aborted_by = NULL
+        cancelled_at = NULL, finished_at = NULL, aborted_by = NULL,
+        admission = coalesce(j.admission, j.job_id)
     WHERE j.pool = in_pool AND j.job_id = in_job_id RETURNING j.kind = 'gang' INTO is_gang;
     UPDATE sched.task t SET state = 'waiting', failures = 0, losses = 0
     WHERE t.pool = in_pool AND t.job_id = in_job_id AND (t.state <> 'succeeded' OR is_gang);

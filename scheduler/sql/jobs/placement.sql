@@ -45,7 +45,7 @@ BEGIN
     LOOP
         PERFORM sched.stop_attempts(in_pool, replica, 'worker_stopped');
     END LOOP;
-    UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
+    PERFORM sched.retry_unfit(in_pool);
     PERFORM sched.dispatch(in_pool, at_time);
 END
 $$;

@@ -70,20 +70,35 @@ END
 $$;
 
 -- Makes room for one entry. The caller holds the pool's lock.
+--
+-- A call tries eight entries. If none of them can start, the next call goes on behind them. Of the
+-- entries with equal needs only the first counts, because the others could stop no more tasks.
 CREATE OR REPLACE FUNCTION sched.preempt(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    lowest int4;
-    c      record;
+    lowest  int4;
+    skipped int4;
+    failed  int4 := 0;
+    c       record;
 BEGIN
     SELECT j.priority INTO lowest FROM sched.job j
     WHERE j.pool = in_pool AND j.preemptible AND j.state = 'running' ORDER BY j.priority LIMIT 1;
-    IF FOUND THEN
-        FOR c IN SELECT x.job_id, x.task_index FROM sched.candidates(in_pool) x
-                 WHERE x.priority > lowest ORDER BY x.priority DESC, x.job_id, x.task_index LIMIT 8
-        LOOP
-            EXIT WHEN sched.make_room(in_pool, in_now, c.job_id, c.task_index);
-        END LOOP;
+    IF NOT FOUND THEN
+        RETURN;
     END IF;
+    SELECT p.preempt_offset INTO skipped FROM sched.pool p WHERE p.pool = in_pool;
+    FOR c IN SELECT e.job_id, e.task_index FROM (
+                 SELECT DISTINCT ON (q.lane, q.cpus, q.memory, q.members) q.job_id, q.task_index, q.priority
+                 FROM sched.candidates(in_pool) x
+                 JOIN sched.queue q ON q.pool = in_pool AND q.job_id = x.job_id AND q.task_index = x.task_index
+                 WHERE x.priority > lowest
+                 ORDER BY q.lane, q.cpus, q.memory, q.members, q.priority DESC, q.job_id, q.task_index) e
+             ORDER BY e.priority DESC, e.job_id, e.task_index OFFSET skipped LIMIT 8
+    LOOP
+        EXIT WHEN sched.make_room(in_pool, in_now, c.job_id, c.task_index);
+        failed := failed + 1;
+    END LOOP;
+    UPDATE sched.pool p SET preempt_offset = CASE failed WHEN 8 THEN skipped + 8 ELSE 0 END
+    WHERE p.pool = in_pool;
 END
 $$;

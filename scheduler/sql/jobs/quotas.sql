@@ -1,5 +1,20 @@
 -- Quotas of one user in one pool: running processors, waiting jobs and the highest priority.
 
+-- The user_name under which sched.quota has a user's row, if it has one. The access rules replace
+-- this and the next, because a role may be renamed.
+CREATE OR REPLACE FUNCTION sched.quota_key(in_pool int4, in_user text)
+RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN in_user;
+END
+$$;
+
+-- Gives each row of sched.quota the present name of its user.
+CREATE OR REPLACE FUNCTION sched.align_quotas(in_pool int4) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+END
+$$;
+
 -- NULL removes the limit. Running tasks go on, and queued jobs keep their priority.
 CREATE OR REPLACE FUNCTION sched.set_quota(in_pool int4, in_user text, in_quota text, in_limit int8)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -8,6 +23,7 @@ BEGIN
         'the quotas of jobs are cpus, waiting_jobs and priority');
     PERFORM sched.require(in_quota = 'priority' OR coalesce(in_limit, 0) >= 0,
         'a quota cannot be negative');
+    PERFORM sched.align_quotas(in_pool);
     INSERT INTO sched.quota (pool, user_name) VALUES (in_pool, in_user) ON CONFLICT DO NOTHING;
     UPDATE sched.quota q SET cpus = CASE in_quota WHEN 'cpus' THEN in_limit ELSE q.cpus END,
         waiting_jobs = CASE in_quota WHEN 'waiting_jobs' THEN in_limit ELSE q.waiting_jobs END,
@@ -35,8 +51,9 @@ DECLARE
     j       record;
     s       record;
     problem text[];
+    holder  text := sched.quota_key(in_pool, in_user);
 BEGIN
-    SELECT * INTO q FROM sched.quota x WHERE x.pool = in_pool AND x.user_name = in_user;
+    SELECT * INTO q FROM sched.quota x WHERE x.pool = in_pool AND x.user_name = holder;
     IF NOT FOUND THEN
         RETURN;
     END IF;
@@ -66,9 +83,10 @@ $$;
 CREATE OR REPLACE FUNCTION sched.quota_slots(in_pool int4, in_user text, in_cpus int4)
 RETURNS int8 LANGUAGE plpgsql AS $$
 DECLARE
+    holder  text := sched.quota_key(in_pool, in_user);
     allowed int8;
 BEGIN
-    SELECT q.cpus INTO allowed FROM sched.quota q WHERE q.pool = in_pool AND q.user_name = in_user;
+    SELECT q.cpus INTO allowed FROM sched.quota q WHERE q.pool = in_pool AND q.user_name = holder;
     IF allowed IS NULL OR in_cpus = 0 THEN
         RETURN NULL;
     END IF;

@@ -38,7 +38,7 @@ BEGIN
           ORDER BY 1, 2 LIMIT in_limit) x;
     RETURN (
         SELECT (to_jsonb(j) - ARRAY['expired', 'tasks', 'running', 'succeeded', 'failed',
-                                    'cancelled', 'aborted'])
+                                    'cancelled', 'aborted', 'admission', 'slurm_origin'])
             || CASE j.kind WHEN 'graph' THEN '{}'
                            ELSE to_jsonb(s) - ARRAY['pool', 'job_id', 'step', 'name'] END
             || jsonb_build_object('tasks', task_rows, 'attempts', attempt_rows,

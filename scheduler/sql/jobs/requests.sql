@@ -34,7 +34,8 @@ $$;
 CREATE OR REPLACE FUNCTION sched.apply_requests(in_pool int4, in_now timestamptz, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    r record;
+    r        record;
+    order_id int8;
 BEGIN
     FOR r IN SELECT x.requested_at, x.job_id, x.action, x.after, x.arguments FROM sched.request x
              WHERE x.pool = in_pool AND (in_job_id IS NULL OR x.job_id = in_job_id)
@@ -42,9 +43,13 @@ BEGIN
     LOOP
         DELETE FROM sched.request x WHERE x.pool = in_pool AND x.requested_at = r.requested_at
             AND x.job_id = r.job_id AND x.action = r.action;
-        IF r.action = 'admit' THEN
-            UPDATE sched.pool p SET last_job_id = r.job_id
-            WHERE p.pool = in_pool AND p.last_job_id < r.job_id;
+        IF r.action = 'continue' THEN
+            NULL;  -- The caller's sched.dispatch goes on with the backlog.
+        ELSIF r.action = 'admit' THEN
+            UPDATE sched.pool p SET last_job_id = greatest(p.last_job_id, r.job_id),
+                                    admitted_requests = p.admitted_requests + 1
+            WHERE p.pool = in_pool RETURNING p.last_job_id + p.admitted_requests INTO order_id;
+            UPDATE sched.job j SET admission = order_id WHERE j.pool = in_pool AND j.job_id = r.job_id;
             PERFORM sched.admit_job(in_pool, in_now, r.job_id, r.after);
         ELSIF r.action = 'rerun' THEN
             PERFORM sched.requeue_tasks(in_pool, in_now, r.job_id, r.after);

@@ -349,6 +349,7 @@ BEGIN
                       AND a.task_index = 0 AND a.attempt = t.attempts)
                 WHEN q.job_id IS NOT NULL THEN coalesce(
                     sched.misfit(in_pool, now(), 1, q.cpus, q.memory, q.resources, q.labels),
+                    sched.why_over_quota(in_pool, q.user_name, q.cpus, 1),
                     (SELECT s.placement_error FROM sched.service s WHERE s.pool = in_pool AND s.name = in_name),
                     CASE WHEN q.is_restricted THEN 'no worker with room meets its placement condition' END,
                     'other tasks hold the cpus, memory or resources that it needs') END

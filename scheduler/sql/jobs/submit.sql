@@ -186,6 +186,7 @@ DECLARE
     total     int8 := 1;
     step_spec jsonb;
     kinds     jsonb;
+    order_id  int8;
 BEGIN
     PERFORM sched.require(jsonb_typeof(in_spec) = 'object', 'a job is a JSON object');
     PERFORM sched.require(octet_length(in_spec::text) <= 4194304,
@@ -245,9 +246,13 @@ BEGIN
     LOOP
         RAISE EXCEPTION 'there is no job %', missing USING ERRCODE = 'P0002';
     END LOOP;
+    -- The other ids are those of requests and of checks, whose callers lack the pool's lock.
+    IF in_job_id > 0 AND in_job_id % 1000 <> 0 THEN
+        SELECT in_job_id + p.admitted_requests INTO order_id FROM sched.pool p WHERE p.pool = in_pool;
+    END IF;
     INSERT INTO sched.job (pool, job_id, name, user_name, kind, priority, throttle, shard,
                            not_before, tasks, submitted_at, held, conditions, max_failures,
-                           preemptible, notify, comment)
+                           preemptible, notify, comment, admission, slurm_origin)
     VALUES (in_pool, in_job_id,
             coalesce(j.name, left(split_part(step_spec -> 'command' ->> 0, '/', -1), 255), 'graph'),
             coalesce(j."user", current_user),
@@ -255,7 +260,10 @@ BEGIN
                  WHEN j.gang IS NOT NULL THEN 'gang' WHEN j."array" IS NOT NULL THEN 'array'
                  ELSE 'single' END,
             coalesce(j.priority, 0), j.throttle, j.shard, j.at, total, in_now, nullif(j.hold, false),
-            kinds, j.max_failures, nullif(j.preemptible, false), j.notify, j.comment);
+            kinds, j.max_failures, nullif(j.preemptible, false), j.notify, j.comment, order_id,
+            CASE WHEN step_spec ? 'slurm' THEN 'sbatch'
+                 WHEN step_spec -> 'env' ? 'SLURM_SUBMIT_DIR'
+                   OR strpos(step_spec ->> 'script', E'\n#SBATCH') > 0 THEN 'script' END);
     IF j.environment IS NOT NULL THEN
         INSERT INTO sched.environment (pool, job_id, variables)
         VALUES (in_pool, in_job_id, j.environment::text);
@@ -268,33 +276,6 @@ BEGIN
 END
 $$;
 
--- Stores the dependencies that are not met yet. A singleton waits for the end of its user's earlier
--- jobs of the same name.
-CREATE OR REPLACE FUNCTION sched.add_dependencies(in_pool int4, in_job_id int8, in_after int8[])
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    j record;
-BEGIN
-    SELECT x.name, x.user_name, x.conditions INTO j FROM sched.job x
-    WHERE x.pool = in_pool AND x.job_id = in_job_id;
-    INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
-    SELECT in_pool, in_job_id, a, j.conditions ->> a::text FROM unnest(in_after) a WHERE NOT EXISTS (
-        SELECT 1 FROM sched.job b WHERE b.pool = in_pool AND b.job_id = a
-        AND b.finished_at IS NOT NULL AND sched.meets(b.state, j.conditions ->> a::text))
-    ON CONFLICT DO NOTHING;
-    IF j.conditions -> 'singleton' = 'true' THEN
-        INSERT INTO sched.dependency (pool, job_id, after_job_id, kind)
-        SELECT in_pool, in_job_id, b.job_id, 'end' FROM sched.job b
-        WHERE b.pool = in_pool AND b.name = j.name AND b.job_id <> in_job_id
-          -- Ids are not in the order of admission.
-          AND NOT EXISTS (SELECT 1 FROM sched.request r
-                          WHERE r.pool = in_pool AND r.job_id = b.job_id AND r.action = 'admit')
-          AND b.user_name = j.user_name AND b.finished_at IS NULL
-        ON CONFLICT DO NOTHING;
-    END IF;
-END
-$$;
-
 -- Lets a written job wait for its dependencies, or queues it. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.admit_job(
     in_pool int4, in_now timestamptz, in_job_id int8, in_after int8[])
@@ -303,6 +284,7 @@ BEGIN
     INSERT INTO sched.account (pool, user_name, updated_at)
     SELECT in_pool, j.user_name, in_now FROM sched.job j
     WHERE j.pool = in_pool AND j.job_id = in_job_id ON CONFLICT DO NOTHING;
+    PERFORM sched.number_job(in_pool, in_job_id);
     IF in_after IS NOT NULL THEN
         PERFORM sched.add_dependencies(in_pool, in_job_id, in_after);
     END IF;

@@ -56,16 +56,24 @@ CREATE OR REPLACE FUNCTION sched.cancel_range(
     in_pool int4, in_now timestamptz, in_job_id int8, in_low int8, in_high int8)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    t record;
+    t       record;
+    indexes int8[];
 BEGIN
     PERFORM sched.give_orders(in_pool, in_job_id, in_low, in_high, 'cancelled', NULL);
     PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_low);
     PERFORM sched.split_tasks(in_pool, in_now, in_job_id, in_high + 1);
-    DELETE FROM sched.queue q
-    WHERE q.pool = in_pool AND q.job_id = in_job_id AND q.task_index BETWEEN in_low AND in_high;
+    WITH gone AS (
+        DELETE FROM sched.queue q
+        WHERE q.pool = in_pool AND q.job_id = in_job_id AND q.task_index BETWEEN in_low AND in_high
+        RETURNING q.task_index)
+    SELECT array_agg(g.task_index) INTO indexes FROM gone g;
+    IF NOT sched.is_started_array(in_pool, in_job_id) THEN
+        SELECT array_agg(x.task_index) INTO indexes FROM sched.task x
+        WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index BETWEEN in_low AND in_high
+          AND x.state IN ('waiting', 'pending');
+    END IF;
     FOR t IN UPDATE sched.task x SET state = 'cancelled'
-             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index BETWEEN in_low AND in_high
-               AND x.state IN ('waiting', 'pending')
+             WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = ANY (indexes)
              RETURNING x.task_index, (x.task_index - x.first_index) / x.stride + 1 AS tasks
     LOOP
         UPDATE sched.job j SET cancelled = j.cancelled + t.tasks
@@ -73,6 +81,7 @@ BEGIN
         PERFORM sched.advance_graph(in_pool, in_now, in_job_id, t.task_index, 'cancelled');
     END LOOP;
     IF FOUND THEN
+        PERFORM sched.apply_throttle(in_pool, in_job_id);
         PERFORM sched.update_job(in_pool, in_now, in_job_id);
     END IF;
 END
@@ -108,7 +117,8 @@ BEGIN
         UPDATE sched.job x SET succeeded = x.succeeded - (t.state = 'succeeded')::int4,
             failed = x.failed - (t.state = 'failed')::int4,
             cancelled = x.cancelled - (t.state = 'cancelled')::int4 * t.tasks,
-            aborted = x.aborted - (t.state = 'aborted')::int4 * t.tasks, cancelled_at = NULL
+            aborted = x.aborted - (t.state = 'aborted')::int4 * t.tasks, cancelled_at = NULL,
+            admission = coalesce(x.admission, x.job_id)
         WHERE x.pool = in_pool AND x.job_id = in_job_id;
         UPDATE sched.task x SET failures = 0, losses = 0
         WHERE x.pool = in_pool AND x.job_id = in_job_id AND x.task_index = t.task_index;
@@ -117,22 +127,5 @@ BEGIN
     IF total > 0 THEN
         PERFORM sched.update_job(in_pool, in_now, in_job_id);
     END IF;
-END
-$$;
-
--- Aborts the queued tasks of an array that has reached its limit of failures.
-CREATE OR REPLACE FUNCTION sched.abort_queued(in_pool int4, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    q record;
-BEGIN
-    FOR q IN DELETE FROM sched.queue x WHERE x.pool = in_pool AND x.job_id = in_job_id
-             RETURNING x.task_index, x.tasks
-    LOOP
-        UPDATE sched.task t SET state = 'aborted'
-        WHERE t.pool = in_pool AND t.job_id = in_job_id AND t.task_index = q.task_index;
-        UPDATE sched.job j SET aborted = j.aborted + q.tasks WHERE j.pool = in_pool AND j.job_id = in_job_id;
-    END LOOP;
-    UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool AND p.reserved_job_id = in_job_id;
 END
 $$;

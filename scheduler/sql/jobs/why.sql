@@ -65,6 +65,18 @@ BEGIN
 END
 $$;
 
+-- Why the user's quota keeps these tasks from starting now, or NULL.
+CREATE OR REPLACE FUNCTION sched.why_over_quota(
+    in_pool int4, in_user text, in_cpus int4, in_members int4)
+RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN (SELECT format('role "%s" has the quota cpus of %s; %s', in_user, q.cpus,
+                          sched.quota_hint(in_pool, in_user, 'cpus'))
+            FROM sched.quota q WHERE q.pool = in_pool AND q.user_name = sched.quota_key(in_pool, in_user)
+              AND sched.quota_slots(in_pool, in_user, in_cpus) < in_members);
+END
+$$;
+
 -- One row for each of the first 20 queued and the first 20 dependent tasks or ranges of a job.
 CREATE OR REPLACE FUNCTION sched.why(in_pool int4, in_job_id int8)
 RETURNS TABLE (task_index int8, tasks int8, reason text, ahead int8, explanation text)
@@ -107,9 +119,7 @@ BEGIN
             explanation := format('the job already runs its limit of %s tasks', j.throttle);
         ELSIF explanation IS NULL AND sched.quota_slots(in_pool, q.user_name, q.cpus) < q.members THEN
             reason := 'quota';
-            SELECT format('role "%s" has the quota cpus of %s; %s', x.user_name, x.cpus,
-                          sched.quota_hint(in_pool, x.user_name, 'cpus'))
-            INTO explanation FROM sched.quota x WHERE x.pool = in_pool AND x.user_name = q.user_name;
+            explanation := sched.why_over_quota(in_pool, q.user_name, q.cpus, q.members);
         ELSIF explanation IS NULL THEN
             reason := 'queue';
             ahead := sched.ahead(in_pool, in_job_id, q.task_index);

@@ -37,7 +37,7 @@ BEGIN
         AND x.worker_id < p.id ORDER BY x.worker_id DESC LIMIT 1) o WHERE o.drain_reason IS NOT NULL;
     INSERT INTO sched.lease (pool, worker_id) VALUES (in_pool, p.id)
     ON CONFLICT (pool, worker_id) DO UPDATE SET lease_until = '-infinity';
-    UPDATE sched.queue q SET hold = '' WHERE q.pool = in_pool AND q.hold = 'unfit';
+    PERFORM sched.retry_unfit(in_pool);
     RETURN p.id;
 END
 $$;
@@ -99,32 +99,6 @@ BEGIN
 END
 $$;
 
--- Takes entries that no worker could run out of the lanes, where they would hide those behind
--- them. A worker that joins, or a replica that ends, brings them back.
-CREATE OR REPLACE FUNCTION sched.hold_unfit(in_pool int4, in_now timestamptz)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    c     record;
-    held  int4 := 0;
-    known int4;
-BEGIN
-    IF sched.most_free_cpus(in_pool, in_now) IS NULL THEN
-        RETURN;
-    END IF;
-    LOOP
-        known := held;
-        FOR c IN SELECT x.job_id, x.task_index FROM sched.candidates(in_pool) x LOOP
-            UPDATE sched.queue q SET hold = 'unfit'
-            WHERE q.pool = in_pool AND q.job_id = c.job_id AND q.task_index = c.task_index
-              AND sched.misfit(in_pool, in_now, q.members, q.cpus, q.memory, q.resources, q.labels)
-                  IS NOT NULL;
-            held := held + FOUND::int4;
-        END LOOP;
-        EXIT WHEN held = known OR held >= 500;
-    END LOOP;
-END
-$$;
-
 -- The work that time causes. The caller holds the pool's lock.
 CREATE OR REPLACE FUNCTION sched.maintain(in_pool int4, in_now timestamptz)
 RETURNS void LANGUAGE plpgsql AS $$
@@ -160,8 +134,7 @@ BEGIN
                WHERE x.pool = in_pool AND x.hold = 'time' AND x.queued_at <= in_now
                ORDER BY x.queued_at LIMIT 1000
     LOOP
-        UPDATE sched.queue q SET hold = ''
-        WHERE q.pool = in_pool AND q.job_id = due.job_id AND q.task_index = due.task_index;
+        PERFORM sched.lift_hold(in_pool, due.job_id, due.task_index);
         UPDATE sched.pool p SET reserved_job_id = NULL WHERE p.pool = in_pool
             AND p.reserved_job_id IS NOT NULL AND p.reserved_priority < due.priority;
     END LOOP;
@@ -169,6 +142,7 @@ BEGIN
     FOR service IN SELECT s.name FROM sched.service s WHERE s.pool = in_pool LOOP
         PERFORM sched.reconcile(in_pool, in_now, service);
     END LOOP;
+    PERFORM sched.lift_unfit(in_pool);
     PERFORM sched.hold_unfit(in_pool, in_now);
     PERFORM sched.preempt(in_pool, in_now);
 END
@@ -237,6 +211,7 @@ DECLARE
     o       record;
     bytes   int8 := 0;
     bounds  text;
+    origin  text;
 BEGIN
     SELECT p.lease_s, p.sandbox::text INTO lease_s, bounds FROM sched.pool p WHERE p.pool = in_pool;
     UPDATE sched.worker w SET last_seen = at_time,
@@ -264,11 +239,14 @@ BEGIN
         SELECT o.serial, o.job_id, o.task_index, o.attempt, o.stop IS NOT NULL, j.kind, j.name,
                o.cpus, o.memory, (o.resources ->> 'gpu')::int8, o.time_limit_s, o.port, o.peers,
                l.spec, (SELECT v.variables FROM sched.environment v
-                        WHERE v.pool = in_pool AND v.job_id = o.job_id)
+                        WHERE v.pool = in_pool AND v.job_id = o.job_id), j.slurm_origin
         INTO serial, job_id, task_index, attempt, stop, kind, job_name, cpus, memory, gpus,
-             time_limit_s, port, peers, spec, environment
+             time_limit_s, port, peers, spec, environment, origin
         FROM sched.job j, sched.launch l WHERE j.pool = in_pool AND j.job_id = o.job_id
           AND l.pool = in_pool AND l.job_id = o.job_id AND l.step = o.step;
+        IF origin IS NOT NULL THEN
+            spec := sched.with_slurm_ids(in_pool, o.job_id, o.task_index, spec);
+        END IF;
         -- A worker without a sandbox sees only a command that cannot exist.
         IF bounds IS NOT NULL OR strpos(spec, '"sandbox": {') > 0 THEN
             spec := concat('{"command": ["/proc/this worker is too old for a sandbox"], "pool_rule": ',
@@ -283,7 +261,8 @@ BEGIN
             ), 'gang_workers', (
                 SELECT string_agg(replace(w.name, ',', '_'), ',' ORDER BY m.task_index) FROM sched.running m
                 JOIN sched.worker w ON w.pool = in_pool AND w.worker_id = m.worker_id
-                WHERE m.pool = in_pool AND m.job_id = o.job_id AND o.peers IS NOT NULL AND o.task_index = 0
+                WHERE m.pool = in_pool AND m.job_id = o.job_id AND o.peers IS NOT NULL
+                  AND (o.task_index = 0 OR origin = 'sbatch')
             ))::text, -1), ', ', substr(spec, 2));
         END IF;
         RETURN NEXT;

@@ -6,6 +6,8 @@ SELECT j.pool, j.job_id, j.name, j.user_name, j.kind, j.priority, j.throttle, j.
        CASE j.kind WHEN 'gang' THEN j.tasks ELSE 1 END AS nodes,
        t.first_index, t.task_index, t.stride, t.attempts, q.hold,
        t.state = 'waiting' AS is_dependent, j.running >= j.throttle AS is_throttled,
+       CASE WHEN q.hold = '' THEN sched.quota_slots($1, q.user_name, q.cpus) < q.members END
+           AS is_over_quota,
        r.stop IS NOT NULL AS is_stopping, s.cwd, s.requeue, s.controls -> 'slurm' AS slurm,
        s.command[1] AS command, s.labels, coalesce(s.resources, r.resources) AS resources,
        coalesce(r.cpus, s.cpus, q.cpus) AS cpus, coalesce(r.memory, s.memory, q.memory) AS memory,

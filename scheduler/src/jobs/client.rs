@@ -1,5 +1,6 @@
 //! A thin client of one pool's procedures.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dbos_client::{
@@ -8,6 +9,11 @@ use dbos_client::{
 };
 use dbos_operation::Failure;
 use serde_json::Value;
+
+use super::slurm;
+
+/// The most stored ids that one query looks up.
+const IDS_PER_QUERY: usize = 2000;
 
 /// The procedures of one pool. A job's specification is JSON, as docs/reference/jobs-sql.md
 /// describes; [`super::spec`] builds it.
@@ -179,26 +185,88 @@ impl Jobs {
         self.execute(sql, &[&name]).await.map(drop)
     }
 
-    /// Requeues the tasks of workers whose lease has run out, and applies what explicit
-    /// transactions have requested. Live workers do this too, so it matters only when none is left.
+    /// Requeues the tasks of workers whose lease has run out, applies what explicit transactions
+    /// have requested, and finishes large operations. Live workers do this too, so it matters only
+    /// when none is left.
     pub async fn notice_lost_workers(&self) -> Result<()> {
         let sql = "SELECT bool_or(lease_until < now()) AS has_lost, count(*) = 0 AS is_empty \
                    FROM sched.worker WHERE pool = $1 AND state IN ('ready', 'draining')";
-        let workers = self.query(sql, &[]).await?.pop().unwrap_or_default();
-        if workers["has_lost"] == true || workers["is_empty"] == true && self.has_requests().await?
-        {
-            self.execute("SELECT sched.tick($1)", &[]).await?;
+        let tick = || self.execute("SELECT sched.tick($1)", &[]);
+        let mut workers = self.query(sql, &[]).await?.pop().unwrap_or_default();
+        if workers["has_lost"] == true {
+            tick().await?;
+            workers = self.query(sql, &[]).await?.pop().unwrap_or_default();
         }
-        Ok(())
+        if workers["is_empty"] != true {
+            return Ok(());
+        }
+        let mut previous = Vec::new();
+        loop {
+            let oldest = self.oldest_request().await?;
+            // In a branch, a tick applies nothing.
+            if oldest.is_empty() || oldest == previous {
+                return Ok(());
+            }
+            tick().await?;
+            previous = oldest;
+        }
     }
 
-    async fn has_requests(&self) -> Result<bool> {
-        let sql = "SELECT 1 FROM sched.request WHERE pool = $1 LIMIT 1";
-        match self.query(sql, &[]).await {
-            // The service has not been migrated yet.
-            Err(error) if is_not_installed(&error) => Ok(false),
-            rows => Ok(!rows?.is_empty()),
+    async fn oldest_request(&self) -> Result<Vec<Value>> {
+        let sql = "SELECT requested_at, job_id FROM sched.request WHERE pool = $1 \
+                   ORDER BY requested_at, job_id LIMIT 1";
+        self.query_if_migrated(sql, &[]).await
+    }
+
+    /// As [`Jobs::query`]. There are no rows if the service does not have the table yet.
+    async fn query_if_migrated(&self, sql: &str, params: Params<'_>) -> Result<Vec<Value>> {
+        match self.query(sql, params).await {
+            Err(error) if is_not_installed(&error) => Ok(Vec::new()),
+            rows => rows,
         }
+    }
+
+    /// The id under which Slurm's commands show a job that has just been submitted.
+    pub async fn slurm_id(&self, job_id: i64) -> i64 {
+        let computed = slurm::job_id(self.pool, job_id);
+        if !slurm::needs_stored_id(self.pool, job_id) {
+            return computed;
+        }
+        let stored = async || {
+            let ids = self.stored_slurm_ids(&[(job_id, -1)]).await;
+            ids.ok()?.into_values().next()
+        };
+        if let Some(id) = stored().await {
+            return id;
+        }
+        // A large submission is a request, and gets its id when a tick applies that. The job exists
+        // in any case, so an error leaves it with the computed id.
+        let _ = self.execute("SELECT sched.tick($1)", &[]).await;
+        stored().await.unwrap_or(computed)
+    }
+
+    /// The stored ids of those pairs of a job and an index that have one. The index of the job
+    /// itself is -1.
+    pub async fn stored_slurm_ids(&self, keys: &[(i64, i64)]) -> Result<BTreeMap<(i64, i64), i64>> {
+        let sql = include_str!("../../sql/slurm/stored_ids.sql");
+        let mut found = BTreeMap::new();
+        for chunk in keys.chunks(IDS_PER_QUERY) {
+            let (job_ids, indexes): (Vec<i64>, Vec<i64>) = chunk.iter().copied().unzip();
+            let rows = self.query_if_migrated(sql, &[&job_ids, &indexes]).await?;
+            found.extend(rows.iter().filter_map(|row| {
+                let key = row["job_id"].as_i64().zip(row["task_index"].as_i64());
+                key.zip(row["id"].as_i64())
+            }));
+        }
+        Ok(found)
+    }
+
+    /// The job that has a stored id, with the index if it is a task's.
+    pub async fn slurm_id_holder(&self, id: i64) -> Result<Option<(i64, Option<i64>)>> {
+        let sql = "SELECT job_id, nullif(task_index, -1) AS task_index FROM sched.slurm_id \
+                   WHERE pool = $1 AND id = $2";
+        let row = self.query_if_migrated(sql, &[&id]).await?.pop();
+        Ok(row.and_then(|row| Some((row["job_id"].as_i64()?, row["task_index"].as_i64()))))
     }
 
     /// Waits up to `wait` for the job to end, and returns its state. Keep `wait` below the

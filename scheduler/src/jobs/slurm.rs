@@ -2,8 +2,12 @@
 //!
 //! Slurm has one range of job ids, and each pool has its own. Job 7 of pool 2 is therefore 2000000007.
 //! A task of an array needs a number too: task 3 of job 5 is 100050000003.
+//!
+//! Programs expect 32 bits. A job or task with a larger number therefore gets a stored id as well
+//! (`sql/jobs/slurm_ids.sql`), which is the one that is shown. Commands accept both.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The names under which `dbos` acts as Slurm.
@@ -16,6 +20,9 @@ pub const NO_INDEX: &str = "4294967294";
 pub const INDEXES: i64 = 10_000_000;
 const IDS_PER_POOL: i64 = 1_000_000_000;
 const FIRST_TASK_ID: i64 = 100 * IDS_PER_POOL;
+/// The stored ids of the pools from 0 to 99, in equal parts. Those of all other pools come before.
+const STORED_IDS: Range<i64> = 1_500_000_000..2_000_000_000;
+const STORED_IDS_PER_POOL: i64 = 5_000_000;
 
 /// The query behind the listings of jobs.
 pub const TASKS: &str = include_str!("../../sql/slurm/tasks.sql");
@@ -32,7 +39,21 @@ pub fn task_id(job_id: i64, index: i64) -> i64 {
         .saturating_add(FIRST_TASK_ID + index)
 }
 
-/// The pool, the job and the index that a number stands for.
+/// True if a new job gets a stored id, as `sched.number_job` decides for a partition.
+pub fn needs_stored_id(pool: i32, job: i64) -> bool {
+    let id = job_id(pool, job);
+    let reserved = STORED_IDS.start - STORED_IDS_PER_POOL..STORED_IDS.end;
+    job >= IDS_PER_POOL || u32::try_from(id).is_err() || reserved.contains(&id)
+}
+
+/// The pool that may have stored this id.
+pub fn pool_of_stored(id: i64) -> Option<i32> {
+    STORED_IDS
+        .contains(&id)
+        .then(|| ((id - STORED_IDS.start) / STORED_IDS_PER_POOL) as i32)
+}
+
+/// The pool, the job and the index that a computed number stands for.
 pub fn resolve(number: i64) -> (i32, i64, Option<i64>) {
     let (id, index) = match number - FIRST_TASK_ID {
         ..0 => (number, None),

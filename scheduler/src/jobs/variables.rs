@@ -3,6 +3,8 @@
 //! The launch options are entries of a specification's `env`, so that every version of the
 //! scheduler's SQL accepts them. A worker removes them before it starts the task.
 
+use serde::Deserialize;
+
 /// The file to read standard input from. Its name may have the placeholders of an output file.
 pub const INPUT: &str = "DBOS_TASK_INPUT";
 /// [`APPEND`] or [`TRUNCATE`]. Without it, only a task's first attempt empties its output files.
@@ -43,6 +45,8 @@ pub const SLURM_NAMES: [&str; 16] = [
 pub const STEPS_FILE: &str = "DBOS_TASK_STEPS";
 /// The secret that lets a process start steps on the other members of its gang.
 pub const GANG_KEY: &str = "DBOS_GANG_KEY";
+/// The names of the workers behind the nodes of `SLURM_JOB_NODELIST`, in the same order.
+pub const GANG_WORKERS: &str = "DBOS_GANG_WORKERS";
 /// What a gang's member gets for PyTorch and for MPI.
 pub const PARALLEL_NAMES: [&str; 13] = [
     "RANK",
@@ -70,10 +74,38 @@ pub(super) const MPI_WITHOUT_SLURM: [(&str, &str); 6] = [
     ("PRTE_MCA_plm", "^slurm"),
 ];
 
+/// Without Slurm, Open MPI 4 and 5 would take every core of the machine as a slot.
+pub(super) const MPI_SLOTS: [&str; 2] = [
+    "OMPI_MCA_orte_set_default_slots",
+    "PRTE_MCA_prte_set_default_slots",
+];
+/// With these, `mpirun -n` may exceed the slots, and the slots may be hardware threads.
+pub(super) const MPI_OVERSUBSCRIBE: [(&str, &str); 2] = [
+    ("OMPI_MCA_rmaps_base_oversubscribe", "1"),
+    ("PRTE_MCA_rmaps_default_mapping_policy", ":oversubscribe"),
+];
+
+/// The defaults for MPI launchers in a job of one node with so many of Slurm's tasks.
+pub(super) fn mpi_defaults(tasks: &str) -> Vec<(&'static str, String)> {
+    let fixed = MPI_WITHOUT_SLURM.into_iter().chain(MPI_OVERSUBSCRIBE);
+    let all = fixed.chain(MPI_SLOTS.map(|name| (name, tasks)));
+    all.map(|(name, value)| (name, value.to_owned())).collect()
+}
+
+/// The ids that the scheduler has stored for a job and its task, because the computed ones are too
+/// large.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+pub(super) struct StoredIds {
+    pub job: Option<i64>,
+    pub task: Option<i64>,
+}
+
 /// What Slurm's variables say about an attempt.
 pub(super) struct SlurmTask<'a> {
     pub job_id: i64,
+    pub stored_ids: StoredIds,
     pub job_name: &'a str,
+    pub worker_name: &'a str,
     pub array_index: Option<i64>,
     /// The rank in a gang, and otherwise 0.
     pub rank: i64,
@@ -88,18 +120,29 @@ impl SlurmTask<'_> {
             return Vec::new();
         };
         vec![
-            ("SLURM_ARRAY_JOB_ID", self.job_id.to_string()),
+            ("SLURM_ARRAY_JOB_ID", self.id_of_job().to_string()),
             ("SLURM_ARRAY_TASK_ID", index.to_string()),
         ]
     }
 
+    fn id_of_job(&self) -> i64 {
+        let is_large = u32::try_from(self.job_id).is_err();
+        let stored = self.stored_ids.job.filter(|_| is_large);
+        stored.unwrap_or(self.job_id)
+    }
+
+    /// In Slurm each task of an array has a job id of its own, which programs read as a number.
+    pub fn id(&self) -> String {
+        match (self.array_index, self.stored_ids.task) {
+            (None, _) => self.id_of_job().to_string(),
+            (_, Some(stored)) => stored.to_string(),
+            (Some(index @ ..10_000_000), _) => format!("{}{index:07}", self.job_id),
+            (Some(index), _) => format!("{}{index:016}", self.job_id),
+        }
+    }
+
     pub fn variables(&self) -> Vec<(&'static str, String)> {
-        // In Slurm each task of an array has a job id of its own, which programs read as a number.
-        let id = match self.array_index {
-            None => self.job_id.to_string(),
-            Some(index @ ..10_000_000) => format!("{}{index:07}", self.job_id),
-            Some(index) => format!("{}{index:016}", self.job_id),
-        };
+        let id = self.id();
         let host = host_name();
         let mut variables = vec![
             ("SLURM_JOB_ID", id.clone()),
@@ -112,6 +155,7 @@ impl SlurmTask<'_> {
             ("SLURM_JOB_NODELIST", host.clone()),
             ("SLURM_NODELIST", host.clone()),
             ("SLURMD_NODENAME", host),
+            (GANG_WORKERS, self.worker_name.replace(',', "_")),
             ("SLURM_NODEID", "0".into()),
             ("SLURM_LOCALID", "0".into()),
             ("SLURM_PROCID", self.rank.to_string()),

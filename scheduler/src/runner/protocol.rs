@@ -68,6 +68,9 @@ pub struct Start {
     pub stderr: Option<PathBuf>,
     pub truncate_stdout: bool,
     pub truncate_stderr: bool,
+    /// Further names for those files: a symbolic link and its file.
+    #[serde(default)]
+    pub output_links: Vec<(PathBuf, PathBuf)>,
     /// At a stop, a process that handles SIGTERM gets time to end its own children.
     pub drains: bool,
     pub umask: Option<u32>,
@@ -96,6 +99,7 @@ impl Start {
             grace: None,
             stdout: Some("/dev/null".into()),
             stderr: Some("/dev/null".into()),
+            output_links: Vec::new(),
             ..self.clone()
         }
     }

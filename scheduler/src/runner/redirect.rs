@@ -43,6 +43,10 @@ pub fn apply(
     if let Some(path) = &start.stdout {
         command.stdout(open(path, start.truncate_stdout)?);
     }
+    for (link, file) in &start.output_links {
+        // The task's output does not depend on the link, which a file system may not allow.
+        let _ = add_link(&cwd.join(link), &cwd.join(file));
+    }
     let Some(path) = &start.stderr else {
         return Ok(None);
     };
@@ -51,6 +55,17 @@ pub fn apply(
     let kept = is_regular.then(|| file.try_clone()).transpose()?;
     command.stderr(file);
     Ok(kept)
+}
+
+/// It replaces an earlier link, but no file.
+fn add_link(link: &Path, file: &Path) -> io::Result<()> {
+    let beside = link
+        .parent()
+        .and_then(|folder| file.strip_prefix(folder).ok());
+    if link.is_symlink() {
+        fs::remove_file(link)?;
+    }
+    std::os::unix::fs::symlink(beside.unwrap_or(file), link)
 }
 
 fn is_pipe(path: &Path) -> bool {

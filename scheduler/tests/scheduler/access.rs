@@ -98,5 +98,28 @@ async fn each_role_may_do_only_what_the_permission_table_says() {
             engine.name,
             wrong.join("\n")
         );
+        a_quota_follows_its_role(&engine, &clients[0]).await;
     }
+}
+
+async fn a_quota_follows_its_role(engine: &Engine, admin: &Client) {
+    for sql in [
+        "CREATE USER dee",
+        "SELECT sched.set_quota(0, 'dee', 'priority', 1)",
+        "ALTER ROLE dee RENAME TO eve",
+        "CREATE USER dee",
+    ] {
+        query(admin, sql).await;
+    }
+    let urgent = r#"SELECT sched.submit(0, '{"command": ["a"], "priority": 2}')"#;
+    let eve = login(engine, "eve").await;
+    assert!(outcome(&eve, urgent).await.contains("quota priority of 1"));
+    assert_eq!(outcome(&login(engine, "dee").await, urgent).await, "y");
+    let listed = "SELECT string_agg(role_name || limit_value, ' ' ORDER BY role_name) \
+                  FROM sched.quotas WHERE quota = 'priority'";
+    assert_eq!(query(&eve, listed).await, "eve1");
+    query(admin, "SELECT sched.set_quota(0, 'dee', 'priority', 5)").await;
+    assert_eq!(query(admin, listed).await, "dee5 eve1");
+    query(admin, "DROP ROLE dee").await;
+    assert_eq!(query(admin, listed).await, "eve1");
 }

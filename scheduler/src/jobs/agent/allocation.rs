@@ -10,7 +10,9 @@ use super::gang::Member;
 use super::order::{Launch, Order};
 use crate::jobs::slurm;
 use crate::jobs::spec::Steps;
-use crate::jobs::variables::{GANG_KEY, MPI_WITHOUT_SLURM, STEPS_FILE};
+use crate::jobs::variables::{
+    GANG_KEY, GANG_WORKERS, MPI_OVERSUBSCRIBE, MPI_SLOTS, MPI_WITHOUT_SLURM, STEPS_FILE,
+};
 use crate::runner::{PROGRAMS, Recipients, ScriptMode, Start};
 
 pub struct Allocation {
@@ -25,7 +27,10 @@ pub struct Allocation {
 impl Allocation {
     pub fn of(context: &Context, order: &mut Order, launch: &Launch, is_sandboxed: bool) -> Self {
         let is_slurm = launch.controls.slurm.is_some();
-        order.slurm_id = is_slurm.then(|| slurm::job_id(context.jobs.pool(), order.id.job_id));
+        let computed = slurm::job_id(context.jobs.pool(), order.id.job_id);
+        order.stored_ids = launch.stored_ids;
+        order.slurm_id = is_slurm.then(|| launch.stored_ids.job.unwrap_or(computed));
+        order.worker_name.clone_from(&context.worker_name);
         Self {
             steps: launch.controls.steps,
             key: launch.gang_key.clone(),
@@ -60,7 +65,7 @@ impl Allocation {
         start.variables.extend(
             self.workers
                 .take()
-                .map(|names| ("DBOS_GANG_WORKERS".into(), names)),
+                .map(|names| (GANG_WORKERS.into(), names)),
         );
         if steps == Steps::Client || order.id.task_index > 0 {
             let program = if self.is_sandboxed {
@@ -111,9 +116,11 @@ impl Allocation {
                 ),
             ]);
             // `mpiexec` reaches the other nodes through `srun`.
-            start
-                .variables
-                .retain(|name, value| !MPI_WITHOUT_SLURM.contains(&(name, value)));
+            start.variables.retain(|name, value| {
+                !MPI_WITHOUT_SLURM.contains(&(name, value))
+                    && !MPI_OVERSUBSCRIBE.contains(&(name, value))
+                    && !MPI_SLOTS.contains(&name.as_str())
+            });
         }
         start
             .variables

@@ -31,6 +31,7 @@ pub struct Context {
     pub jobs: Jobs,
     pub runners: Runners,
     pub host: String,
+    pub worker_name: String,
     pub replica_defaults: ReplicaDefaults,
     pub task_url: TaskUrl,
     pub logins: Logins,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicaDefaults;
 use super::health::Check;
 use super::owner::Owner;
-use crate::jobs::variables::{self as names, SlurmTask};
+use crate::jobs::variables::{self as names, SlurmTask, StoredIds};
 use crate::jobs::{slurm, spec::Controls};
 use crate::runner::{Account, Amendments, Grants, ScriptMode, Start, TaskSignal};
 
@@ -40,6 +40,8 @@ pub struct Order {
     pub environment: Option<String>,
     /// The id under which `sbatch` or `srun` has submitted the job.
     pub slurm_id: Option<i64>,
+    pub(super) stored_ids: StoredIds,
+    pub worker_name: String,
 }
 
 /// `sched.launch.spec`.
@@ -69,8 +71,10 @@ pub struct Launch {
     pub pool_rule: Option<Grants>,
     #[serde(default)]
     pub controls: Controls,
+    #[serde(default)]
+    pub(super) stored_ids: StoredIds,
     pub gang_key: Option<String>,
-    /// For rank 0: the names of all members' workers.
+    /// For rank 0, and for each member of a job from `sbatch`: the names of all members' workers.
     pub gang_workers: Option<String>,
     signals: Option<Vec<TaskSignal>>,
     /// `sched.sync` wraps the specification of a sandboxed task, which hides it from older workers.
@@ -102,6 +106,8 @@ impl Order {
             spec: field(row, 14)?,
             environment: field(row, 15)?,
             slurm_id: None,
+            stored_ids: StoredIds::default(),
+            worker_name: String::new(),
         })
     }
 
@@ -138,7 +144,8 @@ impl Order {
     pub fn slurm_task_id(&self) -> Option<i64> {
         self.slurm_id.map(|id| {
             if self.kind == "array" {
-                slurm::task_id(id, self.id.task_index)
+                let computed = slurm::task_id(id, self.id.task_index);
+                self.stored_ids.task.unwrap_or(computed)
             } else {
                 id
             }
@@ -173,6 +180,7 @@ impl Order {
         own.extend(launch.task_name.map(|name| ("DBOS_TASK_NAME", name)));
         own.extend(gpus.map(|gpus| ("CUDA_VISIBLE_DEVICES", gpus.join(","))));
         self.add_slurm_variables(&mut variables, launch.script.as_deref())?;
+        let output_links = self.output_links([&launch.stdout, &launch.stderr], &variables);
         variables.extend(own.into_iter().map(|(name, value)| (name.into(), value)));
         let input = launch.controls.stdin_base64;
         let input = input.map(|text| BASE64_STANDARD.decode(text));
@@ -199,6 +207,7 @@ impl Order {
             stderr: launch.stderr.map(|pattern| self.file_name(&pattern)),
             truncate_stdout,
             truncate_stderr,
+            output_links,
             drains: self.is_service(),
             umask: launch.umask,
             cpus: self.cpus.try_into().unwrap_or(0),
@@ -257,26 +266,33 @@ impl Order {
         variables
     }
 
+    fn slurm_task(&self) -> SlurmTask<'_> {
+        let index_in = |kind: &str| (self.kind == kind).then_some(self.id.task_index);
+        SlurmTask {
+            job_id: self.id.job_id,
+            stored_ids: self.stored_ids,
+            job_name: &self.job_name,
+            worker_name: &self.worker_name,
+            array_index: index_in("array"),
+            rank: index_in("gang").unwrap_or(0),
+            attempt: self.id.attempt,
+            cpus: self.cpus,
+        }
+    }
+
     fn add_slurm_variables(
         &self,
         variables: &mut BTreeMap<String, String>,
         script: Option<&str>,
     ) -> serde_json::Result<()> {
-        let index_in = |kind: &str| (self.kind == kind).then_some(self.id.task_index);
-        let task = SlurmTask {
-            job_id: self.id.job_id,
-            job_name: &self.job_name,
-            array_index: index_in("array"),
-            rank: index_in("gang").unwrap_or(0),
-            attempt: self.id.attempt,
-            cpus: self.cpus,
-        };
+        let task = self.slurm_task();
         let mut own = task.array_variables();
         let has_directives = script.is_some_and(|text| text.contains("\n#SBATCH"));
         if has_directives || variables.contains_key(names::SLURM_SUBMIT_DIR) {
             own.extend(task.variables());
-            let defaults = names::MPI_WITHOUT_SLURM.map(|(name, value)| (name, value.to_owned()));
-            for (name, value) in self.not_inherited(defaults.into())? {
+            let tasks = variables.get("SLURM_TASKS_PER_NODE");
+            let defaults = names::mpi_defaults(tasks.map_or("1", String::as_str));
+            for (name, value) in self.not_inherited(defaults)? {
                 variables.entry(name.into()).or_insert(value);
             }
         }
@@ -286,25 +302,48 @@ impl Order {
 
     /// Expands Slurm's placeholders in the name of an output file, such as `%j` and `%3a`.
     fn file_name(&self, pattern: &str) -> PathBuf {
+        slurm::expand(pattern, |letter, width| self.placeholder(letter, width)).into()
+    }
+
+    fn placeholder(&self, letter: char, width: usize) -> Option<String> {
         let AttemptId {
             job_id, task_index, ..
         } = self.id;
-        let expanded = slurm::expand(pattern, |letter, width| {
-            Some(match (letter, self.slurm_task_id()) {
-                ('j' | 'J', Some(id)) => format!("{id:0width$}"),
-                // In Slurm each task of an array has a job id of its own.
-                ('j' | 'J', _) if self.kind != "single" => format!("{job_id:0width$}_{task_index}"),
-                ('j' | 'J' | 'A', _) => format!("{:0width$}", self.slurm_id.unwrap_or(job_id)),
-                ('a', Some(_)) if self.kind != "array" => slurm::NO_INDEX.into(),
-                ('a', _) => format!("{task_index:0width$}"),
-                ('n' | 't', _) => format!("{:0width$}", 0),
-                ('s', _) => "batch".into(),
-                ('x', _) => self.job_name.replace('/', "_"),
-                ('N', _) => names::host_name(),
-                _ => return None,
-            })
-        });
-        expanded.into()
+        Some(match (letter, self.slurm_task_id()) {
+            ('j' | 'J', Some(id)) => format!("{id:0width$}"),
+            // In Slurm each task of an array has a job id of its own.
+            ('j' | 'J', _) if self.kind != "single" => format!("{job_id:0width$}_{task_index}"),
+            ('j' | 'J' | 'A', _) => format!("{:0width$}", self.slurm_id.unwrap_or(job_id)),
+            ('a', Some(_)) if self.kind != "array" => slurm::NO_INDEX.into(),
+            ('a', _) => format!("{task_index:0width$}"),
+            ('n' | 't', _) => format!("{:0width$}", 0),
+            ('s', _) => "batch".into(),
+            ('x', _) => self.job_name.replace('/', "_"),
+            ('N', _) => names::host_name(),
+            _ => return None,
+        })
+    }
+
+    /// Outside `sbatch`, `%j` can differ from `SLURM_JOB_ID`. The name with that id then links to
+    /// the file, so that a script finds its log. Tasks that share the id link only the first file.
+    fn output_links(
+        &self,
+        patterns: [&Option<String>; 2],
+        variables: &BTreeMap<String, String>,
+    ) -> Vec<(PathBuf, PathBuf)> {
+        let has_link = self.slurm_id.is_none() && (self.kind == "array" || self.id.task_index == 0);
+        let Some(id) = variables.get("SLURM_JOB_ID").filter(|_| has_link) else {
+            return Vec::new();
+        };
+        let pair = |pattern: &String| {
+            let link = slurm::expand(pattern, |letter, width| match letter {
+                'j' | 'J' => Some(format!("{id:0>width$}")),
+                _ => self.placeholder(letter, width),
+            });
+            (PathBuf::from(link), self.file_name(pattern))
+        };
+        let pairs = patterns.into_iter().flatten().map(pair);
+        pairs.filter(|(link, file)| link != file).collect()
     }
 
     /// A file that several tasks write is only appended to.

@@ -59,10 +59,12 @@ impl<'a> Session<'a> {
     pub fn new(jobs: &Jobs, options: &'a Options, worker_id: i32) -> Self {
         let lease = Lease::new();
         let (events, incoming) = mpsc::unbounded_channel();
+        let given_name = options.offer.name.clone();
         let context = Context {
             jobs: jobs.clone(),
             runners: options.runners.clone(),
             host: options.offer.host.clone(),
+            worker_name: given_name.unwrap_or_else(|| format!("worker-{worker_id}")),
             replica_defaults: options.replica_defaults.clone(),
             task_url: options.task_url.clone(),
             logins: Logins::new(worker_id),

@@ -6,7 +6,24 @@ use serde_json::json;
 use super::{Pool, on_both_engines};
 
 /// A line, a zone, and a time in UTC followed by the due times after it.
-const CASES: [(&str, &str, &[&str]); 13] = [
+const CASES: [(&str, &str, &[&str]); 15] = [
+    // The hour after midnight is repeated.
+    (
+        "*/30 * * * *",
+        "America/Havana",
+        &[
+            "2024-11-03 03:30",
+            "2024-11-03 04:00",
+            "2024-11-03 04:30",
+            "2024-11-03 05:00",
+        ],
+    ),
+    // The clocks go from 02:00 to 02:30.
+    (
+        "15 * * * *",
+        "Australia/Lord_Howe",
+        &["2030-10-05 14:45", "2030-10-05 16:15"],
+    ),
     (
         "*/20 9-10 * * mon-fri",
         "UTC",

@@ -24,8 +24,21 @@ async fn lost_workers_output_and_expiry() {
         a_gang_starts_and_restarts_as_a_whole(Pool::new(&client, 1).await).await;
         only_the_task_that_kills_its_workers_fails(Pool::new(&client, 2).await).await;
         output_is_bounded_and_expires_with_its_job(Pool::new(&client, 3).await).await;
+        a_stored_id_is_used_again_after_its_job(Pool::new(&client, 5).await).await;
     })
     .await;
+}
+
+async fn a_stored_id_is_used_again_after_its_job(pool: Pool) {
+    let waiting = pool.submit(json!({})).await;
+    let ended = pool.submit(json!({})).await;
+    pool.0.cancel(ended).await.unwrap();
+    pool.run("UPDATE sched.pool SET slurm_cursor = 0 WHERE pool = $1")
+        .await;
+    let new = pool.submit(json!({})).await;
+    assert_eq!(pool.0.slurm_id(waiting).await, 1_526_000_001);
+    assert_eq!(pool.0.slurm_id(new).await, 1_526_000_002);
+    assert_eq!(pool.0.slurm_id(ended).await, 5_000_000_002);
 }
 
 async fn an_array_is_throttled_and_retried(pool: Pool) {

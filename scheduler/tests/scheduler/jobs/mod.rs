@@ -1,5 +1,6 @@
 //! The procedures of the schema `sched`, with workers that the tests play themselves.
 
+mod bounded;
 mod cron;
 mod dispatch;
 mod lifecycle;

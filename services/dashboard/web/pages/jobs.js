@@ -24,7 +24,12 @@ import { throughputPanel } from "./usage.js";
 const STATES = ["pending", "running", "succeeded", "failed", "cancelled", "aborted"];
 const FIRST_JOB = "dbos run{} -- echo hello";
 /** @type {Record<string, string>} */
-const HOLDS = { "": "its turn", time: "its start time", unfit: "a worker that fits" };
+const HOLDS = {
+  "": "its turn",
+  time: "its start time",
+  throttle: "its job's throttle",
+  unfit: "a worker that fits",
+};
 
 /**
  * @param {Row} job

@@ -55,6 +55,8 @@ SUBMISSION_VARIABLES = (
     "SLURM_CPUS_PER_TASK",
     "SLURM_MEM_PER_",
     "SLURM_GPUS_ON_NODE",
+    "OMPI_MCA_orte_set_default_slots",
+    "PRTE_MCA_prte_set_default_slots",
 )
 # The variables of a gang's member.
 PARALLEL_NAMES = (

@@ -6,8 +6,8 @@ use super::values;
 use crate::jobs::spec::{Environment, JobSpec};
 use crate::jobs::variables::{SLURM_NAMES, SLURM_SUBMIT_DIR};
 
-/// The prefixes of the variables that [`Allocation::complete`] sets.
-const SUBMISSION_VARIABLES: [&str; 14] = [
+/// The prefixes of the variables that [`Allocation::complete`] sets, or that follow from those.
+const SUBMISSION_VARIABLES: [&str; 16] = [
     "SLURM_OPEN_MODE",
     "SLURM_OVERCOMMIT",
     "SLURM_STEP",
@@ -22,6 +22,8 @@ const SUBMISSION_VARIABLES: [&str; 14] = [
     "SLURM_CPUS_PER_TASK",
     "SLURM_MEM_PER_",
     "SLURM_GPUS_ON_NODE",
+    "OMPI_MCA_orte_set_default_slots",
+    "PRTE_MCA_prte_set_default_slots",
 ];
 
 /// What the directives say that is not a key of the specification.

@@ -172,6 +172,8 @@ pub async fn run(jobs: &Jobs, command: ControlCommand, as_json: bool) -> Result<
             last.replace(failure).iter().for_each(Failure::report);
         }
     }
+    // Without a worker, nobody else finishes a large cancel.
+    jobs.notice_lost_workers().await.map_err(failure)?;
     last.map_or(Ok(()), Err)
 }
 

@@ -38,6 +38,7 @@ impl Record {
             ("PENDING", Some("time")) => "BeginTime",
             ("PENDING", Some("unfit")) => "ReqNodeNotAvail",
             ("PENDING", _) if self.is_throttled == Some(true) => "JobArrayTaskLimit",
+            ("PENDING", _) if self.is_over_quota == Some(true) => "AssocGrpCpuLimit",
             ("PENDING", _) => "Resources",
             ("FAILED", _) if self.cause.as_deref() == Some("not_started") => "JobLaunchFailure",
             ("FAILED", _) => "NonZeroExitCode",
@@ -49,11 +50,26 @@ impl Record {
     }
 
     /// The index of a record for one task of an array.
-    fn index(&self) -> Option<u64> {
+    pub fn index(&self) -> Option<u64> {
         match self.ranges[..] {
             [[first, last, _]] if first == last => Some(first),
             _ => None,
         }
+    }
+
+    fn id_of_job(&self) -> i64 {
+        let computed = slurm::job_id(self.pool, self.job_id);
+        self.stored_job_id.unwrap_or(computed)
+    }
+
+    /// As in Slurm, a task of an array from `sbatch` has the array's id until it starts.
+    fn raw_id(&self) -> i64 {
+        let has_number = self.attempts > 0 || self.slurm.is_null();
+        let Some(index) = self.index().filter(|_| has_number) else {
+            return self.id_of_job();
+        };
+        let computed = slurm::task_id(slurm::job_id(self.pool, self.job_id), index as i64);
+        self.stored_task_id.unwrap_or(computed)
     }
 
     fn tasks(&self) -> Option<String> {
@@ -100,17 +116,15 @@ impl Record {
 
     /// None if the job has no such value. `is_short` chooses the durations of `squeue`.
     pub fn field(&self, name: &str, is_short: bool) -> Option<String> {
-        let (id, state) = (slurm::job_id(self.pool, self.job_id), self.slurm_state());
+        let id = self.id_of_job();
+        let state = self.slurm_state();
         Some(match name {
             "jobid" => match (self.index(), self.tasks()) {
                 (Some(index), _) => format!("{id}_{index}"),
                 (None, Some(tasks)) => format!("{id}_[{tasks}]"),
                 (None, None) => id.to_string(),
             },
-            "jobidraw" => self
-                .index()
-                .map_or(id, |index| slurm::task_id(id, index as i64))
-                .to_string(),
+            "jobidraw" => self.raw_id().to_string(),
             "arrayjobid" => id.to_string(),
             "arraytaskid" => self.tasks()?,
             "name" | "jobname" => self.name.clone(),

@@ -74,7 +74,7 @@ impl Allocation {
     fn candidates(&self, options: &Options) -> Result<Vec<usize>, String> {
         let [wanted, excluded] =
             ["nodelist", "exclude"].map(|name| options.get(name).map(hostlist::expand).transpose());
-        let workers = variable("DBOS_GANG_WORKERS").unwrap_or_default();
+        let workers = variable(variables::GANG_WORKERS).unwrap_or_default();
         let is_named = |at: usize, name: &String| {
             self.names[at] == *name || workers.split(',').nth(at) == Some(name)
         };

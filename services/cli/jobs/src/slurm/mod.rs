@@ -6,7 +6,9 @@
 mod cluster;
 mod fields;
 mod format;
+mod ids;
 mod layout;
+mod nodes;
 mod records;
 mod sacct;
 mod sbatch;

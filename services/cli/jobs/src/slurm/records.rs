@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::cluster::{Cluster, Partition};
+use super::{ids, nodes};
 
 pub const STATES: &str = "PD:PENDING R:RUNNING CG:COMPLETING CD:COMPLETED CA:CANCELLED F:FAILED TO:TIMEOUT \
     NF:NODE_FAIL PR:PREEMPTED OOM:OUT_OF_MEMORY S:SUSPENDED CF:CONFIGURING BF:BOOT_FAIL DL:DEADLINE \
@@ -43,6 +44,7 @@ pub struct Record {
     pub hold: Option<String>,
     pub is_dependent: bool,
     pub is_throttled: Option<bool>,
+    pub is_over_quota: Option<bool>,
     pub is_stopping: bool,
     pub cwd: Option<String>,
     pub requeue: Option<bool>,
@@ -69,6 +71,8 @@ pub struct Record {
     pub ranges: Vec<[u64; 3]>,
     pub partition: String,
     pub node_names: Vec<String>,
+    pub stored_job_id: Option<i64>,
+    pub stored_task_id: Option<i64>,
 }
 
 /// `7`, `7_3` or `7_[3-9]`.
@@ -79,25 +83,27 @@ pub struct Selector {
 }
 
 impl Selector {
-    pub fn all_of(lists: &[String]) -> Result<Vec<Self>> {
-        let read = |text: &str| {
+    pub async fn all_of(cluster: &Cluster, lists: &[String]) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for text in lists.iter().flat_map(|list| hostlist::items(list)) {
+            let invalid = || Failure::new(format!("Invalid job id: {text}"));
             let (number, tasks) = text.split_once('_').unzip();
-            let (pool, job_id, index) =
-                slurm::resolve(number.unwrap_or(text).parse().ok().filter(|id| *id > 0)?);
-            let tasks = match tasks.filter(|own| *own != "*") {
-                Some(text) => Some(text.trim_matches(['[', ']']).parse::<Array>().ok()?.ranges),
+            let number = number.unwrap_or(text).parse().ok().filter(|id| *id > 0);
+            let (pool, job_id, index) = ids::resolve(cluster, number.ok_or_else(invalid)?).await?;
+            let tasks = match tasks.filter(|tasks| *tasks != "*") {
+                Some(tasks) => {
+                    let array = tasks.trim_matches(['[', ']']).parse::<Array>();
+                    Some(array.map_err(|_| invalid())?.ranges)
+                }
                 None => index.map(|index| vec![[index as u64, index as u64, 1]]),
             };
-            Some(Self {
+            all.push(Self {
                 pool,
                 job_id,
                 tasks,
-            })
-        };
-        let items = lists.iter().flat_map(|list| hostlist::items(list));
-        items
-            .map(|text| read(text).ok_or_else(|| Failure::new(format!("Invalid job id: {text}"))))
-            .collect()
+            });
+        }
+        Ok(all)
     }
 }
 
@@ -161,11 +167,7 @@ impl Query<'_> {
         if options.has("me") {
             users = Some(vec![cluster.user(&unix_user())]);
         }
-        let nodes = options
-            .get("nodelist")
-            .map(hostlist::expand)
-            .transpose()
-            .map_err(Failure::new)?;
+        let nodes = options.get("nodelist").map(nodes::workers).transpose()?;
         let has = |option, value: Option<&str>| {
             options
                 .list(option)
@@ -335,6 +337,7 @@ impl Query<'_> {
             wanted.is_none() || !own.ranges.is_empty()
         });
         all.sort_by_key(|own| (own.job_id, own.task_index));
+        ids::add_stored(&jobs, &mut all).await?;
         Ok(all)
     }
 }

@@ -106,10 +106,9 @@ pub async fn run(options: &Options) -> Result<()> {
         return Ok(());
     }
     let columns = columns(options)?;
-    let (wanted, jobs) = (
-        states(options, "state")?,
-        Selector::all_of(&without_steps(options))?,
-    );
+    let wanted = states(options, "state")?;
+    let cluster = Cluster::connect().await?;
+    let jobs = Selector::all_of(&cluster, &without_steps(options)).await?;
     let since = options
         .get("starttime")
         .or(jobs.is_empty().then_some("today"))
@@ -131,7 +130,7 @@ pub async fn run(options: &Options) -> Result<()> {
         jobs,
         ended_since_s: Some(since),
     }
-    .read(&Cluster::connect().await?)
+    .read(&cluster)
     .await?;
     print_header(options, &columns);
     for mut record in records.into_iter().filter(|own| own.submitted_s <= until) {

@@ -4,7 +4,7 @@ use cli_console::exit::tell;
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::spec::sbatch::{BatchScript, Options, Partition, hostlist, job_of};
 use scheduler::jobs::spec::{Environment, Grants, JobSpec};
-use scheduler::jobs::{Jobs, failure, slurm};
+use scheduler::jobs::{Jobs, failure};
 
 use super::cluster::{Cluster, Node, VARIABLE};
 use super::variable;
@@ -13,6 +13,9 @@ use crate::jobs::job::{outcome, wait_for_end};
 /// The options that a variable can give, each under its own name or under the one after `=`.
 const FROM_VARIABLES: &str = "account array=ARRAY_INX constraint error exclusive export gpus gpus-per-node gres input \
     job-name mem=MEM_PER_NODE mem-per-cpu no-requeue open-mode output partition qos requeue signal time=TIMELIMIT wait";
+
+/// A job with the pool to submit it to.
+type Prepared = (Jobs, JobSpec);
 
 pub async fn run(mut given: Options) -> Result<u8> {
     let (name, script) = match (given.get("wrap"), given.operands.first()) {
@@ -54,7 +57,7 @@ pub async fn run(mut given: Options) -> Result<u8> {
         return Ok(0);
     }
     let job_id = jobs.submit(&spec.to_json()).await.map_err(failure)?;
-    match slurm::job_id(jobs.pool(), job_id) {
+    match jobs.slurm_id(job_id).await {
         id if options.has("parsable") => println!("{id}"),
         id if !options.has("quiet") => println!("Submitted batch job {id}"),
         _ => {}
@@ -77,8 +80,21 @@ pub async fn run(mut given: Options) -> Result<u8> {
 }
 
 /// Refuses a job that the partition's nodes could never run. Without any node, the job waits for one.
-pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<(Jobs, JobSpec)> {
-    let cluster = Cluster::read(options.has("partition")).await?;
+pub async fn prepare(options: &Options, script: Option<&BatchScript>) -> Result<Prepared> {
+    let cluster = Cluster::read(options.has("partition") || options.has("exclude")).await?;
+    let mut known = super::ids::with_computed_dependencies(&cluster, options).await?;
+    super::nodes::name_workers(&cluster, &mut known)?;
+    let (jobs, mut spec) = job_on(&cluster, &known, script)?;
+    if let Some(text) = options.get("dependency") {
+        spec.task
+            .env
+            .insert("SLURM_JOB_DEPENDENCY".into(), text.into());
+    }
+    Ok((jobs, spec))
+}
+
+/// As [`prepare`], for options with computed ids and with the names of workers.
+fn job_on(cluster: &Cluster, options: &Options, script: Option<&BatchScript>) -> Result<Prepared> {
     let Some(partition) = cluster.chosen(options).first().copied() else {
         let message = format!(
             "invalid partition specified: {}",

@@ -1,5 +1,7 @@
 //! `scancel`. As in Slurm, a job that does not exist or has ended is no error.
 
+use std::collections::BTreeSet;
+
 use dbos_operation::{Failure, Result};
 use scheduler::jobs::spec::TaskSignal;
 use scheduler::jobs::spec::sbatch::{Options, Syntax};
@@ -21,10 +23,9 @@ pub const SYNTAX: Syntax = Syntax {
 const KILL: i32 = 9;
 
 pub async fn run(options: &Options) -> Result<()> {
-    let (mut jobs, wanted) = (
-        Selector::all_of(&options.operands)?,
-        states(options, "state")?,
-    );
+    let wanted = states(options, "state")?;
+    let cluster = Cluster::connect().await?;
+    let mut jobs = Selector::all_of(&cluster, &options.operands).await?;
     let is_filtered = FILTERS
         .split(' ')
         .chain(["me"])
@@ -36,10 +37,7 @@ pub async fn run(options: &Options) -> Result<()> {
     let signal = options.get("signal").map(|own| {
         TaskSignal::number_of(own).map_err(|_| Failure::new(format!("Unknown job signal: {own}")))
     });
-    let (signal, cluster) = (
-        signal.transpose()?.filter(|own| *own != KILL),
-        Cluster::connect().await?,
-    );
+    let signal = signal.transpose()?.filter(|number| *number != KILL);
     if is_filtered {
         let is_partial = wanted.is_some()
             || options.has("nodelist")
@@ -82,6 +80,7 @@ async fn stop(
     } else {
         "steps"
     };
+    let pools = BTreeSet::from_iter(jobs.iter().map(|job| job.pool));
     let mut result = Ok(());
     for Selector {
         pool,
@@ -107,6 +106,10 @@ async fn stop(
         {
             result = Err(error.into());
         }
+    }
+    // Without a worker, nobody else finishes a large cancel.
+    for pool in pools {
+        cluster.jobs(pool).notice_lost_workers().await?;
     }
     result
 }

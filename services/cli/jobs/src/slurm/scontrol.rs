@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::cluster::Cluster;
 use super::records::{INVALID_ID, Query, Selector};
-use super::{sinfo, squeue};
+use super::{nodes, sinfo, squeue};
 
 pub const SYNTAX: Syntax = Syntax {
     valued: &["clusters"],
@@ -71,11 +71,9 @@ pub async fn run(options: &Options) -> Result<()> {
         rest.iter()
             .map(|own| own.to_lowercase().replace("jobid=", "")),
     );
-    let (jobs, cluster, mut result) = (
-        selected(&ids, actions != ["requeue"])?,
-        Cluster::connect().await?,
-        Ok(()),
-    );
+    let cluster = Cluster::connect().await?;
+    let jobs = selected(&cluster, &ids, actions != ["requeue"]).await?;
+    let mut result = Ok(());
     for (job, action) in jobs
         .iter()
         .flat_map(|job| actions.iter().map(move |action| (job, action)))
@@ -90,8 +88,8 @@ pub async fn run(options: &Options) -> Result<()> {
     result.map_err(failure)
 }
 
-fn selected(ids: &[String], needs_whole: bool) -> Result<Vec<Selector>> {
-    match Selector::all_of(ids)? {
+async fn selected(cluster: &Cluster, ids: &[String], needs_whole: bool) -> Result<Vec<Selector>> {
+    match Selector::all_of(cluster, ids).await? {
         jobs if jobs.is_empty() => Err(Failure::new(INVALID_ID)),
         jobs if needs_whole && jobs.iter().any(|own| own.tasks.is_some()) => {
             Err(Failure::new("this applies only to a whole array"))
@@ -147,7 +145,7 @@ async fn show(options: &Options, words: &[String]) -> Result<()> {
             .for_each(|host| println!("{}", escape::line(host))),
         "hostlist" => println!("{}", escape::line(&hostlist::compress(&hosts()?))),
         "job" | "jobid" => show_jobs(options, name).await?,
-        "node" => show_nodes(options, name.map(|_| hosts()).transpose()?).await?,
+        "node" => show_nodes(options, name.map(nodes::workers).transpose()?).await?,
         "part" | "partition" => show_partitions(options, name).await?,
         "config" => {
             let (indexes, age) = (
@@ -174,14 +172,18 @@ async fn show(options: &Options, words: &[String]) -> Result<()> {
 }
 
 async fn show_jobs(options: &Options, id: Option<&str>) -> Result<()> {
-    let jobs = id.map_or(Ok(Vec::new()), |id| selected(&[id.into()], false))?;
+    let cluster = Cluster::connect().await?;
+    let jobs = match id {
+        Some(id) => selected(&cluster, &[id.into()], false).await?,
+        None => Vec::new(),
+    };
     let ended_since_s = Some(id.map_or_else(squeue::recently, |_| 0.0));
     let records = Query {
         options,
         jobs,
         ended_since_s,
     }
-    .read(&Cluster::connect().await?)
+    .read(&cluster)
     .await?;
     if records.is_empty() && id.is_some() {
         return Err(Failure::new(INVALID_ID));
@@ -315,7 +317,7 @@ async fn update(words: &[String]) -> Result<()> {
                 ));
             }
         };
-        for name in hostlist::expand(names).map_err(Failure::new)? {
+        for name in nodes::workers(names)? {
             let node = cluster.workers.iter().rfind(|own| own.name == name);
             let node =
                 node.ok_or_else(|| Failure::new(format!("Invalid node name specified: {name}")))?;
@@ -330,7 +332,7 @@ async fn update(words: &[String]) -> Result<()> {
         .remove("jobid")
         .or_else(|| pairs.remove("job"))
         .unwrap_or_default();
-    for job in selected(&[ids.into()], true)? {
+    for job in selected(&cluster, &[ids.into()], true).await? {
         let jobs = cluster.jobs(job.pool);
         let limit_s = jobs.describe(job.job_id, None, 1).await?["time_limit_s"].as_f64();
         let one = |(key, value): (&String, &&str)| {

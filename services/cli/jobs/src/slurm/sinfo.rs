@@ -1,6 +1,6 @@
 //! `sinfo`. Nodes that look the same in the chosen columns share a line.
 
-use dbos_operation::{Failure, Result};
+use dbos_operation::Result;
 use scheduler::jobs::spec::sbatch::{Options, Syntax, hostlist};
 
 use super::cluster::{Cluster, Node, Partition};
@@ -96,9 +96,8 @@ pub async fn run(options: &Options) -> Result<()> {
     let cluster = Cluster::connect().await?;
     let names = options
         .get("nodes")
-        .map(hostlist::expand)
-        .transpose()
-        .map_err(Failure::new)?;
+        .map(super::nodes::workers)
+        .transpose()?;
     let states = options
         .list("states")
         .map(|all| Vec::from_iter(all.iter().map(|own| own.to_lowercase())));

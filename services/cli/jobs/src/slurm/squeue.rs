@@ -42,18 +42,17 @@ pub async fn run(options: &Options) -> Result<()> {
         return Err(Failure::new(format!("Unrecognized option: {word}")));
     }
     let wanted = states(options, "states")?.or(options.has("start").then(|| vec!["PENDING"]));
-    let jobs = Selector::all_of(options.values.get("jobs").map_or(&[], |own| own))?;
+    let cluster = Cluster::connect().await?;
+    let lists = options.values.get("jobs").map_or(&[][..], |lists| lists);
+    let jobs = Selector::all_of(&cluster, lists).await?;
     let ended_since_s = wanted
         .as_ref()
         .map(|_| if jobs.is_empty() { recently() } else { 0.0 });
-    let (query, cluster) = (
-        Query {
-            options,
-            jobs,
-            ended_since_s,
-        },
-        Cluster::connect().await?,
-    );
+    let query = Query {
+        options,
+        jobs,
+        ended_since_s,
+    };
     let mut records = query.read(&cluster).await?;
     if let ([only], []) = (&query.jobs[..], &records[..]) {
         let sql = "SELECT 1 FROM sched.job WHERE pool = $1 AND job_id = $2";

@@ -90,7 +90,7 @@ async fn in_own_job(mut options: Options) -> Result<u8> {
         let mut variables = task.env;
         variables.insert(
             "SLURM_JOB_ID".into(),
-            slurm::job_id(jobs.pool(), job_id).to_string(),
+            jobs.slurm_id(job_id).await.to_string(),
         );
         variables.insert(
             "SLURM_JOB_NAME".into(),

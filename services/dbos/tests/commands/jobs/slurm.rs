@@ -95,6 +95,14 @@ fn variables_follow_the_final_options(site: &Site) {
         let expected = format!("{job}000000{index} {job}000000{index} {job} 2\n");
         assert_eq!(site.ok(&format!("job logs {job} --task {index}")), expected);
     }
+    let body = "echo $SLURM_JOB_ID; readlink log-$SLURM_JOB_ID";
+    script(site, "-a 2 -o log-%j", body);
+    let job = site.submit("s.sh");
+    site.ok(&format!("job wait {job}"));
+    let expected = format!("{job}0000002\nlog-{job}_2\n");
+    assert_eq!(site.read(&format!("log-{job}_2")), expected);
+    assert_eq!(site.ok("run --array 10000000 s.sh"), "");
+    assert!(site.read("log-1501000001").starts_with("1501000001\n"));
     let body = "echo $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $SLURM_JOB_NUM_NODES $SLURM_PROCID";
     script(site, "-c 1 --mem-per-cpu=100", body);
     assert_eq!(site.ok("run --cpus 2 s.sh"), "2 200 1 0\n");
