@@ -173,10 +173,9 @@ impl Server {
                         let guest = lobby.map(Lobby::enter);
                         clients.spawn_local(client(shared.clone(), socket, peer, seat, guest, room));
                     } else {
-                        // Nothing is read, and the error fits the empty socket, so no client can
-                        // make this wait.
+                        // Nothing is read, and the error fits the empty socket, so the task ends at once.
                         let error = too_many_clients(shared.limits.connections);
-                        let _ = tokio::time::timeout(CLOSE_TIMEOUT, refuse(socket, &error)).await;
+                        clients.spawn_local(async move { refuse(socket, &error).await });
                     }
                 }
                 Some(transfer) = self.transfers.recv() => match transfer {
