@@ -18,6 +18,8 @@ const BESIDE: &str = "DBOS, beside 64 queries";
 const OUTSIDE: &str = "DBOS without the sandbox";
 const INSIDE: &str = "DBOS with the sandbox";
 const HEAVY_CLIENTS: usize = 64;
+/// The heavy queries share the processors, so each takes 64 times as long as it does alone.
+const HEAVY_TIMEOUT_MS: u32 = 600_000;
 const SLOTS: u32 = 16;
 const WARM_UP: Duration = Duration::from_secs(1);
 const SCHEMA: &str = "CREATE USER light; CREATE USER heavy; \
@@ -70,6 +72,7 @@ fn contend(
     time: Duration,
 ) -> anyhow::Result<Outcome> {
     let cluster = systems.prepared(&System::own("tenants", 1), |_, new| {
+        new.set("statement_timeout_ms", HEAVY_TIMEOUT_MS)?;
         new.sql(SCHEMA).map(drop)
     })?;
     let url = |role: &str| cluster.urls().replacen("dbos@", &format!("{role}@"), 1);

@@ -136,7 +136,8 @@ fn store(repository: &Path, tables: Vec<(String, String)>, run: &RunInfo) -> any
 
 /// Writes the pages, the plots and the README's block from the committed data.
 pub fn render(repository: &Path) -> anyhow::Result<()> {
-    let (folder, readme) = (repository.join(FOLDER), repository.join(README));
+    let folder = repository.join(FOLDER);
+    let readme = repository.join(README);
     let data = Data::read(&folder)?;
     let text = between_marks(&read(&readme)?, &report::headlines(&data.parts()))?;
     output::render(&data.parts(), &folder, &folder)?;

@@ -75,7 +75,8 @@ fn publishing_leaves_out_the_other_figures_of_a_run() {
 #[test]
 fn publishing_replaces_the_data_and_renders_it() {
     let temporary = tempfile::tempdir().unwrap();
-    let (root, out) = (temporary.path(), temporary.path().join("out"));
+    let root = temporary.path();
+    let out = temporary.path().join("out");
     let mut data = Data::read(&repository().join(FOLDER)).unwrap();
     // One experiment keeps the test short.
     data.run.experiments.truncate(1);
@@ -85,7 +86,8 @@ fn publishing_replaces_the_data_and_renders_it() {
     data.missing = due.iter().map(|e| e.name().to_string()).collect();
     data.missing.retain(|name| data.run.usage(name).is_none());
     output::write(&data.parts(), &out).unwrap();
-    let (folder, name) = (root.join(FOLDER), data.experiments[0].name());
+    let folder = root.join(FOLDER);
+    let name = data.experiments[0].name();
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("old.csv"), "").unwrap();
     fs::write(root.join(README), "no marks").unwrap();
@@ -132,8 +134,10 @@ fn later_run(names: &[&str], out: &Path, change: impl Fn(&mut RunInfo)) {
 #[test]
 fn an_update_replaces_only_its_experiments_and_labels_them() {
     let temporary = tempfile::tempdir().unwrap();
-    let (root, out) = (temporary.path(), temporary.path().join("out"));
-    let (names, folder) = (["table-2", "durability"], root.join(FOLDER));
+    let root = temporary.path();
+    let out = temporary.path().join("out");
+    let names = ["table-2", "durability"];
+    let folder = root.join(FOLDER);
     let at = |commit: &'static str, date: &'static str| {
         move |run: &mut RunInfo| (run.machine.commit, run.date) = (commit.into(), date.into())
     };
@@ -177,7 +181,8 @@ fn an_update_replaces_only_its_experiments_and_labels_them() {
 #[test]
 fn a_whole_run_keeps_the_figures_that_it_lacks() {
     let temporary = tempfile::tempdir().unwrap();
-    let (root, out) = (temporary.path(), temporary.path().join("out"));
+    let root = temporary.path();
+    let out = temporary.path().join("out");
     fs::write(root.join(README), MARKS.concat()).unwrap();
     let runs = [("jobs", "aaaa"), ("workflows", "bbbb"), ("table-2", "cccc")];
     for (name, commit) in runs {
@@ -214,7 +219,8 @@ fn the_points_of_the_default_report_give_every_check_and_every_peer() {
         );
     }
     for shown in &data.parts().figures()[..plain.len()] {
-        let (name, view) = (shown.figure.name, &shown.view);
+        let name = shown.figure.name;
+        let view = &shown.view;
         assert_eq!(
             crate::verify::missing(shown.experiment, shown.results, 1).0,
             0,
