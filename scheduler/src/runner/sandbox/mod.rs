@@ -14,7 +14,8 @@
 //! Linux kills all processes of the namespace when process 1 ends.
 //!
 //! Left out: a defence against faults of Linux itself, and limits on the disk space of granted
-//! directories.
+//! directories. The distribution's directories, such as `/usr/lib`, are mounted whole, because
+//! hiding single files there would take a walk of the tree for each task.
 
 mod dedicated;
 mod grants;
