@@ -213,7 +213,7 @@ fn rewrite_tree<T: VisitMut>(
     let literals = alone(&Arc::new(catalog.clone()), |binder| {
         binder.authority.is_unchecked = true;
         binder.literals = Some(Box::default());
-        // Whoever uses the text reports its errors, with their positions.
+        // The caller binds the text again, and reports its errors with their positions.
         let _ = bind(binder, tree);
         Ok(binder.literals.take().unwrap_or_default())
     })?;
@@ -283,28 +283,28 @@ pub fn definitions(object: &mut Object, visit: &mut Visit<'_>) -> Result<()> {
     }
 }
 
-/// The texts of `table` are bound over `before`, which has the same columns.
-fn table_definitions(before: &Table, table: &mut Table, visit: &mut Visit<'_>) -> Result<()> {
+/// Visits the texts of `table`. The visitor binds them over `scope`, which has the same columns.
+fn table_definitions(scope: &Table, table: &mut Table, visit: &mut Visit<'_>) -> Result<()> {
     for column in &mut table.columns {
-        let place = Place::Value(before, column.data_type);
+        let place = Place::Value(scope, column.data_type);
         for text in column.default.iter_mut().chain(&mut column.generated) {
             visit(format!("column {}", column.name), text, place)?;
         }
     }
     for check in &mut table.checks {
         let name = format!("check {}", check.name);
-        visit(name, &mut check.expr, Place::Row(before))?;
+        visit(name, &mut check.expr, Place::Row(scope))?;
     }
     for index in &mut table.indexes {
         let keys = index.columns.iter_mut().flat_map(|key| &mut key.expression);
         for text in keys.chain(&mut index.predicate) {
-            visit(format!("index {}", index.name), text, Place::Row(before))?;
+            visit(format!("index {}", index.name), text, Place::Row(scope))?;
         }
     }
     for trigger in &mut table.triggers {
         if let Some(text) = &mut trigger.condition {
             let name = format!("trigger {}", trigger.name);
-            visit(name, text, Place::Trigger(before))?;
+            visit(name, text, Place::Trigger(scope))?;
         }
     }
     for policy in &mut table.row_security.policies {
@@ -313,7 +313,7 @@ fn table_definitions(before: &Table, table: &mut Table, visit: &mut Visit<'_>) -
             visit(name.clone(), text, Place::Query)?;
         }
     }
-    let name = format!("materialized view {}", before.name);
+    let name = format!("materialized view {}", scope.name);
     let mut query = table.materialized.iter_mut().map(|view| &mut view.query);
     query.try_for_each(|text| visit(name.clone(), text, Place::Query))
 }

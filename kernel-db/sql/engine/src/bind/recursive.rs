@@ -1,4 +1,4 @@
-//! WITH: its queries, each bound anew where it is used, and those that refer to themselves.
+//! WITH queries, including recursive ones. The binder binds a query again at each use.
 //! `run_once` keeps the copies from repeating their effects.
 //!
 //! A query of WITH RECURSIVE sees those before it and itself; not those after it.

@@ -1,6 +1,6 @@
 //! Makes a WITH query run at most once if a second run could be noticed.
 //!
-//! A WITH query is bound anew at each use. All copies of a *shared* one read the rows that the first
+//! The binder copies a WITH query at each use. All copies of a *shared* one read the rows that the first
 //! has stored. Sharing runs the query to its end, so a query that is used once is shared only if
 //! the query around that use may run again: a correlated subquery, or the term of a recursion.
 

@@ -93,9 +93,9 @@ fn factor(condition: Expr) -> Vec<Expr> {
         Vec::from_iter(movable.filter_map(|(_, part)| Some((signature(part)?, *part))));
     for branch in others {
         if !common.is_empty() {
-            let own: HashSet<Signature<'_>> =
+            let in_branch: HashSet<Signature<'_>> =
                 branch.iter().filter_map(|part| signature(part)).collect();
-            common.retain(|(signature, _)| own.contains(signature));
+            common.retain(|(signature, _)| in_branch.contains(signature));
         }
     }
     if common.is_empty() {

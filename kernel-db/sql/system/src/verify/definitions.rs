@@ -44,7 +44,7 @@ pub(super) fn problems(catalog: &Arc<Catalog>, object: &Object) -> Result<Vec<Pr
         let mut unfixed = Unfixed(Vec::new());
         constants::rewrite(catalog, text, place, &mut unfixed)?;
         for literal in unfixed.0 {
-            let detail = format!("Each session reads the constant '{literal}' anew.");
+            let detail = format!("The value of '{literal}' depends on the session.");
             found.push(problem(ProblemKind::UnfixedConstant, name.clone(), detail));
         }
         Ok(())

@@ -34,7 +34,7 @@ pub enum ProblemKind {
     StrayEntry,
     /// The row cannot be decoded, or is not stored under its primary key.
     DamagedRow,
-    /// A definition has a constant that each session reads anew.
+    /// A definition has a constant whose value depends on the session.
     UnfixedConstant,
     /// An index or a generated column depends on the settings of the row's writer.
     NotImmutable,

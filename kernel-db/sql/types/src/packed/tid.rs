@@ -102,7 +102,8 @@ pub fn of_row(key: &[Value], row: &[Value]) -> Value {
     };
     let sum = checksum(row);
     // Zero is no valid offset.
-    let (wide, narrow) = (1 + (sum % 0x7fff) as u16, 1 + (sum % 0xf) as i64);
+    let wide = 1 + (sum % 0x7fff) as u16;
+    let narrow = 1 + (sum % 0xf) as i64;
     let head = match number {
         Some(number @ 0..SMALL_END) => number << 16 | i64::from(wide),
         Some(number @ SMALL_END..LARGE_END) => {
