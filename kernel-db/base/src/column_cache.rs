@@ -47,6 +47,8 @@ pub struct TableVersion {
 /// The cache of one table in one replica, as a reader of one snapshot sees it.
 pub trait TableCache: Send + Sync {
     fn find(&self, key: &[u8]) -> Found;
+    /// Notes a scan of a range, and tells whether its rows are worth offering.
+    fn admits(&self, from: &[u8], to: &[u8]) -> bool;
     /// Offers rows of the reader's snapshot. They replace the older row groups that they overlap.
     fn keep(&self, group: RowGroup);
     fn version(&self) -> TableVersion;

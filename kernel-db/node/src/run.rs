@@ -25,7 +25,6 @@ use crate::resources::space::{self, SpaceGauge};
 use crate::steady_time::Timekeeper;
 use kernel_base::error::{Error, Result};
 use kernel_pg_server as pg;
-use kernel_replication::partition::Unsent;
 use kernel_storage::LogStore;
 use kernel_storage::format::Identity;
 
@@ -80,6 +79,7 @@ where
     memory::apply_budget(&mut config);
     kernel_sql::install();
     logging::start(&config)?;
+    memory::warn_if_too_small(&config);
     do_without_huge_pages();
     let result = block_on(node(config, shutdown, log, preflight));
     if let Err(error) = &result {
@@ -117,7 +117,7 @@ where
     if let Some(preflight) = preflight {
         loops.restart.preflight.get_or_init(|| preflight);
     }
-    let (limits, stop) = (limits(&config, &loops.unsent), CancellationToken::new());
+    let (limits, stop) = (limits(&config, &loops), CancellationToken::new());
     let owner_only = !config.is_secure() && !config.admits_local_users();
     let clients = if owner_only {
         clients.for_owner_only(own.sql)
@@ -217,18 +217,35 @@ pub(super) fn shorten_slices(thread: &str) {
 }
 
 /// Bounds of the client side.
-fn limits(config: &NodeConfig, unsent: &Arc<Unsent>) -> pg::Limits {
+fn limits(config: &NodeConfig, loops: &Loops) -> pg::Limits {
     // One message of the largest size must fit.
     let request_bytes = config.request_bytes_max.max(config.message_bytes_max);
     let kept_bytes = config.kept_bytes_max.max(config.message_bytes_max);
-    pg::Limits {
+    let limits = pg::Limits {
         connections: config.connections_max as usize,
         message_bytes: config.message_bytes_max as usize,
         requests: pg::Budget::within(request_bytes as usize, memory::check_room),
         kept: pg::Budget::within(kept_bytes as usize, memory::check_room),
-        unsent: Arc::clone(unsent),
+        unsent: Arc::clone(&loops.unsent),
         drain: DRAIN,
         ..pg::Limits::default()
+    };
+    add_memory_uses(config, loops, &limits);
+    limits
+}
+
+fn add_memory_uses(config: &NodeConfig, loops: &Loops, limits: &pg::Limits) {
+    for (name, bound_bytes, budget) in [
+        (
+            "client_requests",
+            config.request_bytes_max,
+            &limits.requests,
+        ),
+        ("session_state", config.kept_bytes_max, &limits.kept),
+    ] {
+        let budget = Arc::clone(budget);
+        let bound_bytes = bound_bytes.min(config.memory_bytes_max);
+        (loops.memory_uses).add(name, bound_bytes, move || budget.used());
     }
 }
 

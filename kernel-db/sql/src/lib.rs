@@ -23,7 +23,7 @@ pub use kernel_sql_engine::{
     transaction,
 };
 pub use kernel_sql_syntax as syntax;
-pub use kernel_sql_system::{provenance, verify};
+pub use kernel_sql_system::{provenance, relation_cache, verify};
 pub use kernel_sql_types::*;
 
 /// Gives the engine DDL, the system relations and batch plans. A process calls this before it

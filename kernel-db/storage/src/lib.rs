@@ -48,6 +48,7 @@ mod synced;
 mod synced_tests;
 pub mod transfer;
 
+pub use column_cache::RowGroups;
 pub use files::{disk_bytes, free_bytes};
 pub use log::{Appended, LogStore, LogWrite};
 pub use observer::ApplyObserver;

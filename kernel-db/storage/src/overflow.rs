@@ -32,7 +32,7 @@ use super::format::{io_error, storage_error};
 use super::log::{Appended, LogStore, LogWrite};
 use kernel_base::error::Result;
 
-/// The bound of the file, and so of the queue. Beyond it, appends wait for the log.
+/// The default of `OverflowLog::bytes_max`.
 const OVERFLOW_BYTES_MAX: u64 = 64 << 20;
 /// No replica has this group. Its member id is the number of the last record in the log.
 const RECORD_NUMBER_GROUP: u32 = u32::MAX;
@@ -62,6 +62,8 @@ pub struct OverflowLog {
     path: PathBuf,
     file: File,
     seed: u64,
+    /// The bound of the file, and so of the queue. Beyond it, appends wait for the log.
+    bytes_max: u64,
     is_allowed: Box<dyn Fn() -> bool + Send + Sync>,
     /// Held while the queue moves to the log. It is locked before `queue`.
     moving: Mutex<()>,
@@ -128,12 +130,24 @@ impl OverflowLog {
             path: path.to_owned(),
             file,
             seed,
+            bytes_max: OVERFLOW_BYTES_MAX,
             is_allowed: Box::new(is_allowed),
             moving: Mutex::default(),
             queue: Mutex::new(queue),
         };
         opened.erase_file()?;
         Ok(opened)
+    }
+
+    #[must_use]
+    pub fn with_bound(mut self, bytes_max: u64) -> Self {
+        self.bytes_max = bytes_max;
+        self
+    }
+
+    /// The bytes that were queued since the queue was last empty.
+    pub fn queued_bytes(&self) -> usize {
+        self.lock_queue().offset as usize
     }
 
     fn lock_queue(&self) -> MutexGuard<'_, Queue> {
@@ -148,10 +162,7 @@ impl OverflowLog {
     /// Writes a record. False if the caller must wait for the log instead.
     fn defer(&self, queue: &mut Queue, writes: &[LogWrite]) -> bool {
         let is_plain = |write: &LogWrite| !write.reset && write.member.is_none();
-        if queue.offset >= OVERFLOW_BYTES_MAX
-            || !writes.iter().all(is_plain)
-            || !(self.is_allowed)()
-        {
+        if queue.offset >= self.bytes_max || !writes.iter().all(is_plain) || !(self.is_allowed)() {
             return false;
         }
         let Ok(writes) = writes.iter().map(EncodedWrite::of).collect() else {

@@ -89,6 +89,10 @@ impl ChangeBuffer {
         }
     }
 
+    pub fn bytes(&self) -> usize {
+        crate::resources::lock(&self.contents).bytes
+    }
+
     /// Starts or renews a subscription.
     pub fn subscribe(&self, subscription: &Subscription, now: Instant) -> Result<()> {
         let Contents {

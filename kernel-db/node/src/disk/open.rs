@@ -14,12 +14,14 @@ use crate::event_loop::{EventLoop, Opener, Quarantined, Siblings};
 use crate::peers::Peers;
 use crate::peers::placement::Placement;
 use crate::peers::versions::StoredVersions;
-use crate::resources::space;
+use crate::resources::bounds::Bounds;
+use crate::resources::{memory, space};
 use crate::{Durability, NodeConfig, State};
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{self, Replica, ReplicaConfig};
 use kernel_replication::raft::member_id;
+use kernel_sql::relation_cache;
 use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
 use kernel_storage::overflow::OverflowLog;
@@ -76,7 +78,8 @@ pub fn open(
     let log = open_log(&dir.log(), Identity { cluster, number })?;
     let rocks = shared(config).with_protocol(versions.shared_active());
     let log = with_segments(log, dir, &versions, &rocks)?;
-    let log = with_overflow(log, dir, &versions)?;
+    let overflow = with_overflow(log, config, dir, &versions)?;
+    let log: Arc<dyn LogStore> = overflow.clone();
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
     let founds = known.is_none();
@@ -96,6 +99,7 @@ pub fn open(
         ..config.clone()
     };
     let (loops, jobs) = Loops::new(&grown, placement.nodes().len(), certificates, versions);
+    add_memory_uses(config, &loops, &rocks, overflow);
     let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
     let threads = Threads::start_all(&log, config.commit_round(), senders)?;
     let storage = Arc::new(Storage {
@@ -190,7 +194,52 @@ pub(super) fn shared(config: &NodeConfig) -> RocksShared {
         (config.block_cache_bytes + config.write_buffer_bytes) as usize,
         config.write_buffer_bytes as usize,
     )
-    .with_column_cache(config.column_cache_bytes as usize)
+    .with_column_cache(config.column_cache_bytes as usize, memory::is_short)
+    .with_partitions(config.partitions as usize)
+    .with_segment_buffers(Bounds::of(config).segment_buffer_bytes as usize)
+}
+
+fn add_memory_uses(
+    config: &NodeConfig,
+    loops: &Loops,
+    rocks: &RocksShared,
+    overflow: Arc<OverflowLog>,
+) {
+    memory::set_column_cache(rocks.column_cache());
+    let uses = &loops.memory_uses;
+    let bounds = Bounds::of(config);
+    let add_store_use = |name, bound_bytes, measure: fn(&RocksShared) -> usize| {
+        let rocks = rocks.clone();
+        uses.add(name, bound_bytes, move || measure(&rocks));
+    };
+    let rocksdb_bytes = config.block_cache_bytes + config.write_buffer_bytes;
+    add_store_use("rocksdb", rocksdb_bytes, RocksShared::cache_bytes);
+    let applied_bytes = config.write_buffer_bytes;
+    add_store_use("applied_changes", applied_bytes, RocksShared::recent_bytes);
+    let column_bytes = config.column_cache_bytes;
+    add_store_use(
+        "column_cache",
+        column_bytes,
+        RocksShared::column_cache_bytes,
+    );
+    add_store_use("segment_buffers", bounds.segment_buffer_bytes, |rocks| {
+        rocks.placed().bytes()
+    });
+    // The log must close when the node stops, although other threads may still hold `loops`.
+    let overflow = Arc::downgrade(&overflow);
+    uses.add("overflow_queue", bounds.overflow_bytes, move || {
+        overflow.upgrade().map_or(0, |log| log.queued_bytes())
+    });
+    let relation_bytes = relation_cache::BYTES_MAX as u64;
+    uses.add("system_relations", relation_bytes, relation_cache::bytes);
+    let changes = Arc::clone(&loops.changes);
+    uses.add("backup_buffer", config.backup_buffer_bytes, move || {
+        changes.bytes()
+    });
+    let unsent = Arc::clone(&loops.unsent);
+    uses.add("unread_results", config.unsent_bytes_max, move || {
+        unsent.used()
+    });
 }
 
 impl Storage {
@@ -316,13 +365,14 @@ pub(super) fn with_segments(
 /// Adds the overflow file, which a program before protocol 14 would not replay.
 pub(super) fn with_overflow(
     log: Arc<dyn LogStore>,
+    config: &NodeConfig,
     dir: &DataDir,
     versions: &StoredVersions,
-) -> Result<Arc<dyn LogStore>> {
+) -> Result<Arc<OverflowLog>> {
     let (path, active) = (dir.log().join("overflow"), versions.shared_active());
     let is_allowed = move || active.load(Ordering::Acquire) >= 14;
     let log = OverflowLog::open(log, &path, &super::datadir::boot_id(), is_allowed)?;
-    Ok(Arc::new(log))
+    Ok(Arc::new(log.with_bound(Bounds::of(config).overflow_bytes)))
 }
 
 /// The log store of a real node.
@@ -358,6 +408,7 @@ fn replica_config(
     voters: Vec<u64>,
     log_tail_lost: bool,
 ) -> ReplicaConfig {
+    let bounds = Bounds::of(config);
     ReplicaConfig {
         partitions: config.partitions,
         tick_ms: config.tick_ms,
@@ -373,6 +424,11 @@ fn replica_config(
         changes_bytes_max: config.changes_bytes_max as usize,
         log_bytes_max: config.log_bytes_max,
         overlay_bytes_max: config.tip_bytes_max as usize,
+        log_cache_bytes_max: bounds.log_cache_bytes as usize,
+        uncommitted_bytes_max: bounds.replica_queue_bytes as usize,
+        apply_backlog_bytes_max: bounds.replica_queue_bytes,
+        watched_bytes_max: bounds.replica_queue_bytes as usize,
+        is_memory_short: memory::is_short,
         sessions_max: config.sessions_max as usize,
         reply_bytes_max: config.reply_bytes_max as usize,
         durability: match config.durability {

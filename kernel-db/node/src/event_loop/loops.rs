@@ -56,6 +56,7 @@ pub struct Loops {
     pub journal_indexes: Arc<kernel_base::journal::TermIndexes>,
     pub restart: crate::restart::Restart,
     pub problems: Arc<crate::monitor::Problems>,
+    pub memory_uses: crate::resources::uses::Uses,
 }
 
 struct Mailbox {
@@ -107,6 +108,7 @@ impl Loops {
             changes: Arc::new(ChangeBuffer::new(config.backup_buffer_bytes as usize)),
             journal_indexes: Arc::default(),
             problems: Arc::default(),
+            memory_uses: Default::default(),
             restart: Default::default(),
         };
         (Arc::new(loops), receivers)

@@ -373,13 +373,15 @@ impl Maintenance {
         let now = u64::try_from(wall_us()).unwrap_or(0);
         let window_us = self.config.history_kept().as_micros() as u64;
         let held = self.oldest_hold().unwrap_or(u64::MAX);
-        for group in self.event_loop.groups().values() {
-            // Its history cannot grow, and the recovery from a lost majority may need it.
-            if group.role.get().leader.is_none() {
-                continue;
-            }
-            let store = Arc::clone(&group.store);
-            tokio::task::spawn_blocking(move || {
+        let groups = self.event_loop.groups();
+        // Without a leader its history cannot grow, and the recovery from a lost majority may need it.
+        let led = groups
+            .values()
+            .filter(|group| group.role.get().leader.is_some());
+        let stores = Vec::from_iter(led.map(|group| Arc::downgrade(&group.store)));
+        // One thread for all replicas, because each thread keeps memory of its own.
+        tokio::task::spawn_blocking(move || {
+            for store in stores.iter().filter_map(std::sync::Weak::upgrade) {
                 let last_ts = store.meta().last_ts;
                 let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);
                 let before = before.min(held);
@@ -388,8 +390,8 @@ impl Maintenance {
                 {
                     tracing::error!("cannot remove expired history: {error}");
                 }
-            });
-        }
+            }
+        });
     }
 }
 

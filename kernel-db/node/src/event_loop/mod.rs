@@ -55,7 +55,8 @@ use crate::protocol::GroupMessage;
 use busy_poll::Activity;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{
-    Input, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction, Waited,
+    Input, MemoryUse, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
+    Waited,
 };
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
@@ -236,6 +237,13 @@ impl EventLoop {
 
     pub fn status(&self, group: u32) -> Option<ReplicaStatus> {
         self.group(group).map(|g| g.replica.borrow().status())
+    }
+
+    /// The caches and queues of each replica.
+    pub fn memory_uses(&self) -> Vec<MemoryUse> {
+        let groups = self.groups();
+        let uses = |group: &Rc<Group>| group.replica.borrow().memory_uses();
+        groups.values().flat_map(uses).collect()
     }
 
     /// Puts an input into the inbox of the group's loop. Of the inputs with an id, only a `Request` and a

@@ -11,12 +11,15 @@ use std::time::{Duration, Instant};
 
 use crate::event_loop::loops::Loops;
 use crate::protocol::{DiskSpace, HistoryPage};
+use crate::resources::resident;
 use crate::resources::space::SpaceGauge;
 use crate::steady_time::{Timekeeper, boot_us};
 use kernel_base::disk_space::{self, Shortage};
 use kernel_base::error::{Error, Result};
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Between measurements while the resident set is over half of the budget.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
 /// Between measurements, and between pulls, while a disk is tight or the node starts.
 pub(super) const URGENT_INTERVAL: Duration = Duration::from_millis(40);
 /// A node that starts with a wrong clock must learn its peers' time before it leads.
@@ -117,7 +120,8 @@ impl Vitals {
     }
 }
 
-/// Measures now, and then on a thread until the result is dropped.
+/// Measures now, and then on a thread until the result is dropped. That thread also watches the
+/// resident set.
 pub fn watch(
     node: u64,
     loops: Arc<Loops>,
@@ -130,9 +134,12 @@ pub fn watch(
         vitals.record(node, space, None);
         let (offsets, nodes) = vitals.times();
         time.check(&offsets, nodes, &loops.problems);
+        let is_memory_tight = resident::check();
         let is_starting = started.elapsed() < STARTING;
         if is_starting || space.is_some_and(|space| space.is_tight) {
             URGENT_INTERVAL
+        } else if is_memory_tight {
+            MEMORY_INTERVAL
         } else {
             INTERVAL
         }

@@ -36,6 +36,15 @@ impl Drop for AtExit {
 /// node counts only the large allocations that statements announce.
 pub struct CountingAllocator;
 
+impl CountingAllocator {
+    /// The node calls `set_frugal(true)` when its resident set nears the budget, and
+    /// `set_frugal(false)` when it has fallen again. In between, the system's allocator should keep
+    /// no freed memory.
+    pub fn on_pressure(set_frugal: fn(bool)) {
+        super::resident::SET_FRUGAL.get_or_init(|| set_frugal);
+    }
+}
+
 // SAFETY: each method passes its arguments on to `System`. Counting neither unwinds nor uses this
 // allocator.
 unsafe impl GlobalAlloc for CountingAllocator {

@@ -73,6 +73,11 @@ impl Changes {
         }
     }
 
+    /// With the memory of the batches, which the bound leaves out.
+    pub fn bytes(&self) -> usize {
+        self.bytes + self.groups.capacity() * size_of::<Group>()
+    }
+
     /// The batch that is about to be closed leaves these keys as they were. They were updated all the same, some at a time of their own:
     /// the first updater wins.
     pub fn rewritten(&mut self, entry_ts: u64, keys: Vec<(Bytes, Option<u64>)>) {

@@ -13,6 +13,7 @@ mod export;
 mod injected;
 mod lease;
 mod local;
+mod memory;
 mod promises;
 mod queueing;
 mod run;
@@ -169,7 +170,7 @@ impl<S: StateStore> Executor<S> {
             leases,
             local: local::Local::default(),
             queues: Queues::default(),
-            waits: Waits::default(),
+            waits: Waits::new(config.watched_bytes_max),
             pipelines: Pipelines::default(),
             doubt,
             // Every change above it will be this executor's.

@@ -51,8 +51,8 @@ pub use overlay::view::TxnView;
 pub use overlay::{Overlay, OverlayLimits, OverlayStats};
 pub use pipelines::{OUT_OF_TURN, Place};
 pub use replica::{
-    Durability, FollowerStatus, Input, MemberChange, Now, Output, Replica, ReplicaConfig,
-    ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
+    Durability, FollowerStatus, Input, MemberChange, MemoryUse, Now, Output, Replica,
+    ReplicaConfig, ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
 pub use sessions::{WINDOW as REQUEST_WINDOW, decode_outcome, encode_outcome, encode_outcome_for};
 pub use standing::Standing;

@@ -275,13 +275,12 @@ impl<S: StateStore> Sessions<S> {
         session.put(number, outcome);
         self.bytes += session.bytes;
         if self.bytes > self.bytes_max {
-            self.forget();
+            self.forget(self.bytes_max / 2);
         }
     }
 
-    /// Leaves outcomes to the state store, those of the longest unused sessions first, until half of the room is free.
-    fn forget(&mut self) {
-        let enough = self.bytes_max / 2;
+    /// Leaves outcomes to the state store, those of the longest unused sessions first, until `enough` bytes are left.
+    fn forget(&mut self, enough: usize) {
         for (_, session) in self.live.iter_mut().rev() {
             if self.bytes <= enough {
                 return;
@@ -291,6 +290,11 @@ impl<S: StateStore> Sessions<S> {
             session.forget(excess);
             self.bytes += session.bytes;
         }
+    }
+
+    /// Frees most outcomes, because the node is short of memory.
+    pub fn give_way(&mut self) {
+        self.forget(self.bytes_max / 8);
     }
 
     pub fn len(&self) -> usize {

@@ -17,8 +17,6 @@ use crate::txn::messages::Span;
 /// A request of another node's client waits here for a change for so many microseconds at most; then its gateway sends it
 /// again, if that client is still there. Long beside a round trip, short beside what a person does next.
 const PARKED_US_MAX: u64 = 250_000;
-/// Memory for what all those who wait for a change have read.
-const WATCHED_BYTES_MAX: usize = 64 << 20;
 
 /// A request that is parked for a change, and what rows that it has read by key hold now.
 #[cfg(feature = "injected-bugs")]
@@ -39,15 +37,28 @@ struct Watching {
 pub struct Waits {
     watching: BTreeMap<u64, Watching>,
     watches: Watches,
+    watched_bytes_max: usize,
     lines: Lines,
     arrivals: u64,
     pub(super) standing: StandingCalls,
 }
 
 impl Waits {
+    pub fn new(watched_bytes_max: usize) -> Self {
+        Self {
+            watched_bytes_max,
+            ..Self::default()
+        }
+    }
+
+    /// The memory of the keys that waiting requests and standing calls watch.
+    pub fn watched_bytes(&self) -> usize {
+        self.watches.bytes() + self.standing.watches().bytes()
+    }
+
     /// False if those who wait for a change watch too much for another one.
     pub fn has_room(&self) -> bool {
-        self.watches.bytes() + self.standing.watches().bytes() < WATCHED_BYTES_MAX
+        self.watched_bytes() < self.watched_bytes_max
     }
 
     /// The request waits for a change in `spans` until it has waited for `until_us`.

@@ -26,9 +26,6 @@ use kernel_storage::{Checkpoint, LogStore, LogWrite};
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// Messages with entries on the way to one follower.
 const MESSAGES_IN_FLIGHT_MAX: usize = 32;
-/// With so many bytes of proposed entries that are not committed no more are proposed. raft-rs has no bound of its own: it would refuse what
-/// the executor has sealed already.
-const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 /// Bytes of committed entries handed out at once.
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
@@ -224,7 +221,14 @@ impl Driver {
             .iter()
             .find_map(|p| p.first)
             .map_or(u64::MAX, |first| first - 1);
-        self.node.mut_store().written_to(written);
+        let log = self.node.mut_store();
+        log.written_to(written);
+        log.trim_cache(self.config.cache_bytes_max);
+    }
+
+    /// Drops the cached entries that are written.
+    pub fn empty_cache(&mut self) {
+        self.node.mut_store().trim_cache(0);
     }
 
     fn finish_front(&mut self, effects: &mut Vec<Effect>) {

@@ -17,6 +17,11 @@ pub struct DriverConfig {
     pub heartbeat_ticks: usize,
     /// See `ReplicaConfig::in_flight_bytes_max`.
     pub in_flight_bytes_max: u64,
+    /// Bytes of written entries that stay in memory for followers that lag a little.
+    pub cache_bytes_max: usize,
+    /// The driver takes no proposal while so many bytes are uncommitted. A bound in raft-rs would
+    /// refuse an entry that the executor has sealed already.
+    pub uncommitted_bytes_max: usize,
     /// Followers hear of each commit at once; otherwise with the next entry or heartbeat, which halves the messages.
     pub tells_commits: bool,
     /// Sync every write; otherwise only changes of term and vote.

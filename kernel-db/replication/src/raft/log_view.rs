@@ -16,8 +16,6 @@ use super::member_id::node_of;
 use kernel_base::error::{Error, Result};
 use kernel_storage::{Checkpoint, LogStore, LogWrite, StateMeta};
 
-/// Bytes of written entries that stay in memory for followers that lag a little.
-const CACHE_BYTES_MAX: usize = 16 << 20;
 /// Bytes read at once when the sizes of the log's entries are collected at start.
 const SCAN_BYTES: u64 = 4 << 20;
 
@@ -287,7 +285,15 @@ impl LogView {
     /// Everything up to `index` is on disk and may leave the cache.
     pub fn written_to(&mut self, index: u64) {
         self.written = index.min(self.last);
-        while self.cache_bytes > CACHE_BYTES_MAX {
+    }
+
+    pub fn cached_bytes(&self) -> usize {
+        self.cache_bytes
+    }
+
+    /// Drops the oldest written entries until the cache has at most `bytes_max`.
+    pub fn trim_cache(&mut self, bytes_max: usize) {
+        while self.cache_bytes > bytes_max {
             match self.cache.front() {
                 Some(entry) if entry.index <= self.written => {
                     self.cache_bytes -= entry_bytes(entry);

@@ -271,6 +271,10 @@ impl TableCache for ReadOnly<Box<dyn TableCache>> {
         self.0.find(key)
     }
 
+    fn admits(&self, _: &[u8], _: &[u8]) -> bool {
+        false
+    }
+
     fn keep(&self, _: RowGroup) {}
 
     fn version(&self) -> TableVersion {

@@ -161,7 +161,8 @@ impl<'r> TableReader<'r> {
         let cached = cached.filter(|cached| cached.keys.len() == self.stored.rows().len());
         let is_new = |own: &&Column| cached.is_none_or(|cached| cached.get(own).is_none());
         let new: Vec<&Column> = self.columns.iter().filter(is_new).collect();
-        let is_kept = self.cache.is_some() && limit >= ROW_GROUP_ROWS;
+        let cache = self.cache.as_ref().filter(|_| limit >= ROW_GROUP_ROWS);
+        let is_kept = cache.is_some_and(|cache| cache.admits(from, &end));
         let (keys, vectors) = decode(&self.stored, &new)?;
         let packed = vectors.iter().map(|vector| match is_kept {
             true => Packed::new(vector),

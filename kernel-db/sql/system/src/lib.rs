@@ -9,6 +9,8 @@ pub mod provenance;
 mod replay;
 pub mod verify;
 
+pub use introspect::relations::cache as relation_cache;
+
 use kernel_base::error::Result;
 use kernel_sql_engine::catalog::{Catalog, Table};
 use kernel_sql_engine::exec::ExecCtx;

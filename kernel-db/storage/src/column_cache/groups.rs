@@ -3,6 +3,9 @@
 //! A new row group evicts the one that was used least recently, but none that was used in the last second.
 //! A scan of more than the cache holds therefore keeps a part of its rows, instead of evicting each row group
 //! just before its next use. A table's own row groups are spared for a minute.
+//!
+//! A range is cached at its second scan, so a single `count(*)` takes no memory. A row group that no
+//! scan has used for [`IDLE_MAX`] is dropped.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -16,11 +19,15 @@ use kernel_base::column_cache::{Opaque, RowGroup};
 
 const SPARED: Duration = Duration::from_secs(1);
 const SPARED_BY_OWN_TABLE: Duration = Duration::from_secs(60);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(300);
+/// A table that has more ranges in `Table::scanned` forgets them all.
+const SCANNED_RANGES_MAX: usize = 1024;
 /// The bytes of a key's storage id.
 const TABLE_BYTES: usize = 4;
 
-pub(crate) struct RowGroups {
+pub struct RowGroups {
     bytes_max: usize,
+    is_memory_short: fn() -> bool,
     state: Mutex<State>,
 }
 
@@ -36,6 +43,8 @@ struct State {
 struct Table {
     /// By their first keys. They do not overlap.
     entries: BTreeMap<Bytes, Entry>,
+    /// The ranges that one scan has read, by their first keys: their ends, and when it read them.
+    scanned: BTreeMap<Bytes, (Bytes, Instant)>,
     statistics: Option<(Opaque, Instant)>,
 }
 
@@ -54,13 +63,56 @@ pub(super) enum Place {
 }
 
 impl RowGroups {
-    pub fn new(bytes_max: usize) -> Self {
-        let state = Mutex::default();
-        Self { bytes_max, state }
+    pub(crate) fn new(bytes_max: usize, is_memory_short: fn() -> bool) -> Self {
+        Self {
+            bytes_max,
+            is_memory_short,
+            state: Mutex::default(),
+        }
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         lock(&self.state).bytes
+    }
+
+    /// Drops all row groups.
+    pub fn clear(&self) {
+        self.drop_groups(|_| true);
+    }
+
+    /// Forgets what no scan has used for [`IDLE_MAX`].
+    pub fn drop_idle(&self, now: Instant) {
+        let is_idle = |used: Instant| now.saturating_duration_since(used) > IDLE_MAX;
+        for table in lock(&self.state).tables.values_mut() {
+            table.scanned.retain(|_, (_, used)| !is_idle(*used));
+        }
+        self.drop_groups(|entry| is_idle(entry.used));
+    }
+
+    fn drop_groups(&self, is_dropped: impl Fn(&Entry) -> bool) {
+        let mut state = lock(&self.state);
+        let mut dropped = Vec::new();
+        for table in state.tables.values_mut() {
+            dropped.extend(table.entries.extract_if(.., |_, entry| is_dropped(entry)));
+        }
+        let sizes = dropped.iter().map(|(_, entry)| entry.group.bytes);
+        state.bytes -= sizes.sum::<usize>();
+        // The row groups are freed without the lock.
+        drop(state);
+    }
+
+    /// Notes a scan of a range. True if a part of it is cached, or was scanned before.
+    pub(super) fn admits(&self, epoch: u64, from: &[u8], to: &[u8]) -> bool {
+        let mut state = lock(&self.state);
+        let Some(table) = state.tables.get_mut(&epoch) else {
+            return false;
+        };
+        let before_end = (Unbounded, Excluded(to));
+        let cached = table.entries.range::<[u8], _>(before_end).next_back();
+        if cached.is_some_and(|(_, entry)| entry.group.to[..] > *from) {
+            return true;
+        }
+        table.note_scan(from, to)
     }
 
     /// Returns the epoch of a new watch.
@@ -117,6 +169,9 @@ impl RowGroups {
     }
 
     pub(super) fn insert(&self, epoch: u64, group: RowGroup, ts: u64) {
+        if (self.is_memory_short)() {
+            return self.clear();
+        }
         let mut state = lock(&self.state);
         let Some(table) = state.tables.get(&epoch) else {
             return;
@@ -151,6 +206,31 @@ impl RowGroups {
         if let Some(table) = lock(&self.state).tables.get_mut(&epoch) {
             table.statistics = Some(statistics);
         }
+    }
+}
+
+impl Table {
+    /// True if an earlier scan has read a part of the range.
+    fn note_scan(&mut self, from: &[u8], to: &[u8]) -> bool {
+        let now = Instant::now();
+        let mut earlier = self.scanned.range_mut::<[u8], _>((Unbounded, Excluded(to)));
+        if let Some((_, (end, used))) = earlier.next_back()
+            && end[..] >= *from
+        {
+            let overlaps = end[..] > *from;
+            if !overlaps {
+                *end = Bytes::copy_from_slice(to);
+            }
+            *used = now;
+            return overlaps;
+        }
+        if self.scanned.len() >= SCANNED_RANGES_MAX {
+            self.scanned.clear();
+        }
+        let end = Bytes::copy_from_slice(to);
+        self.scanned
+            .insert(Bytes::copy_from_slice(from), (end, now));
+        false
     }
 }
 

@@ -17,7 +17,7 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub(crate) use groups::RowGroups;
+pub use groups::RowGroups;
 use last_changes::LastChanges;
 use watch::{Reader, Watch};
 

@@ -1,9 +1,11 @@
 //! Which row groups a reader gets after which changes.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 
+use super::groups::IDLE_MAX;
 use super::{RowGroups, Watches};
 use crate::state::{AppliedEntry, Op, PURGE_KEY, Section};
 use kernel_base::column_cache::{Found, RowGroup};
@@ -41,7 +43,7 @@ fn delete(watches: &Watches, ts: u64, number: u16) {
 
 /// Watches that began at 10, with the keys from 0 to 32 as of 20.
 fn cached(bytes_max: usize) -> (Watches, Arc<RowGroups>) {
-    let groups = Arc::new(RowGroups::new(bytes_max));
+    let groups = Arc::new(RowGroups::new(bytes_max, || false));
     let watches = Watches::new(Arc::clone(&groups), 10);
     watches.open(TABLE, 20).keep(group(0, 32));
     (watches, groups)
@@ -122,5 +124,36 @@ fn a_scan_of_more_than_fits_keeps_its_first_row_groups() {
     assert_eq!((groups.bytes(), watches.cached_rows(TABLE)), (200, 64));
     assert_eq!(changed(&watches, 20), Some(Vec::new()));
     drop(watches);
+    assert_eq!(groups.bytes(), 0);
+}
+
+#[test]
+fn a_range_is_admitted_at_its_second_scan() {
+    let (watches, _) = cached(1000);
+    let admits = |from, to| watches.open(TABLE, 20).admits(&key(from), &key(to));
+    let scan = || [admits(100, 200), admits(200, 300), admits(300, 400)];
+    assert_eq!(scan(), [false; 3]);
+    assert_eq!(scan(), [true; 3]);
+    assert!(!admits(50, 100) && !admits(400, 500));
+    assert!(admits(31, 40), "a part of it is cached");
+}
+
+#[test]
+fn idle_row_groups_and_scans_are_forgotten() {
+    let (watches, groups) = cached(1000);
+    let admits = || watches.open(TABLE, 20).admits(&key(100), &key(200));
+    assert!(!admits());
+    groups.drop_idle(Instant::now());
+    assert_eq!((groups.bytes(), admits()), (100, true));
+    groups.drop_idle(Instant::now() + 2 * IDLE_MAX);
+    assert_eq!((groups.bytes(), admits()), (0, false));
+    assert_eq!(changed(&watches, 20), None);
+}
+
+#[test]
+fn nothing_is_cached_while_memory_is_short() {
+    let groups = Arc::new(RowGroups::new(1000, || true));
+    let watches = Watches::new(Arc::clone(&groups), 10);
+    watches.open(TABLE, 20).keep(group(0, 32));
     assert_eq!(groups.bytes(), 0);
 }

@@ -138,6 +138,10 @@ impl TableCache for Reader {
         Found::Group { group, changed }
     }
 
+    fn admits(&self, from: &[u8], to: &[u8]) -> bool {
+        self.watch.groups.admits(self.watch.epoch, from, to)
+    }
+
     fn keep(&self, group: RowGroup) {
         if self.ts >= lock(&self.watch.sorted).complete_after {
             self.watch.groups.insert(self.watch.epoch, group, self.ts);

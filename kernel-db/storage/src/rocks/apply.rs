@@ -19,7 +19,8 @@ use crate::state::{AppliedEntry, Op, StateMeta, StateStore, Versioned, has_histo
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::is_journal_key;
 
-/// While all partitions together are over their bound, those with more than this spill.
+/// While all partitions together are over their bound, those with more than this, or more than
+/// their share, spill.
 const RECENT_BYTES_MIN: usize = 1 << 20;
 /// Changes written under one lock of the recent ones, which readers on the event loop may wait for.
 const LOCK_OPS: usize = 16;
@@ -61,7 +62,8 @@ impl RocksState {
         let all = self.count(&mut writer, own);
         let bound = self.shared.buffer_bytes;
         let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
-        if own > own_max || (all > bound && own > RECENT_BYTES_MIN) {
+        let spared_bytes = RECENT_BYTES_MIN.min(self.shared.partition_share / 2);
+        if own > own_max || (all > bound && own > spared_bytes) {
             writer.head_start = 0;
             self.spill(&mut writer)?;
         }

@@ -1,8 +1,8 @@
 //! What the RocksDB databases of one node share: memory, and how they are opened.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompactionStyle, DBCompressionType, Env,
@@ -17,6 +17,12 @@ use kernel_base::error::Result;
 
 /// Spills of less go through the memtable: a file is not worth its fsync.
 const FILE_BYTES_MIN: usize = 4 << 20;
+/// One memtable. Its Bloom filter takes a twentieth of this as soon as the memtable exists.
+const MEMTABLE_BYTES_MAX: usize = 32 << 20;
+const MEMTABLE_BYTES_MIN: usize = 128 << 10;
+/// RocksDB's defaults. A compaction has one buffer for each file that it reads or writes.
+const READ_AHEAD_BYTES_MAX: usize = 2 << 20;
+const FILE_BUFFER_BYTES_MAX: usize = 1 << 20;
 /// Files at which merging begins, in the database opened first. More of them rewrite less, and make reads look at more files.
 const FILES_MERGED: usize = 8;
 /// Databases opened one after the other begin to merge one file apart, in turns of so many: partitions grow alike, and would merge at the
@@ -45,6 +51,8 @@ pub struct RocksShared {
     cache: Cache,
     buffers: WriteBufferManager,
     pub(crate) buffer_bytes: usize,
+    /// The part of `buffer_bytes` for one partition.
+    pub(crate) partition_share: usize,
     /// Recent changes of all partitions.
     pub(crate) recent_bytes: Arc<AtomicUsize>,
     lookups: Arc<AtomicUsize>,
@@ -73,6 +81,7 @@ impl RocksShared {
             cache,
             buffers,
             buffer_bytes,
+            partition_share: usize::MAX,
             recent_bytes: Arc::default(),
             lookups: Arc::default(),
             loaded_bytes: Arc::default(),
@@ -80,16 +89,35 @@ impl RocksShared {
             file_bytes_min: FILE_BYTES_MIN,
             placed: Arc::default(),
             protocol: Arc::default(),
-            row_groups: Arc::new(RowGroups::new(0)),
+            row_groups: Arc::new(RowGroups::new(0, || false)),
             observer: None,
         }
     }
 
-    /// Gives the column cache this much memory. Without it the cache keeps no rows.
+    /// Gives the column cache this much memory. Without it the cache keeps no rows. The cache
+    /// gives way while `is_memory_short`.
     #[must_use]
-    pub fn with_column_cache(self, bytes: usize) -> Self {
-        let row_groups = Arc::new(RowGroups::new(bytes));
+    pub fn with_column_cache(self, bytes: usize, is_memory_short: fn() -> bool) -> Self {
+        let row_groups = Arc::new(RowGroups::new(bytes, is_memory_short));
         Self { row_groups, ..self }
+    }
+
+    /// Sizes each store's buffers for so many partitions.
+    #[must_use]
+    pub fn with_partitions(mut self, partitions: usize) -> Self {
+        self.partition_share = self.buffer_bytes / partitions.max(1);
+        self
+    }
+
+    /// Bounds the buffers that [`Self::placed`] holds.
+    #[must_use]
+    pub fn with_segment_buffers(self, bytes: usize) -> Self {
+        let placed = Arc::new(Placed::new(bytes));
+        Self { placed, ..self }
+    }
+
+    pub fn column_cache(&self) -> Weak<RowGroups> {
+        Arc::downgrade(&self.row_groups)
     }
 
     /// The memory that the column cache uses.
@@ -181,7 +209,10 @@ impl RocksShared {
         options.create_if_missing(true);
         options.set_block_based_table_factory(&table);
         options.set_write_buffer_manager(&self.buffers);
-        options.set_write_buffer_size(32 << 20);
+        let share = self.partition_share.max(MEMTABLE_BYTES_MIN);
+        options.set_write_buffer_size(share.min(MEMTABLE_BYTES_MAX));
+        options.set_compaction_readahead_size((share / 2).min(READ_AHEAD_BYTES_MAX));
+        options.set_writable_file_max_buffer_size((share / 2).min(FILE_BUFFER_BYTES_MAX) as u64);
         options.set_compression_type(DBCompressionType::None);
         // Look-ups of absent keys (unique checks of cold tables) end in the memtable's own filter.
         options.set_memtable_prefix_bloom_ratio(0.05);

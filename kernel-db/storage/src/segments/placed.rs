@@ -12,12 +12,18 @@ use bytes::Bytes;
 
 use super::Extent;
 
-/// Beyond this the oldest buffers are forgotten. Their values are then written a second time.
-const BYTES_MAX: usize = 128 << 20;
-
 /// See the module's documentation. A node has one.
-#[derive(Default)]
-pub struct Placed(Mutex<Buffers>);
+pub struct Placed {
+    /// Beyond this the oldest buffers are forgotten. Their values are then written a second time.
+    bytes_max: usize,
+    buffers: Mutex<Buffers>,
+}
+
+impl Default for Placed {
+    fn default() -> Self {
+        Self::new(128 << 20)
+    }
+}
 
 #[derive(Default)]
 struct Buffers {
@@ -34,8 +40,17 @@ struct Buffer {
 }
 
 impl Placed {
+    pub fn new(bytes_max: usize) -> Self {
+        let buffers = Mutex::default();
+        Self { bytes_max, buffers }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.buffers().bytes
+    }
+
     fn buffers(&self) -> MutexGuard<'_, Buffers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// `bytes` are durable at `extent` of `file`.
@@ -53,7 +68,7 @@ impl Placed {
             None => buffers.addresses.push_back(address),
         }
         buffers.bytes += bytes.len();
-        while buffers.bytes > BYTES_MAX
+        while buffers.bytes > self.bytes_max
             && let Some(oldest) = buffers.addresses.pop_front()
         {
             let gone = buffers.by_address.remove(&oldest);

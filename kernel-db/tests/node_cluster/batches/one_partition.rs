@@ -29,6 +29,8 @@ async fn a_large_aggregate_reads_the_column_cache_and_keeps_its_place_in_a_pipel
     assert_eq!((sum(2).await, sum(2).await, sum(1).await), (200, 200, 4000));
     assert!(!is_cached());
     assert_eq!(sum(1).await, 4000);
+    assert!(!is_cached(), "one scan fills no cache");
+    assert_eq!(sum(1).await, 4000);
     assert!(is_cached());
 
     // Each sum sees the updates before it and no later one, also while the statement changes plans.

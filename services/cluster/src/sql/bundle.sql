@@ -4,6 +4,7 @@ SELECT * FROM dbos.node_health
 SELECT * FROM dbos.versions
 SELECT * FROM dbos.zones
 SELECT * FROM dbos.memory
+SELECT * FROM dbos.memory_uses
 SELECT * FROM dbos.partitions
 SELECT * FROM dbos.partition_sizes
 SELECT * FROM dbos.replicas

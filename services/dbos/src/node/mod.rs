@@ -3,6 +3,7 @@
 //! For a restart on request, the process replaces itself with the program that is installed now. It
 //! keeps its pid and its arguments, so a supervisor notices nothing and none is needed.
 
+mod allocator;
 mod early_clock;
 mod preflight;
 
@@ -16,13 +17,14 @@ use std::time::Duration;
 
 use dbos_cluster::{NEW_NODE, node_failure};
 use dbos_operation::{Failure, Result, program};
-use kernel_db::node::{NodeConfig, Stopped, run_restartable, terminated};
+use kernel_db::node::{CountingAllocator, NodeConfig, Stopped, run_restartable, terminated};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 pub use preflight::check;
 
 pub fn run(path: &Path) -> Result<()> {
     let config = NodeConfig::load(path).map_err(node_failure)?;
+    CountingAllocator::on_pressure(allocator::set_frugal);
     let new = path.with_file_name(NEW_NODE);
     let signals: Rc<RefCell<Vec<Signal>>> = Rc::default();
     let listening = Rc::clone(&signals);

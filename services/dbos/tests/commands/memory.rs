@@ -1,4 +1,4 @@
-//! Statements that would take more memory than a node has, on the program's real allocator.
+//! Statements and caches that would take more memory than a node has, on the program's real allocator.
 
 use std::fs;
 
@@ -59,10 +59,11 @@ async fn use_long_definitions(client: &tokio_postgres::Client, scale: usize) {
     }
 }
 
-/// Runs each statement alone and twenty times at once, through the first node.
-async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
+/// A cluster whose nodes have this budget.
+fn cluster_within(limit_mib: u64, nodes: u16, partitions: u16) -> Home {
     let home = Home::new();
-    home.dbos(&["cluster", "up", "--nodes", &nodes.to_string()]);
+    let shape = format!("cluster up --nodes {nodes} --partitions {partitions}");
+    home.dbos(&Vec::from_iter(shape.split(' ')));
     home.dbos(&["cluster", "down"]);
     for node in 1..=nodes {
         let path = home
@@ -78,6 +79,12 @@ async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
         .unwrap();
     }
     home.dbos(&["cluster", "up"]);
+    home
+}
+
+/// Runs each statement alone and twenty times at once, through the first node.
+async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
+    let home = cluster_within(limit_mib, nodes, 4);
     let url = format!("postgres://dbos@127.0.0.1:{}/dbos", home.port());
     let clients = join_all((0..20).map(|_| connect(&url))).await;
     query(&clients[0], "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
@@ -109,6 +116,10 @@ async fn nodes_stay_within(limit_mib: u64, nodes: u16, scale: usize) {
         query(&clients[0], "SELECT sum(refusals) > 20 FROM dbos.memory").await,
         "t"
     );
+    assert_resident_within(&home, limit_mib);
+}
+
+fn assert_resident_within(home: &Home, limit_mib: u64) {
     let status: serde_json::Value = home.dbos(&["cluster", "status", "--json"]).parse().unwrap();
     for node in status["nodes"].as_array().unwrap() {
         let status = fs::read_to_string(format!("/proc/{}/status", node["pid"])).unwrap();
@@ -133,4 +144,78 @@ async fn a_node_stays_within_its_memory() {
 #[ignore = "takes minutes, and needs the machine for itself"]
 async fn long_three_nodes_of_4_gib_keep_their_leaders() {
     nodes_stay_within(4096, 3, 1).await;
+}
+
+/// Fills all caches and queues of a node with the smallest budget that the manual allows.
+async fn caches_stay_within_the_smallest_budget(partitions: u16, seconds: u32) {
+    let limit_mib = 256 + 2 * u64::from(partitions - 4);
+    let home = cluster_within(limit_mib, 1, partitions);
+    let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
+    query(&client, "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
+    for first in (0..seconds * 20_000).step_by(10_000) {
+        let rows =
+            format!("SELECT g, md5(g::text) FROM generate_series({first}, {first} + 9999) g");
+        query(&client, &format!("INSERT INTO t {rows}")).await;
+    }
+    for load in [
+        "sched --keep-rows",
+        "ipc --shape send-receive",
+        "fs --shape write",
+        "fs --shape seq-write --in-flight 8",
+    ] {
+        for _ in 0..2 {
+            query(&client, "SELECT count(*), max(v) FROM t").await;
+        }
+        let command = format!("bench {load} --duration {seconds}s");
+        home.dbos(&Vec::from_iter(command.split(' ')));
+    }
+    let uses = "SELECT string_agg(name || ' ' || (bytes >> 10), ', ') FROM dbos.memory_uses";
+    println!("KiB: {}", query(&client, uses).await);
+    assert_resident_within(&home, limit_mib);
+    let refusals = "SELECT refusals FROM dbos.memory";
+    assert_eq!(query(&client, refusals).await, "0");
+}
+
+#[tokio::test]
+async fn caches_stay_within_the_smallest_budget_on_64_partitions() {
+    caches_stay_within_the_smallest_budget(64, 2).await;
+}
+
+#[tokio::test]
+#[ignore = "takes minutes"]
+async fn long_caches_stay_within_the_smallest_budget() {
+    for partitions in [4, 64] {
+        caches_stay_within_the_smallest_budget(partitions, 20).await;
+    }
+}
+
+#[tokio::test]
+async fn caches_give_way_to_a_statement() {
+    let home = cluster_within(256, 1, 4);
+    let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
+    query(&client, "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
+    for first in (0..60_000).step_by(5000) {
+        let keys = format!("generate_series({first}, {first} + 4999) g");
+        let insert = format!("INSERT INTO t SELECT g, repeat(md5(g::text), 16) FROM {keys}");
+        query(&client, &insert).await;
+    }
+    let mebibytes = async |name: &str| -> u64 {
+        let sql = format!("SELECT bytes >> 20 FROM dbos.memory_uses WHERE name = '{name}'");
+        query(&client, &sql).await.parse().unwrap()
+    };
+    let scan = "SELECT max(v) IS NOT NULL FROM t";
+    query(&client, scan).await;
+    assert_eq!(mebibytes("column_cache").await, 0);
+    query(&client, scan).await;
+    assert!(mebibytes("column_cache").await > 20);
+
+    // A role may take three quarters of what is free, so this fits only without the caches.
+    // The value exists twice for a moment.
+    let free = "SELECT limit_bytes - used_bytes FROM dbos.memory";
+    let free: u64 = query(&client, free).await.parse().unwrap();
+    let bytes = (free / 4 * 3 + (4 << 20)) / 2;
+    let large = format!("SELECT octet_length(repeat('x', {bytes} + (random() * 0)::int))");
+    assert_eq!(query(&client, &large).await, bytes.to_string());
+    assert_eq!(mebibytes("column_cache").await, 0);
+    assert_resident_within(&home, 256);
 }

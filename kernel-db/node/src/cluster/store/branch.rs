@@ -234,6 +234,10 @@ impl TableCache for Cache {
         }
     }
 
+    fn admits(&self, from: &[u8], to: &[u8]) -> bool {
+        self.shared.admits(from, to)
+    }
+
     fn keep(&self, group: RowGroup) {
         let (from, to) = (self.place(&group.from), self.place(&group.to));
         let is_new = matches!(self.own.find(&from), Found::Gap { .. });

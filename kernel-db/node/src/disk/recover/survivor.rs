@@ -114,7 +114,7 @@ pub fn replay(
     let versions = StoredVersions::open(copy)?;
     let rocks = open::shared(config).with_protocol(versions.shared_active());
     let log = open::with_segments(open_log(config, &dir)?, &dir, &versions, &rocks)?;
-    let log = open::with_overflow(log, &dir, &versions)?;
+    let log: Arc<dyn LogStore> = open::with_overflow(log, config, &dir, &versions)?;
     let mut replicas = Vec::new();
     for group in groups.filter(|group| state_dir(copy, *group).exists()) {
         let identity = Identity {

@@ -1,7 +1,7 @@
 //! The threads beside the event loops: one log writer for the node, and an apply thread for each loop.
 //!
 //! Each takes everything that waits, does it as one piece of work, and reports back. The event loop
-//! never waits for them: the job queues are bounded well above what replicas may have in flight,
+//! never waits for them: the job queues hold only what replicas may have in flight,
 //! and reports go through a channel that cannot be full, since each report answers a job.
 //!
 //! What need not be synced is appended in place, on the event loop: two wake-ups cost more than the
@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded};
+use crossbeam::channel::{Receiver, Sender, TryRecvError, unbounded};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::group_commit::GroupCommit;
@@ -30,9 +30,6 @@ use crate::run::shorten_slices;
 use kernel_base::error::{Error, Result, panic_text};
 use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
 use kernel_storage::{Appended, LogStore, LogWrite};
-
-/// Jobs waiting for one thread. Replicas bound what they have in flight far below it.
-const JOBS_MAX: usize = 65_536;
 
 /// How often the log is synced in the background while durability is `memory`.
 const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
@@ -139,7 +136,8 @@ impl Threads {
         round: Duration,
         reports: Vec<UnboundedSender<Report>>,
     ) -> Result<Vec<Self>> {
-        let (queue, jobs) = bounded(JOBS_MAX);
+        // Each replica bounds its own jobs. A bounded channel would allocate all its slots at once.
+        let (queue, jobs) = unbounded();
         let state: Arc<LogState> = Arc::default();
         let shared = (Arc::clone(log), Arc::clone(&state), reports.clone());
         let thread = spawn("log-writer", reports[0].clone(), move || {
@@ -152,7 +150,7 @@ impl Threads {
             thread: Some(thread),
         });
         let for_loop = |(index, reports): (usize, UnboundedSender<Report>)| {
-            let (applies, jobs) = bounded(JOBS_MAX);
+            let (applies, jobs) = unbounded();
             let hurried: Arc<AtomicBool> = Arc::default();
             let (flag, disk) = (Arc::clone(&hurried), Arc::clone(&state.disk));
             let apply = spawn("apply", reports.clone(), move || {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crossbeam::channel::bounded;
 use raft::eraftpb::{Entry, HardState};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 

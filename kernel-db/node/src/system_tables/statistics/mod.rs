@@ -7,6 +7,7 @@ mod branches;
 mod checks;
 mod health;
 mod hot_keys;
+mod memory;
 mod problems;
 mod procedures;
 mod quotas;
@@ -34,6 +35,7 @@ const BRANCH_READS: &str = "reads of branch ";
 const PROBLEM_PARTS: &str = "problem parts";
 const STATEMENT_PARTS: &str = "statement parts";
 const HEALTH_PARTS: &str = "health parts";
+const MEMORY_USE_PARTS: &str = "memory use parts";
 
 impl ClusterStatus {
     /// The rows of a table of the schema `dbos` that needs all nodes.
@@ -51,6 +53,7 @@ impl ClusterStatus {
                 let (parts, (stored, _)) = (gather(ACCOUNT_PARTS).await, self.stored_bytes().await);
                 quotas::rows(&parts, &stored, &self.schema.catalog())
             }
+            "memory_uses" => memory::use_rows(&gather(MEMORY_USE_PARTS).await),
             "problems" => self.problem_rows().await,
             "statement_statistics" => {
                 statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
@@ -107,6 +110,7 @@ impl ClusterStatus {
             PROCEDURE_PARTS => Some(encoded(name, &self.procedure_parts())),
             STATEMENT_PARTS => Some(encoded(name, &statements::parts(&self.counter))),
             HOT_KEY_PARTS => Some(encoded(name, &self.hot_key_parts())),
+            MEMORY_USE_PARTS => Some(encoded(name, &self.memory_use_parts())),
             other => Some(encoded(
                 name,
                 &self.branch_read_parts(other.strip_prefix(BRANCH_READS)?),
@@ -126,7 +130,7 @@ impl ClusterStatus {
                 SNAPSHOT_PARTS => self.snapshot_parts().await,
                 VERSIONS => vec![self.version_row()],
                 ACCOUNT_PARTS => quotas::account_parts(),
-                "memory" => vec![quotas::memory_row(self.cluster.config.node_id)],
+                "memory" => vec![memory::budget_row(self.cluster.config.node_id)],
                 PROBLEM_PARTS => self.problem_parts(),
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,

@@ -1,10 +1,10 @@
-//! `dbos.quotas` and `dbos.memory`.
+//! `dbos.quotas`.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Rows, unsigned};
-use crate::resources::{accounts, memory};
+use crate::resources::accounts;
 use crate::system_tables::int8;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
@@ -20,17 +20,6 @@ pub(super) fn account_parts() -> Rows {
         ]
     });
     numbers.map(|row| row.map(int8).into()).collect()
-}
-
-/// This node's row of `dbos.memory`.
-pub(super) fn memory_row(node: u64) -> Vec<Value> {
-    let (limit, used, refusals) = memory::usage();
-    let statements = account_parts().iter().map(|row| unsigned(&row[2])).sum();
-    let numbers = [limit, used, statements, refusals].map(int8);
-    [Value::Int4(node as i32)]
-        .into_iter()
-        .chain(numbers)
-        .collect()
 }
 
 /// Three rows for each role that can have quotas. The busiest node gives the use of the first two.

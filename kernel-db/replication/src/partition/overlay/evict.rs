@@ -15,6 +15,12 @@ const EVICT_PER_ROW: usize = 16;
 /// all slots are old.
 const DROPPED_PER_ROW: usize = 4;
 
+/// In a shortage of memory, the overlay shrinks to this fraction of its bound.
+const SHORTAGE_DIVISOR: usize = 8;
+/// The steps of one tick in a shortage, each as for this many written rows: a few milliseconds.
+const SHORTAGE_STEPS: usize = 16;
+const SHORTAGE_STEP_ROWS: usize = 128;
+
 /// One pass over a table that evicts its oldest rows. Rows of one age lie together in memory: with all of them gone, the allocator has
 /// whole pages to give, where rows evicted one by one would leave holes all over, each cold when it is filled.
 #[derive(Debug)]
@@ -40,6 +46,22 @@ impl<S: StateStore> Overlay<S> {
 
     pub(crate) fn bytes(&self) -> usize {
         self.tables.values().map(Table::bytes).sum()
+    }
+
+    pub(crate) fn filter_bytes(&self) -> usize {
+        self.tables.values().map(Table::filter_bytes).sum()
+    }
+
+    /// Evicts some thousand rows between two transactions, because the node is short of memory.
+    pub(crate) fn give_way(&mut self) {
+        self.base_cache = Default::default();
+        let bound = self.limits.overlay_bytes_max;
+        self.limits.overlay_bytes_max = bound / SHORTAGE_DIVISOR;
+        for _ in 0..SHORTAGE_STEPS {
+            self.evict(SHORTAGE_STEP_ROWS);
+        }
+        self.limits.overlay_bytes_max = bound;
+        self.tables.values_mut().for_each(Table::drop_filter);
     }
 
     /// The tables have grown by at most `bytes`.
@@ -113,7 +135,7 @@ impl<S: StateStore> Overlay<S> {
             return;
         };
         if table.residency == Residency::Whole {
-            table.make_partial(id);
+            table.make_partial(id, self.filter_bytes_max);
             let of_table = |key: &&Bytes| table_of(key).is_ok_and(|table| table == id);
             for batch in &self.inflight {
                 for key in batch.deleted.iter().filter(of_table) {

@@ -9,7 +9,8 @@
 //! Most tables that grow without end count their rows up: tasks, messages, blocks of a file. So high-water marks stand before the Bloom
 //! filter: of all keys that differ in their last bytes only, the highest. They are never full, and those in use stay in the processor's cache.
 //!
-//! What holds: a key that was added is found. Bound: 5.6 million keys in 11 MiB; past it the filter says maybe to all below the marks.
+//! What holds: a key that was added is found. The filter takes at most 5.6 million keys in
+//! 11 MiB, and fewer under a lower bound. Past that it says maybe to all keys below the marks.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -22,7 +23,8 @@ const BITS_PER_KEY: usize = 16;
 const PROBES: u32 = 6;
 const BLOCK_BITS: usize = 512;
 /// High-water marks. Keys whose beginnings have the same hash share one, which can only make it too high.
-const MARKS: usize = 1 << 14;
+const MARKS_MAX: usize = 1 << 14;
+const MARKS_MIN: usize = 1 << 10;
 
 type Block = [u64; BLOCK_BITS / 64];
 
@@ -37,16 +39,7 @@ pub(crate) struct Filter {
     marks: Vec<u32>,
     layers: Vec<Layer>,
     full: bool,
-}
-
-impl Default for Filter {
-    fn default() -> Self {
-        Self {
-            marks: vec![0; MARKS],
-            layers: Vec::new(),
-            full: false,
-        }
-    }
+    bytes_max: usize,
 }
 
 impl Layer {
@@ -72,21 +65,36 @@ fn probes(hash: u64) -> impl Iterator<Item = (usize, u64)> {
     })
 }
 
-/// Which mark is the key's, and its last four bytes: they count up in an int4 and in an int8.
-fn mark_of(key: &[u8]) -> (usize, u32) {
-    let (beginning, end) = key.split_last_chunk().unwrap_or((key, &[0; 4]));
-    (
-        xxh3_64(beginning) as usize % MARKS,
-        u32::from_be_bytes(*end),
-    )
-}
-
 impl Filter {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        let marks = (bytes_max / 16).clamp(MARKS_MIN, MARKS_MAX);
+        Self {
+            marks: vec![0; marks.next_power_of_two()],
+            layers: Vec::new(),
+            full: false,
+            bytes_max,
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        let layers = self.layers.iter().map(|layer| size_of_val(&*layer.blocks));
+        size_of_val(&*self.marks) + layers.sum::<usize>()
+    }
+
+    /// Which mark is the key's, and its last four bytes: they count up in an int4 and in an int8.
+    fn mark_of(&self, key: &[u8]) -> (usize, u32) {
+        let (beginning, end) = key.split_last_chunk().unwrap_or((key, &[0; 4]));
+        (
+            xxh3_64(beginning) as usize & (self.marks.len() - 1),
+            u32::from_be_bytes(*end),
+        )
+    }
+
     /// First all hashes, then their bits: the blocks are in no cache, and a short loop fetches several of them side by side.
     pub(crate) fn add_all(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
         let mut hashes = Vec::with_capacity(keys.size_hint().0);
         for key in keys {
-            let (mark, end) = mark_of(key.as_ref());
+            let (mark, end) = self.mark_of(key.as_ref());
             self.marks[mark] = self.marks[mark].max(end);
             hashes.push(xxh3_64(key.as_ref()));
         }
@@ -98,12 +106,13 @@ impl Filter {
             return;
         }
         if self.layers.last().is_none_or(|layer| layer.room == 0) {
-            if self.layers.len() == LAYERS_MAX {
+            let keys = FIRST_KEYS * GROWTH.pow(self.layers.len() as u32);
+            let bytes = self.bytes() + keys * BITS_PER_KEY / 8;
+            if self.layers.len() == LAYERS_MAX || bytes > self.bytes_max {
                 (self.layers, self.full) = (Vec::new(), true);
                 return;
             }
-            let growth = GROWTH.pow(self.layers.len() as u32);
-            self.layers.push(Layer::new(FIRST_KEYS * growth));
+            self.layers.push(Layer::new(keys));
         }
         if let Some(layer) = self.layers.last_mut() {
             layer.room -= 1;
@@ -116,7 +125,7 @@ impl Filter {
 
     /// False: the key was never added.
     pub(crate) fn may_have(&self, key: &[u8]) -> bool {
-        let (mark, end) = mark_of(key);
+        let (mark, end) = self.mark_of(key);
         if end > self.marks[mark] {
             return false;
         }
@@ -139,7 +148,7 @@ mod tests {
 
     #[test]
     fn what_was_added_is_found_and_little_else() {
-        let mut filter = Filter::default();
+        let mut filter = Filter::new(16 << 20);
         assert!(!filter.may_have(b"key"));
         // Every other one, so that the marks tell nothing.
         let keys = || (0..400_000_u64).step_by(2);
@@ -150,11 +159,19 @@ mod tests {
         assert!(wrong < keys().count() / 50, "{wrong} false positives");
     }
 
+    #[test]
+    fn a_filter_stays_within_its_bound() {
+        let mut filter = Filter::new(100 << 10);
+        filter.add_all((0..100_000_u64).map(u64::to_be_bytes));
+        assert!(filter.bytes() <= 100 << 10);
+        assert!((0..100_000_u64).all(|number| filter.may_have(&number.to_be_bytes())));
+    }
+
     /// The next key is one too many.
     fn without_room() -> Filter {
         Filter {
             layers: (0..LAYERS_MAX).map(|_| Layer::new(0)).collect(),
-            ..Filter::default()
+            ..Filter::new(16 << 20)
         }
     }
 
@@ -171,7 +188,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn keys_of_any_length_and_order_are_found(keys in vec(vec(0..3_u8, 0..8), 1..200)) {
-            for mut filter in [Filter::default(), without_room()] {
+            for mut filter in [Filter::new(16 << 20), without_room()] {
                 filter.add_all(keys.iter());
                 assert!(keys.iter().all(|key| filter.may_have(key)));
             }

@@ -158,6 +158,8 @@ pub struct Overlay<S> {
     batch_bytes: usize,
     /// At least `bytes()`, which is a sum over all tables and too slow for each transaction.
     bytes_bound: usize,
+    /// The bound of each table's key filter.
+    filter_bytes_max: usize,
     keys: KeyBuffer,
     base_cache: base_cache::BaseCache,
     /// Keys of the open batch whose change has a commit timestamp of its own: those of settled transactions.
@@ -181,6 +183,7 @@ impl<S: StateStore> Overlay<S> {
     pub fn new(store: Arc<S>, limits: OverlayLimits) -> Self {
         Self {
             store,
+            filter_bytes_max: limits.overlay_bytes_max / 4,
             limits,
             tables: BTreeMap::new(),
             batch: 1,

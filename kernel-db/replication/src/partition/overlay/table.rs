@@ -203,11 +203,20 @@ impl Table {
     }
 
     /// From now on rows may be in the state store alone.
-    pub(crate) fn make_partial(&mut self, id: u32) {
+    pub(crate) fn make_partial(&mut self, id: u32, filter_bytes_max: usize) {
         let (from, to) = (id.to_be_bytes().to_vec(), super::table_end(id));
         self.complete.add(from, to, 0);
         self.residency = Residency::Partial;
-        self.evicted = Some(Filter::default());
+        self.evicted = Some(Filter::new(filter_bytes_max));
+    }
+
+    /// Lookups of absent keys then ask the state store.
+    pub(crate) fn drop_filter(&mut self) {
+        self.evicted = None;
+    }
+
+    pub(crate) fn filter_bytes(&self) -> usize {
+        self.evicted.as_ref().map_or(0, Filter::bytes)
     }
 
     /// True if a key without a slot is certainly absent from the state store too.

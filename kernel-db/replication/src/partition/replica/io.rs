@@ -71,6 +71,14 @@ pub struct ReplicaConfig {
     pub log_bytes_max: u64,
     /// Bytes of entries that wait for apply, and of their rows in the overlay. Nothing more is proposed past it.
     pub apply_backlog_bytes_max: u64,
+    /// See `DriverConfig::cache_bytes_max`.
+    pub log_cache_bytes_max: usize,
+    /// See `DriverConfig::uncommitted_bytes_max`.
+    pub uncommitted_bytes_max: usize,
+    /// Bytes of the keys that waiting requests and standing calls watch.
+    pub watched_bytes_max: usize,
+    /// True while the replica's caches must give way.
+    pub is_memory_short: fn() -> bool,
     /// Bytes of current state held in memory.
     pub overlay_bytes_max: usize,
     /// Client sessions remembered; the longest unused is evicted past it (I11).
@@ -126,6 +134,10 @@ impl ReplicaConfig {
             queue_max: 10_000,
             log_bytes_max: 256 << 20,
             apply_backlog_bytes_max: 64 << 20,
+            log_cache_bytes_max: 16 << 20,
+            uncommitted_bytes_max: 64 << 20,
+            watched_bytes_max: 64 << 20,
+            is_memory_short: || false,
             overlay_bytes_max: 256 << 20,
             sessions_max: 4096,
             reply_bytes_max: 64 << 20,

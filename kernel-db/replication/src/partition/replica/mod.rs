@@ -14,6 +14,7 @@
 
 mod io;
 mod members;
+mod memory;
 mod patience;
 mod snapshot;
 mod status;
@@ -25,6 +26,7 @@ pub use io::{
     Durability, FollowerStatus, Input, MemberChange, Now, Output, ReplicaConfig, ReplicaStatus,
     Request, Role, RoleChange, SessionStatus, Task, Waited,
 };
+pub use memory::MemoryUse;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -90,6 +92,8 @@ impl<S: StateStore> Replica<S> {
                 election_ticks: config.election_ticks,
                 heartbeat_ticks: config.heartbeat_ticks,
                 in_flight_bytes_max: config.in_flight_bytes_max,
+                cache_bytes_max: config.log_cache_bytes_max,
+                uncommitted_bytes_max: config.uncommitted_bytes_max,
                 // Nodes read the system group's state where they are.
                 tells_commits: config.group == 0,
                 sync: config.durability == Durability::Fsync,
@@ -231,6 +235,7 @@ impl<S: StateStore> Replica<S> {
         if let Some(executor) = &mut self.executor {
             executor.tidy();
         }
+        self.give_way();
         if let Some(executor) = &mut self.executor
             && self.driver.log_bytes() > self.config.log_bytes_max / 2
         {

@@ -5,7 +5,7 @@ use raft::{ProgressState, StateRole};
 
 use super::super::io::{Member, View};
 use super::super::member_id::node_of;
-use super::{Driver, UNCOMMITTED_BYTES_MAX};
+use super::Driver;
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::InjectedBug;
 
@@ -70,7 +70,15 @@ impl Driver {
     pub fn can_propose(&self) -> bool {
         self.is_leader()
             && self.node.raft.lead_transferee.is_none()
-            && self.node.raft.uncommitted_size() < UNCOMMITTED_BYTES_MAX
+            && self.uncommitted_bytes() < self.config.uncommitted_bytes_max
+    }
+
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.node.raft.uncommitted_size()
+    }
+
+    pub fn cached_bytes(&self) -> usize {
+        self.node.store().cached_bytes()
     }
 
     pub fn log_bytes(&self) -> u64 {

@@ -19,7 +19,7 @@ pub(crate) mod privileges;
 mod pseudo_types;
 pub(crate) mod quotas;
 pub(crate) mod reg;
-mod relations;
+pub(crate) mod relations;
 mod rows;
 mod sequences;
 pub(crate) mod sets;

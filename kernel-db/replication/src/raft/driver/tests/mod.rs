@@ -26,6 +26,8 @@ fn config(node: u64, voters: &[u64]) -> DriverConfig {
         election_ticks: 10,
         heartbeat_ticks: 2,
         in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
+        cache_bytes_max: 16 << 20,
+        uncommitted_bytes_max: 64 << 20,
         tells_commits: true,
         sync: true,
         tail_lost: false,

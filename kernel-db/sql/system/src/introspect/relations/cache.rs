@@ -10,8 +10,11 @@ use kernel_base::error::Result;
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_types::Value;
 
-/// For the whole process. So many values take about 25 MB.
+/// For the whole process.
+pub const BYTES_MAX: usize = VALUES_MAX * VALUE_BYTES;
 const VALUES_MAX: usize = 500_000;
+/// About the memory of an average value.
+const VALUE_BYTES: usize = 50;
 const ENTRIES_MAX: usize = 64;
 
 pub(crate) type SharedRows = Arc<[Vec<Value>]>;
@@ -28,6 +31,21 @@ static ENTRIES: Mutex<VecDeque<Entry>> = Mutex::new(VecDeque::new());
 
 fn values(rows: &SharedRows) -> usize {
     rows.len() * rows.first().map_or(0, Vec::len)
+}
+
+/// About the memory of the cache.
+pub fn bytes() -> usize {
+    let entries = ENTRIES.lock().unwrap_or_else(PoisonError::into_inner);
+    VALUE_BYTES
+        * entries
+            .iter()
+            .map(|entry| values(&entry.rows))
+            .sum::<usize>()
+}
+
+pub fn clear() {
+    let entries = std::mem::take(&mut *ENTRIES.lock().unwrap_or_else(PoisonError::into_inner));
+    drop(entries);
 }
 
 pub(super) fn cached(

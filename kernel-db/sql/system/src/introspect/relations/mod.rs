@@ -1,7 +1,7 @@
 //! The rows of the system relations, by subject.
 
 mod activity;
-mod cache;
+pub mod cache;
 mod classes;
 mod constraints;
 mod databases;
