@@ -271,7 +271,7 @@ long-slurm: long-build
 	"$(CLIENTS)/slurm-tools/bin/pip" install --quiet -r services/dbos/tests/commands/jobs/transcripts/tools/requirements.txt
 	$(LONG) --test commands -- --ignored slurm_commands::long_
 
-LAST_RELEASE = ee1f47e2
+LAST_RELEASE = 26a52e5f
 RELEASED ?= $(CARGO_TARGET_DIR)/released/$(LAST_RELEASE)/release/dbos
 $(CARGO_TARGET_DIR)/released/%/release/dbos: | rocksdb
 	mkdir -p "$(CARGO_TARGET_DIR)/released/$*/source"

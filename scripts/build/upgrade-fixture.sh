@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes the archive of a small cluster for the upgrade test (services/dbos/tests/upgrade).
-# Run it with the binary of a release, from ee1f47e2 on. The archive holds the cluster's folder, a
+# Run it with the binary of a release, from 26a52e5f on. The archive holds the cluster's folder, a
 # backup of it, and `expected/` with every table as that binary printed it.
 #
 # usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz
@@ -8,6 +8,7 @@ set -euo pipefail
 binary=$(realpath "${1:?usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz}")
 archive=$(realpath "${2:?usage: upgrade-fixture.sh BINARY ARCHIVE.tar.gz}")
 schema=$(realpath "$(dirname "$0")/../../services/dbos/tests/upgrade/fixture.sql")
+definitions=$(dirname "$schema")/definitions.sql
 # The test replaces this folder and the ports from this one on in the cluster's settings.
 home=/tmp/dbos-upgrade-fixture
 port=27440
@@ -38,10 +39,10 @@ dbos up --no-dashboard
 dbos install --access-rules
 dbos sql -c "UPDATE sched.pool SET keep = '10 years'"
 dbos sql -f "$schema"
-# A release that checks the foreign key refuses these rows.
-for row in '1, 2' '1, NULL'; do
-  dbos sql -c "BEGIN; INSERT INTO shop.link VALUES ($row); COMMIT" || true
-done
+dbos sql -c "CREATE TABLE draft (k int4 PRIMARY KEY)"
+dbos sql -c "CREATE DATABASE zoned"
+dbos sql -c "ALTER DATABASE zoned SET TimeZone = 'Asia/Tokyo'"
+dbos sql --target "postgres://dbos@127.0.0.1:$port/zoned" -f "$definitions"
 
 dbos task submit --wait 60s -- true
 anywhere=(--no-env --cwd /)
@@ -73,6 +74,9 @@ dbos governance mark shop.customer --subject id --personal mail
 dbos governance purpose marketing
 dbos governance opt-out 7 marketing
 dbos forget 9 --yes
+dbos snapshot create kept
+dbos branch create sketch --expires 90d
+dbos sql --target "postgres://dbos@127.0.0.1:$port/dbos@sketch" -c "INSERT INTO draft VALUES (1)"
 
 # A clean stop flushes all of the above to state files. What follows is only in the Raft log.
 dbos down

@@ -31,6 +31,7 @@ pub mod head;
 pub mod injected_bugs;
 pub mod journal;
 pub mod lease_holder;
+pub mod lock_timeout;
 pub mod locks;
 pub mod meter;
 pub mod notifications;

@@ -126,7 +126,7 @@ async fn a_node_that_blocks_the_upgrade_is_a_problem() {
         Cluster::prepare(3, 1, 3, Durability::Fsync).configured(|config| config.heal_after_s = 2);
     (1..=2).for_each(|node| cluster.spawn(node));
     let client = cluster.connect(2).await;
-    let fix = "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version 14 waits%'";
+    let fix = "SELECT fix FROM dbos.problems WHERE cause LIKE '%protocol version 15 waits%'";
     eventually(&client, fix, |fix| fix.contains("`dbos cluster remove 3`")).await;
     cluster.spawn(3);
     cluster.ready(&client).await;

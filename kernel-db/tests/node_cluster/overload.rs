@@ -11,6 +11,8 @@ use crate::cluster::{Cluster, query};
 
 const UPDATE: &str = "UPDATE t SET v = v + 1 WHERE k = $1";
 const CONNECTIONS_MAX: usize = 250;
+/// So many clients reach the node's peak rate.
+const PEAK_CLIENTS: usize = 4;
 const ROWS: usize = 1000;
 
 /// Sends one client's requests, and returns the responses.
@@ -77,7 +79,7 @@ fn count_tags(replies: &[Reply], tag: &str) -> usize {
     tags.filter(|reply| reply.text() == tag).count()
 }
 
-/// Offers each load from so many clients at once.
+/// Offers each load from a few clients, and then from so many at once.
 async fn withstand(loads: &[(Load, usize)], queue_max: u32, recovery: Duration) {
     let cluster = Cluster::prepare(1, 2, 1, Durability::Memory)
         .configured(|config| {
@@ -101,8 +103,13 @@ async fn withstand(loads: &[(Load, usize)], queue_max: u32, recovery: Duration) 
     for (number, &(load, clients)) in loads.iter().enumerate() {
         let start = |client| tokio::task::spawn_blocking(move || load(port, client));
         let mut refusals = 0;
-        for replies in futures::future::join_all((0..clients).map(start)).await {
-            let replies = replies.unwrap();
+        let mut rates = Vec::new();
+        for clients in [PEAK_CLIENTS, clients] {
+            let started = Instant::now();
+            let ended = futures::future::join_all((0..clients).map(start)).await;
+            let replies = Vec::from_iter(ended.into_iter().flat_map(Result::unwrap));
+            let answers = replies.iter().filter(|reply| reply.kind == 'C').count();
+            rates.push(answers as f64 / started.elapsed().as_secs_f64());
             updates += count_tags(&replies, "UPDATE 1");
             copied += count_tags(&replies, "COPY 10000") * 10_000;
             for error in replies.iter().filter(|reply| reply.kind == 'E') {
@@ -111,6 +118,8 @@ async fn withstand(loads: &[(Load, usize)], queue_max: u32, recovery: Duration) 
                 refusals += 1;
             }
         }
+        println!("load {number}: {rates:?} answers a second, {refusals} refusals");
+        assert!(refusals > 0 || rates[1] >= rates[0] / 2.0, "load {number}");
         let ended = Instant::now();
         query(&admin, "UPDATE t SET v = v + 1 WHERE k = 0").await;
         updates += 1;

@@ -67,6 +67,12 @@ async fn a_role_and_those_that_share_its_quotas_have_a_limit_of_connections() {
     );
     let claim = format!("{url}?options=-c%20dbos.relay%3Dmount");
     assert!(try_connect(&claim).await.is_err());
+    let claim = claim.replace("ann", "helper");
+    assert!(try_connect(&claim).await.is_err());
+    assert!(try_connect(&claim.replace("mount", "task")).await.is_err());
+    let soon = query(&admin, "SELECT (now() + interval '15 minutes')::text").await;
+    query(&admin, &format!("ALTER ROLE helper VALID UNTIL '{soon}'")).await;
+    connect(&claim).await;
     drop(helper);
     connect(&url).await;
 }

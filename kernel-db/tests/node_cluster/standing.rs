@@ -252,3 +252,20 @@ async fn a_partition_and_a_node_refuse_calls_beyond_their_limits() {
     query(&clients[7], "UNWATCH ALL").await;
     query(&last, &format!("WATCH w AS {LEFT}")).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_function_with_a_lock_timeout_can_stand() {
+    let cluster = Cluster::prepare(1, 1, 1, Durability::Memory).started();
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    for sql in [
+        "CREATE TABLE q (k int, id int, PRIMARY KEY (k, id))",
+        "INSERT INTO q VALUES (1, 7)",
+        "CREATE FUNCTION take(key int) RETURNS SETOF int LANGUAGE sql SET lock_timeout = '5s' \
+         AS 'DELETE FROM q WHERE k = key RETURNING id'",
+        "WATCH w AS SELECT * FROM take(1)",
+    ] {
+        query(&client, sql).await;
+    }
+    assert_eq!(query(&client, "AWAIT w").await, "7");
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, UNKNOWN, code_of};
 use kernel_api::admin::{Administration, RollbackProgress, RollbackStage};
+use provenance::governance::KeptErasures;
 
 use crate::home::ClusterSpec;
 use crate::members::{any_running, with};
@@ -21,11 +22,14 @@ pub struct RolledBack {
     pub progress: RollbackProgress,
     /// The revoked shares that have returned. The rollback stands even if they cannot be listed.
     pub shares: Result<Vec<Share>>,
+    /// Whether `governance.forgotten` has all its earlier rows.
+    pub erasures: Result<()>,
 }
 
 /// Rolls back `tables`, or all if there are none. `to` is a result of `dbos_text::times::past_utc`.
 pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<RolledBack> {
     let node = any_running(spec)?;
+    let erasures = KeptErasures::read(&spec.urls()).await?;
     // Another one by then, if that one has died.
     let node = with(spec, node, async |a| {
         let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
@@ -48,8 +52,17 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
             hint: failure.hint,
         });
     }
+    let erasures = erasures.restore(&spec.urls()).await.map_err(|failure| {
+        let message =
+            format!("the rollback is done, but governance.forgotten may lack erasures: {failure}");
+        Failure::new(message).hint("run `dbos forget` again for the subjects that it lacks")
+    });
     let shares = restored_shares::find(spec, progress.before.unwrap_or_default()).await;
-    Ok(RolledBack { progress, shares })
+    Ok(RolledBack {
+        progress,
+        shares,
+        erasures,
+    })
 }
 
 /// Until it has ended, in whichever way.

@@ -18,7 +18,7 @@ pub use value::{decode_values, encode_values};
 
 /// The newest version that this program knows. The feature `next-version` makes the successor for
 /// the test of live upgrades.
-pub const PROTOCOL: u32 = 14 + cfg!(feature = "next-version") as u32;
+pub const PROTOCOL: u32 = 15 + cfg!(feature = "next-version") as u32;
 
 /// The oldest version that this program can write.
 pub const PROTOCOL_OLDEST: u32 = PROTOCOL - 1;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::lock_timeout::LockTimeout;
 pub use store::{
     JournalStore, LockStore, NewKey, RowLock, RowStore, Scan, SequenceStore, Store, StoreKind,
 };
@@ -46,6 +47,9 @@ pub struct Budget {
     cancel: Option<Arc<AtomicBool>>,
     /// Bytes of one statement's result, or of what a function returns.
     result_bytes_max: u64,
+    /// Present on the thread of a statement that may wait for locks.
+    lock_timeout: Option<LockTimeout>,
+    has_set_lock_timeout: bool,
 }
 
 /// Unless it is configured.
@@ -59,6 +63,8 @@ impl Budget {
             given: limit,
             cancel: None,
             result_bytes_max: RESULT_BYTES_MAX,
+            lock_timeout: None,
+            has_set_lock_timeout: false,
         }
     }
 
@@ -70,6 +76,8 @@ impl Budget {
             given: 0,
             cancel: Some(cancel),
             result_bytes_max: RESULT_BYTES_MAX,
+            lock_timeout: None,
+            has_set_lock_timeout: false,
         }
     }
 
@@ -78,6 +86,42 @@ impl Budget {
         Self {
             result_bytes_max,
             ..self
+        }
+    }
+
+    #[must_use]
+    pub fn with_lock_timeout(mut self, timeout: LockTimeout) -> Self {
+        self.lock_timeout = Some(timeout);
+        self
+    }
+
+    /// Applies the `lock_timeout` of `context` to the statement's further waits. Only a thread at
+    /// the gateway can do that, so a transaction that `takes_locks` leaves the event loop. A
+    /// partition sends one there only if it meets a lock.
+    pub fn follow_lock_timeout(
+        &mut self,
+        context: Option<&Context>,
+        takes_locks: bool,
+    ) -> Result<()> {
+        if takes_locks {
+            self.leave_event_loop()?;
+        }
+        self.has_set_lock_timeout = true;
+        self.restore_lock_timeout(context);
+        Ok(())
+    }
+
+    /// True if the run has set a `lock_timeout` of its own.
+    pub fn has_set_lock_timeout(&self) -> bool {
+        self.has_set_lock_timeout
+    }
+
+    /// As [`Self::follow_lock_timeout`], where earlier settings return.
+    pub fn restore_lock_timeout(&self, context: Option<&Context>) {
+        if let Some(timeout) = &self.lock_timeout {
+            let setting = context.and_then(|context| context.setting("lock_timeout"));
+            let ms = setting.and_then(|ms| ms.parse().ok()).unwrap_or(0);
+            timeout.set(std::time::Duration::from_millis(ms));
         }
     }
 

@@ -172,13 +172,9 @@ impl Jobs {
             }
             (Step::ReleaseMoment, [Int8(id)]) => named.release(id.cast_unsigned()).await?,
             (Step::EraseInSnapshot, [Text(erasures), Int8(after @ 0..)]) => {
-                let erasures: Vec<_> =
-                    serde_json::from_str(erasures).map_err(|_| invalid("list of erasures"))?;
-                let erased = self
-                    .branches
-                    .erase_next(&erasures, after.unsigned_abs(), deadline)
-                    .await?;
-                return Ok(vec![erased.map_or(Null, int8)]);
+                return self
+                    .erase_next(erasures, after.unsigned_abs(), deadline)
+                    .await;
             }
             (Step::ScheduleSnapshots, wanted) => {
                 match wanted {
@@ -204,6 +200,26 @@ impl Jobs {
             _ => return Err(invalid("parameter")),
         }
         Ok(vec![Value::Bool(true)])
+    }
+
+    /// The row of `SNAPSHOT ERASE`.
+    async fn erase_next(
+        &self,
+        erasures: &str,
+        after: u64,
+        deadline: Instant,
+    ) -> Result<Vec<Value>> {
+        let erasures: Vec<_> =
+            serde_json::from_str(erasures).map_err(|_| invalid("list of erasures"))?;
+        let erased = self.branches.erase_next(&erasures, after, deadline).await?;
+        let Some(stamp) = erased else {
+            return Ok(vec![Value::Null; 2]);
+        };
+        let unsearched = self.named.unsearched(stamp, deadline).await?;
+        Ok(vec![
+            Value::Int8(stamp.cast_signed()),
+            serde_json::json!(unsearched).to_string().into(),
+        ])
     }
 }
 

@@ -16,6 +16,8 @@ use kernel_sql::catalog::Catalog;
 pub const THREADS_MAX: usize = 512;
 /// The buffers of a connection, and what it may hold without asking.
 const CONNECTION_BYTES: usize = 512 << 10;
+/// A login that is valid for longer cannot connect as a task or a mount.
+const DELEGATE_LIFE_US_MAX: i64 = 20 * 60 * 1_000_000;
 
 /// By [`Context::account`].
 static ACCOUNTS: Mutex<BTreeMap<u32, Arc<Account>>> = Mutex::new(BTreeMap::new());
@@ -67,14 +69,22 @@ pub fn all() -> Vec<Arc<Account>> {
     lock(&ACCOUNTS).values().cloned().collect()
 }
 
+/// True for a short-lived login that shares another role's quotas, as a worker's logins for its tasks
+/// are. A role can give itself neither property.
+fn is_delegate(catalog: &Catalog, context: &Context) -> bool {
+    let latest_us = crate::steady_time::now_us() + DELEGATE_LIFE_US_MAX;
+    let login = catalog.role_by_oid(context.role_id);
+    let expiry_us = login.and_then(|login| login.valid_until_us);
+    context.quota_role_id != 0 && expiry_us.is_some_and(|expiry_us| expiry_us <= latest_us)
+}
+
 /// One open connection of a role.
 pub struct ConnectionPermit(Arc<Account>, Origin);
 
 impl ConnectionPermit {
     /// 53300 beyond the role's quota, and 53200 if memory is short. A superuser is never refused.
     pub fn take(catalog: &Catalog, context: &Context, relay: Option<&str>) -> Result<Self> {
-        // Only a superuser can create a login that shares another role's quotas.
-        let origin = match relay.filter(|_| context.quota_role_id != 0) {
+        let origin = match relay.filter(|_| is_delegate(catalog, context)) {
             None => Origin::Client,
             Some("mount") => Origin::Mount,
             Some(_) => Origin::Task,

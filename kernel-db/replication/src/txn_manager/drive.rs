@@ -19,6 +19,7 @@ use super::{Config, Fresh, Overtime, SnapshotScans, TxnManager, gone, shipping};
 use crate::txn::busy::BusyTables;
 use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Result, caught};
+use kernel_base::lock_timeout::LockTimeout;
 use kernel_base::scratch::Scratch;
 use kernel_base::transaction::{Budget, Store, TOO_LONG};
 
@@ -209,6 +210,7 @@ impl TxnManager {
         let mark = work.buffer.mark();
         let cancel = Arc::clone(&job.bounds.cancel);
         work.known.begin(view, cancel, &job.body);
+        holds.lock_timeout = None;
         work.buffer.overtime = job.bounds.overtime.clone();
         let ran = self.drive_inline(holds, work, job).await;
         if ran.is_ok() && holds.failure.is_none() {
@@ -313,7 +315,9 @@ impl TxnManager {
             lost: true,
             ..self.new_work()
         };
-        let mut events = self.start_thread(std::mem::replace(work, placeholder), job);
+        let lock_timeout = holds.lock_timeout.insert(LockTimeout::default()).clone();
+        let taken = std::mem::replace(work, placeholder);
+        let mut events = self.start_thread(taken, job, lock_timeout);
         loop {
             let next = self.next_event(&mut events);
             let event = match self.within(&job.bounds, next.map(Ok)).await {
@@ -343,6 +347,7 @@ impl TxnManager {
         &self,
         mut work: Work,
         job: &Arc<Job<B>>,
+        lock_timeout: LockTimeout,
     ) -> UnboundedReceiver<Event<B::Output>> {
         let (sender, events) = unbounded();
         let asker = sender.clone();
@@ -357,7 +362,9 @@ impl TxnManager {
         let budget = Budget::until(Arc::clone(&job.bounds.cancel));
         let budget = budget.with_results(self.config.limits.bytes);
         self.env.run_on_thread(Box::new(move || {
+            let budget = budget.with_lock_timeout(lock_timeout.clone());
             let mut result = job.run(&mut work, partitions, budget);
+            lock_timeout.end_run();
             if let Some(mut scans) = work.known.scans.take() {
                 let finished = scans.finish();
                 result = result.and_then(|output| finished.map(|()| output));

@@ -168,6 +168,14 @@ impl Explicit {
         Ok(rows.into_iter().map(|row| row.value).collect())
     }
 
+    /// `bounds`, with the `lock_timeout` that the last run has set for itself.
+    pub fn bounds_of_last_run(&self, bounds: &Bounds) -> Bounds {
+        Bounds {
+            lock_wait: self.holds.lock_wait(bounds.lock_wait),
+            ..bounds.clone()
+        }
+    }
+
     /// 40001 if a lock is lost. Otherwise the earlier holders of its locks have committed.
     pub async fn confirm_locks(&self, bounds: &Bounds) -> Result<()> {
         let confirmed = self.manager.still_locked(&self.holds);

@@ -363,7 +363,8 @@ impl TxnManager {
         bounds: &Bounds,
     ) -> Result<Answer> {
         let asked = pin!(self.ask_leader(holds, group, work, bounds));
-        (self.await_in_queue(holds, group, requester, bounds.lock_wait, asked)).await
+        let lock_wait = holds.lock_wait(bounds.lock_wait);
+        (self.await_in_queue(holds, group, requester, lock_wait, asked)).await
     }
 
     /// Waits for the response to a request that is sent when `asked` is first polled.

@@ -14,6 +14,7 @@ use crate::txn::lock_epochs::{LockEpoch, LockEpochs, lost};
 use crate::txn::messages::{KeepAlive, KeptLeases, Release, Requester, TxnId, Work};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
+use kernel_base::lock_timeout::LockTimeout;
 
 /// Leaders drop unprepared locks whose owner says nothing for five times as long.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
@@ -47,6 +48,8 @@ pub(super) struct Holds {
     /// For the snapshots of the running statement.
     pub large_commits: LargeCommits,
     pub kept_leases: Option<Box<KeptLeases>>,
+    /// The `lock_timeout` of the last statement, if it has run on a thread.
+    pub lock_timeout: Option<LockTimeout>,
     /// The first error of a fetch: the statement has failed, whatever its body made of the error.
     pub failure: Option<Error>,
     /// Some of its locks are gone, so it cannot commit.
@@ -100,6 +103,7 @@ impl Registry {
             requester,
             large_commits: LargeCommits::Await,
             kept_leases: None,
+            lock_timeout: None,
             failure: None,
             lost: Cell::new(false),
             is_early: Cell::new(false),
@@ -118,6 +122,12 @@ impl Registry {
 }
 
 impl Holds {
+    /// How long a lock request may wait, given the session's `lock_timeout`.
+    pub fn lock_wait(&self, of_session: Option<Duration>) -> Option<Duration> {
+        let timeout = self.lock_timeout.as_ref();
+        timeout.map_or(of_session, |timeout| timeout.or(of_session))
+    }
+
     /// True if it has sent a lock request to `group`, granted or not.
     pub fn has_asked(&self, group: u32) -> bool {
         self.epochs(|epochs| epochs.groups().any(|other| other == group))

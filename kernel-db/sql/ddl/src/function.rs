@@ -160,6 +160,10 @@ fn function_def(
     def.options = function_options(create, def.returns.set)?;
     def.options.variadic = is_variadic(create, &def)?;
     def.options.is_trigger = is_trigger(create, &def)?;
+    if let Some(CreateFunctionBody::Return(_)) = create.function_body {
+        def.body = fixed(change, def.body.clone(), Place::Body(&def))?;
+        def.options.has_fixed_body = change.protocol() >= 15;
+    }
     for clause in &mut def.options.settings {
         *clause = checked_clause(change, clause)?;
     }

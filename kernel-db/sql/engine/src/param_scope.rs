@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::DataType;
+use crate::catalog::FunctionDef;
 
 /// A hidden boolean field of a record variable. Unless it is true, the record is NULL if all its
 /// fields are.
@@ -33,6 +34,28 @@ pub struct ParamScope {
 }
 
 impl ParamScope {
+    /// What the body of a function with LANGUAGE sql can name.
+    pub fn of_arguments(def: &FunctionDef) -> Self {
+        let mut scope = Self {
+            types: Vec::new(),
+            names: HashMap::new(),
+            positional: Vec::new(),
+            columns_win: true,
+        };
+        for arg in def.inputs() {
+            let slot = scope.types.len();
+            scope.types.push(Some(arg.data_type));
+            scope.positional.push(slot);
+            if !arg.name.is_empty() {
+                scope.names.insert(arg.name.clone(), Name::Slot(slot));
+                scope
+                    .names
+                    .insert(format!("{}.{}", def.name, arg.name), Name::Slot(slot));
+            }
+        }
+        scope
+    }
+
     /// `$1`, `$2`, ... only.
     pub fn positional(types: &[Option<DataType>]) -> Self {
         Self {

@@ -64,3 +64,13 @@ INSERT INTO copied VALUES ('2', '1:02');
 INSERT INTO copied VALUES ('3', '1:03');
 INSERT INTO copied VALUES ('4', '1:04');
 SELECT * FROM copied ORDER BY keep;
+
+-- A RETURN body holds its constants as values too.
+SET DateStyle = 'ISO, MDY';
+CREATE TYPE mark AS ENUM ('a', 'b');
+CREATE FUNCTION second_day() RETURNS date LANGUAGE sql RETURN '01/02/2024';
+CREATE FUNCTION is_early(day date) RETURNS bool LANGUAGE sql RETURN day < '01/03/2024';
+CREATE FUNCTION first_mark() RETURNS mark LANGUAGE sql RETURN 'a'::mark;
+SET DateStyle = 'ISO, DMY';
+ALTER TYPE mark RENAME VALUE 'a' TO 'z';
+SELECT second_day(), is_early('2024-01-20'), first_mark();

@@ -54,3 +54,6 @@ INSERT INTO ratio VALUES (1, 0), (2, 2);
 SELECT k FROM ratio WHERE 10 / v > 1 AND v <> 0;
 SELECT a.k FROM ratio a JOIN ratio b ON 10 / b.v > a.k AND b.v > 0;
 DELETE FROM ratio WHERE 10 / v > 1 AND v IN (2, 3);
+-- A dump keeps the types in which NULLIF compares.
+CREATE TABLE dumped (f real, d date, ts timestamp, CHECK (nullif(f, 0.1) > 0), CHECK (nullif(d, ts) IS NOT NULL));
+SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'dumped'::regclass AND contype = 'c' ORDER BY conname;

@@ -118,3 +118,14 @@ SELECT 'abc' LIKE '%c%b%_\' AS x;
 SELECT 'a' ILIKE '%_\' AS x;
 SELECT 'a' LIKE '%_#' ESCAPE '#' AS x;
 SELECT 'abcd' LIKE '%_%_%c%' AS x, 'abc' LIKE 'a%_%_%c' AS y, 'axxc' LIKE 'a%_%_%c' AS z;
+-- The fields of an argument of type record.
+CREATE FUNCTION next_v(r record) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE first int := r.v;
+BEGIN
+    RETURN concat(first + 1, ' ', (SELECT count(*) FROM acc WHERE v = r.v), ' ', to_json(r));
+END $$;
+SELECT next_v(acc) FROM acc ORDER BY k;
+SELECT next_v(s) FROM (SELECT 'x' AS other, 5::int8 AS v) s;
+SELECT next_v(ROW(7, 10, 'seven')::acc);
+CREATE FUNCTION second_field(r record) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN r.f2; END $$;
+SELECT second_field(ROW('a'::text, 2));

@@ -39,5 +39,17 @@ ALTER TABLE u ALTER note TYPE citext, ALTER mail TYPE text;
 SELECT name FROM u WHERE name = note AND mail <> 'c@x';
 SELECT column_name, data_type, udt_schema, column_default FROM information_schema.columns WHERE table_name = 'post';
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'post'::regclass;
+CREATE TABLE word (w text PRIMARY KEY);
+CREATE TABLE usage (w citext REFERENCES word ON UPDATE CASCADE ON DELETE CASCADE, k int, PRIMARY KEY (w, k));
+CREATE TABLE quote (k int PRIMARY KEY, w citext REFERENCES word);
+INSERT INTO word VALUES ('Ab'), ('ab'), ('c');
+INSERT INTO usage VALUES ('Ab', 1), ('ab', 2), ('c', 3);
+INSERT INTO usage VALUES ('Ab', 4), ('AB', 5);
+INSERT INTO quote VALUES (1, 'ab');
+UPDATE quote SET w = 'aB';
+UPDATE word SET w = 'C' WHERE w = 'c';
+DELETE FROM word WHERE w = 'Ab';
+DELETE FROM word WHERE w = 'ab';
+SELECT w, k FROM usage ORDER BY k;
 -- differs: citext knows all letters, whatever the database's locale
 SELECT 'É'::citext = 'é';

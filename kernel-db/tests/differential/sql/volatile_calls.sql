@@ -53,3 +53,6 @@ WITH w AS (SELECT bump(5) n) SELECT (SELECT n FROM w) BETWEEN 1 AND 9;
 SELECT calls();
 WITH w AS MATERIALIZED (SELECT clock_timestamp() r, pg_sleep(0.002)) SELECT a.r = b.r FROM w a, w b;
 WITH w AS (SELECT id FROM t ORDER BY random() LIMIT 10) DELETE FROM t WHERE EXISTS (SELECT FROM w WHERE w.id = t.id);
+-- Equal volatile keys of GROUP BY are different keys.
+CREATE SEQUENCE twice;
+SELECT nextval('twice') AS a, nextval('twice') AS b FROM generate_series(1, 2) GROUP BY 1, 2 ORDER BY 1;

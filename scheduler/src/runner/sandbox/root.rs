@@ -128,6 +128,9 @@ impl<'a> Root<'a> {
         }
         if let Some(program) = sandbox.program.as_ref().filter(|path| path.exists()) {
             self.add((CWD, program), Path::new(PROGRAMS).join("dbos"), false)?;
+            if let Some(libraries) = prebuilt_libraries() {
+                self.add((CWD, &libraries), libraries.clone(), false)?;
+            }
         }
         let aliases = sandbox.aliases.iter();
         self.links
@@ -295,4 +298,14 @@ fn switch_root(tmp_bytes: u64) -> io::Result<()> {
         chroot(".")?;
     }
     Ok(chdir("/")?)
+}
+
+/// The directory in the build's cache from which a quick build of this program loads RocksDB. Any
+/// other directory of libraries may also hold private files.
+fn prebuilt_libraries() -> Option<PathBuf> {
+    let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
+    let is_prebuilt =
+        |line: &&str| line.contains("/dbos/rocksdb/") && line.contains("/lib/librocksdb.so");
+    let line = maps.lines().find(is_prebuilt)?;
+    Some(Path::new(&line[line.find('/')?..]).parent()?.to_owned())
 }

@@ -165,6 +165,14 @@ fn print(report: &Report, unreached: &HashMap<PathBuf, Failure>, as_json: bool) 
             escape::line(row)
         ));
     }
+    for unsearched in &report.unsearched {
+        let table = escape::line(&unsearched.table);
+        let snapshot = escape::line(&unsearched.snapshot);
+        tell(format!(
+            "warning: the snapshot {snapshot} holds the dropped table {table} without marks, so it was \
+             not searched; if it has personal data, run `dbos snapshot rm` and forget again"
+        ));
+    }
     if as_json {
         return println!("{}", serde_json::json!(report));
     }

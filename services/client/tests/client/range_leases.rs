@@ -173,3 +173,19 @@ async fn readers_wait_for_a_claim_and_see_what_its_holder_then_writes() {
     holder.other.read(1_i64, foreign, &[]).await.unwrap();
     assert!(holder.leases.claim(lease.id, "t").await.unwrap().is_none());
 }
+
+#[tokio::test]
+async fn only_a_role_that_may_change_the_table_takes_a_claim() {
+    let holder = Holder::start(Duration::from_secs(10)).await;
+    let claim = "BEGIN; SET LOCAL ROLE reader; SELECT lease_claim(7, 1, 't'); COMMIT";
+    let grant = "CREATE ROLE reader; GRANT SELECT ON t TO reader";
+    holder.other.script(grant).await.unwrap();
+    let refused = holder.other.script(claim).await.unwrap_err();
+    assert!(
+        refused.to_string().contains("permission denied"),
+        "{refused}"
+    );
+    let grant = "GRANT UPDATE ON t TO reader";
+    holder.client.script(grant).await.unwrap();
+    holder.client.script(claim).await.unwrap();
+}

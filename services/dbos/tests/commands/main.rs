@@ -23,6 +23,7 @@ mod members;
 mod memory;
 mod messages;
 mod output;
+mod overload;
 mod own_schema;
 mod package;
 mod problems;

@@ -104,9 +104,7 @@ fn assert_provenance_and_governance_work(home: &Home) {
 }
 
 /// `home` runs the fixture's data, and has not migrated its services.
-fn assert_everything_works(home: &Home) {
-    assert_tables_are_whole(home, TABLES);
-    assert_check_finds_the_orphans(home);
+pub(super) fn assert_everything_works(home: &Home) {
     assert_user_schema_works(home);
     // A schedule catches up on the last hour. One run is enough here.
     let one_run = "UPDATE sched.cron SET next_at = now()";
@@ -133,6 +131,8 @@ fn a_cluster_of_release_ee1f47e2_opens_and_migrates_with_all_services_in_use() {
                   FROM dbos.provenance_events
                   WHERE table_name = 'shop.customer' AND new_row ->> 'id' = '7'";
     assert_eq!(value(&home, events), "10.50 11.50");
+    assert_tables_are_whole(&home, TABLES);
+    assert_check_finds_the_orphans(&home);
     assert_everything_works(&home);
 }
 
@@ -145,5 +145,7 @@ fn a_backup_of_release_ee1f47e2_is_restored_and_migrates_with_all_services_in_us
     home.dbos(&["cluster", "up", "--nodes", "1", "--partitions", "3"]);
     home.dbos(&["backup", "verify", backup]);
     home.dbos(&["backup", "restore", backup]);
+    assert_tables_are_whole(&home, TABLES);
+    assert_check_finds_the_orphans(&home);
     assert_everything_works(&home);
 }

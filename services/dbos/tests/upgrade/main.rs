@@ -4,6 +4,7 @@
 //! `scripts/build/upgrade-fixture.sh`. Its nodes were killed, so part of the data is only in the Raft log.
 
 mod all_services;
+mod release_26a52e5f;
 
 use std::path::Path;
 use std::process::Command;

@@ -121,7 +121,7 @@ async fn erase(
     }
     // If the cluster is lost during the long steps, its backups already know of the erasure.
     update_backups(session, request.copies).await?;
-    report.snapshots = snapshots::erase(session, request.subjects, progress).await?;
+    snapshots::erase(session, request.subjects, progress, &mut report).await?;
     erase_copies(session, request, progress, &mut report).await?;
     // The purge has waited for the backups that were running.
     report.backups = update_backups(session, request.copies).await?;

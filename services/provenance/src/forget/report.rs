@@ -16,12 +16,20 @@ pub struct Report {
     pub rows: u64,
     /// The named snapshots that were searched.
     pub snapshots: u64,
+    pub unsearched: Vec<Unsearched>,
     pub events: i64,
     pub recorded_calls: i64,
     pub archived_events: u64,
     pub parquet_files: u64,
     pub nodes: Vec<NodeReport>,
     pub backups: Vec<Backup>,
+}
+
+/// A dropped table that a snapshot holds without marks.
+#[derive(Serialize)]
+pub struct Unsearched {
+    pub snapshot: String,
+    pub table: String,
 }
 
 #[derive(Serialize)]

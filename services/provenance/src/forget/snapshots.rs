@@ -4,24 +4,28 @@ use std::time::{Duration, Instant};
 
 use dbos_operation::{Progress, Result, TRY_AGAIN, UNKNOWN};
 use serde_json::Value;
+use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
+use super::report::{Report, Unsearched};
 use super::{RECONNECT_PAUSE, Session};
 
 const ERASE: &str = "SNAPSHOT ERASE $1, $2";
+const UNSEARCHED: &str = include_str!("../../sql/governance/unsearched.sql");
 /// Longer than a snapshot can be without its stamp.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Returns the number of the snapshots. A snapshot that is taken later has no values to erase.
+/// Counts the snapshots in `report`. A snapshot that is taken later has no values to erase.
 pub(super) async fn erase(
     session: &mut Session<'_>,
     subjects: &[String],
     progress: &Progress,
-) -> Result<u64> {
+    report: &mut Report,
+) -> Result<()> {
     // A cluster with a node of an earlier release has no snapshots.
     let prepared = session.client.prepare(ERASE).await;
     if prepared.is_err_and(|error| error.code() == Some(&SqlState::SYNTAX_ERROR)) {
-        return Ok(0);
+        return Ok(());
     }
     let is_wanted = |erasure: &String| {
         let parsed = serde_json::from_str::<Value>(erasure);
@@ -30,12 +34,24 @@ pub(super) async fn erase(
     let mut erasures = session.erasures().await?;
     erasures.retain(is_wanted);
     let erasures = format!("[{}]", erasures.join(","));
-    let (mut count, mut after, mut since) = (0, 0_i64, Instant::now());
+    let mut after = 0_i64;
+    let mut since = Instant::now();
     loop {
-        progress.update(format!("erasing in snapshots ({count} done)"));
-        match session.value(ERASE, &[&erasures, &after]).await {
-            Ok(Some(stamp)) => (count, after, since) = (count + 1, stamp, Instant::now()),
-            Ok(None) => return Ok(count),
+        progress.update(format!("erasing in snapshots ({} done)", report.snapshots));
+        match session.row(ERASE, &[&erasures, &after]).await {
+            Ok(row) => {
+                let Some(stamp) = row.get(0) else {
+                    return Ok(());
+                };
+                // A node of release 0.2 lists no tables.
+                let tables = row.try_get(1).unwrap_or("[]");
+                report
+                    .unsearched
+                    .extend(unsearched(session, stamp, tables).await?);
+                report.snapshots += 1;
+                after = stamp;
+                since = Instant::now();
+            }
             Err(failure)
                 if matches!(failure.code, TRY_AGAIN | UNKNOWN) && since.elapsed() < PATIENCE =>
             {
@@ -44,4 +60,18 @@ pub(super) async fn erase(
             Err(failure) => return Err(failure),
         }
     }
+}
+
+/// Those of `tables`, a JSON list of databases and names, that belong to the session's database.
+async fn unsearched(
+    session: &mut Session<'_>,
+    stamp: i64,
+    tables: &str,
+) -> Result<Vec<Unsearched>> {
+    let rows = session.query(UNSEARCHED, &[&stamp, &tables]).await?;
+    let unsearched = |row: &Row| Unsearched {
+        snapshot: row.get(0),
+        table: row.get(1),
+    };
+    Ok(rows.iter().map(unsearched).collect())
 }

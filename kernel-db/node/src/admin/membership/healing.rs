@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use super::{Membership, absence_fix};
 use crate::monitor::EventKind;
+use crate::protocol::PROTOCOL;
 use kernel_base::error::Result;
 use kernel_base::topology::{SYSTEM, Topology};
 
-/// The protocol version whose topology has absences and zones.
-const SINCE: u32 = 14;
 const TICK: Duration = Duration::from_secs(1);
 /// A node that crashes soon after each start has not returned.
 const RETURN_TICKS: u64 = 5;
@@ -83,11 +82,10 @@ fn obstacle(topology: &Topology, node: u64, full_target: Option<u64>) -> Option<
     ))
 }
 
-/// The cause and the fix for an absence that the active protocol version cannot record.
+/// The cause and the fix for an absence that holds up an upgrade.
 fn awaited_by_upgrade(node: u64) -> (String, String) {
-    let cause = format!(
-        "the replicas of node {node} cannot be rebuilt: the switch to protocol version {SINCE} waits for that node"
-    );
+    let cause =
+        format!("node {node} is away, and the switch to protocol version {PROTOCOL} waits for it");
     (cause, absence_fix(node))
 }
 
@@ -107,17 +105,6 @@ impl Membership {
                 (node, before.after_tick(cluster.peers.connected(node)))
             };
             nodes = cluster.peers.nodes().into_iter().map(tick).collect();
-            if cluster.event_loop.loops().versions.get().active < SINCE {
-                let limit = config.heal_after_s;
-                let overdue = nodes
-                    .iter()
-                    .filter(|(_, seen)| limit > 0 && seen.up == 0 && seen.down > limit);
-                reported = self.report(
-                    &reported,
-                    overdue.map(|(node, _)| (*node, awaited_by_upgrade(*node))),
-                );
-                continue;
-            }
             let change = |now: &Topology| {
                 now.with_zone(config.node_id, &config.zone).or_else(|| {
                     let leads = cluster.event_loop.leads(SYSTEM);
@@ -129,7 +116,11 @@ impl Membership {
             }
             let topology = cluster.placement.topology();
             let full = self.full_target(&topology);
-            let stranded = |node: &u64| Some((*node, obstacle(&topology, *node, full)?));
+            let is_upgrading = cluster.event_loop.loops().versions.get().active < PROTOCOL;
+            let stranded = |node: &u64| {
+                let awaited = is_upgrading.then(|| awaited_by_upgrade(*node));
+                Some((*node, awaited.or_else(|| obstacle(&topology, *node, full))?))
+            };
             reported = self.report(&reported, topology.away.iter().filter_map(stranded));
         }
     }

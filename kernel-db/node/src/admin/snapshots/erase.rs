@@ -15,6 +15,8 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Budget;
 use kernel_replication::txn_manager::Explicit;
 use kernel_sql::admin::Erasure;
+use kernel_sql::catalog::PG_TEMP;
+use kernel_sql::quote::qualified;
 use kernel_sql::schema::erase_in_snapshot;
 use kernel_storage::Amendment;
 
@@ -52,6 +54,31 @@ impl NamedSnapshots {
             Ok(())
         };
         self.snapshots.change_kept(deadline, change).await
+    }
+
+    /// The database and the name of each table that the moment at `stamp` holds without marks, and
+    /// that was dropped since. It may have had marks in between, but no erasure can know them.
+    pub async fn unsearched(&self, stamp: u64, deadline: Instant) -> Result<Vec<[String; 2]>> {
+        let list = self.snapshots.kept(deadline).await?;
+        let Some(kept) = list.at(stamp) else {
+            return Ok(Vec::new());
+        };
+        let then = self.snapshots.catalog_of(kept, deadline).await?;
+        let now = self.schema.catalog();
+        let is_dropped = |id| now.table_by_oid(id).is_none();
+        let tables = then.all_tables().filter(|table| {
+            table.personal.is_none()
+                && is_dropped(table.object_id())
+                && !table.schema.starts_with(PG_TEMP)
+        });
+        let named = tables.filter_map(|table| {
+            let database = then.object(then.database_of(&table.meta)?)?;
+            Some([
+                database.name().to_owned(),
+                qualified(&table.schema, &table.name),
+            ])
+        });
+        Ok(named.collect())
     }
 
     /// Each with its group.

@@ -260,8 +260,8 @@ impl Gateway {
                         break Err(error);
                     };
                     let pid = open.env.context.as_ref().map_or(0, |context| context.pid);
-                    let served =
-                        self.serve_session_call(pid, call, &request.calls, &request.bounds);
+                    let bounds = open.txn.bounds_of_last_run(&request.bounds);
+                    let served = self.serve_session_call(pid, call, &request.calls, &bounds);
                     if let Err(error) = Box::pin(served).await {
                         break Err(error);
                     }

@@ -121,10 +121,10 @@ impl StoredVersions {
 /// Fails if this program could not take the place of the node that last used the directory, while
 /// that node's peers keep running.
 pub fn check(data_dir: &Path) -> Result<()> {
-    let (floor, _) = read(data_dir)?;
-    if (1..PROTOCOL_OLDEST).contains(&floor) {
+    let (_, active) = read(data_dir)?;
+    if (1..PROTOCOL_OLDEST).contains(&active) {
         let message = format!(
-            "the cluster is at protocol version {floor}, but this dbos runs only beside version {PROTOCOL_OLDEST} or later"
+            "the cluster is at protocol version {active}, but this dbos runs only beside version {PROTOCOL_OLDEST} or later"
         );
         let hint = "upgrade one version at a time, or stop all nodes first";
         return Err(Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(hint));

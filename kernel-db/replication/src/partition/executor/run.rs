@@ -15,7 +15,7 @@ use crate::partition::waits::Parked;
 use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::injected_bugs::{InjectedBug, Injection};
-use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, WAITS, Wait};
+use kernel_base::transaction::{Budget, Line, Store, TOO_LONG, Transaction, TxnEnv, WAITS, Wait};
 use kernel_storage::StateStore;
 
 /// Keys and ranges that one waiting transaction may have read.
@@ -31,6 +31,17 @@ pub(super) enum Stopped {
         until_us: u64,
         line: Option<Line>,
     },
+}
+
+/// What becomes of a run that has met a lock or the open batch.
+fn wait_behind(blocked: Blocked, env: &TxnEnv) -> Result<(Result<Bytes>, bool), Stopped> {
+    if env.budget.has_set_lock_timeout() && matches!(blocked, Blocked::By { .. }) {
+        // Only the gateway can end the wait, and let the function catch that.
+        let error = Error::retry(TOO_LONG, "the statement must wait at the gateway");
+        return Ok((Err(error), false));
+    }
+    let pid = env.context.as_ref().map_or(0, |context| context.pid);
+    Err(Stopped::Blocked(blocked, pid))
 }
 
 impl<S: StateStore> Executor<S> {
@@ -66,7 +77,7 @@ impl<S: StateStore> Executor<S> {
                 if self.begins_keeping(env.lease.as_ref(), &mut pass) {
                     continue;
                 }
-                return Err(Stopped::Blocked(blocked, env.context.map_or(0, |c| c.pid)));
+                return wait_behind(blocked, &env);
             }
             if let Some(Wait {
                 until_us: Some(until_us),

@@ -8,10 +8,13 @@ use crate::tables::revise_triggers;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::view::{Definition, check, define};
-use kernel_sql_engine::catalog::{AclKind, Catalog, ColumnDef, Meta, PG_TEMP, Relation, View};
+use kernel_sql_engine::catalog::{
+    AclKind, Catalog, ColumnDef, Dependencies, Flag, Meta, PG_TEMP, Relation, View,
+};
 use kernel_sql_syntax::ddl::namespace::{CreateView, Kind};
 use kernel_sql_syntax::object_name;
 use kernel_sql_syntax::parser::parse_query;
+use kernel_sql_types::cast::{CastContext, can_cast};
 use kernel_sql_types::errors::no_column;
 
 /// The stored form of a new query. Its users will not need the right to its schemas, so its
@@ -32,7 +35,9 @@ pub(crate) fn define_query(
 
 pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Result<()> {
     let (schema, name) = object_name(&create.name)?;
-    let definition = define_query(change, &create.query, &create.columns)?;
+    let define = || define_query(change, &create.query, &create.columns);
+    let (definition, read) = Dependencies::record(&change.shared(), define);
+    let definition = definition?;
     let mut used = definition
         .depends
         .iter()
@@ -77,7 +82,7 @@ pub(super) fn create_view(change: &mut Change<'_>, create: &CreateView) -> Resul
     view.meta.depends = definition.depends;
     match old {
         Some(old) => {
-            keep_columns(&old.columns, &mut view.columns)?;
+            keep_columns(&old.columns, &mut view.columns, read.has(Flag::RETYPED))?;
             check_no_cycle(&change.catalog, &view)?;
             change.catalog.put(view.clone());
             revise_triggers(change, view.meta.oid, |triggers| {
@@ -129,8 +134,9 @@ pub(crate) fn rename_view_column(
     Ok(())
 }
 
-/// CREATE OR REPLACE may only add columns at the end. The old ones keep their comments.
-fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef]) -> Result<()> {
+/// CREATE OR REPLACE may only add columns at the end. The old ones keep their comments, and
+/// the types that an earlier release has given to a query that `is_retyped`.
+fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef], is_retyped: bool) -> Result<()> {
     if new.len() < old.len() {
         return Err(Error::new(
             sqlstate::INVALID_TABLE_DEFINITION,
@@ -144,6 +150,9 @@ fn keep_columns(old: &[ColumnDef], new: &mut [ColumnDef]) -> Result<()> {
                 "cannot change name of view column \"{name}\" to \"{}\"",
                 new.name
             )
+        } else if from != to && is_retyped && can_cast(to, from, CastContext::Implicit) {
+            *new = old.clone();
+            continue;
         } else if from != to {
             format!("cannot change data type of view column \"{name}\" from {from} to {to}")
         } else {

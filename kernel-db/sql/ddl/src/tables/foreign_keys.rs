@@ -70,7 +70,8 @@ fn referenced_key(parent: &Table, names: &[String]) -> Result<(Vec<usize>, u16)>
     }
 }
 
-/// Both sides must encode equal values alike, after a cast that loses nothing.
+/// Both sides must encode equal values alike, after a cast that loses nothing. The index of a
+/// `citext` child may also find values that differ in case (`Side::text_fields`).
 fn check_types(link: &Link) -> Result<()> {
     for (own, other) in link.child.columns.iter().zip(&link.parent.columns) {
         let (own, other) = (
@@ -79,7 +80,8 @@ fn check_types(link: &Link) -> Result<()> {
         );
         let (a, b) = (own.data_type, other.data_type);
         let is_text = |t| matches!(t, DataType::Text | DataType::Varchar);
-        if a == b || a.is_int() && b.is_int() || is_text(a) && is_text(b) {
+        if a == b || a.is_int() && b.is_int() || (is_text(a) || a == DataType::Citext) && is_text(b)
+        {
             continue;
         }
         if can_cast(a, b, CastContext::Implicit) {

@@ -215,6 +215,7 @@ pub(super) fn add_index(
     index.id = take_index_id(&mut table)?;
     index.has_terms = index.method == IndexMethod::Gin && change.has_new_formats();
     index.has_default_style = !index.is_plain() && change.has_new_formats();
+    index.has_current_types = !index.is_plain() && change.protocol() >= 15;
     index.since = Some(change.next_version());
     index.state = if online {
         IndexState::WriteOnly

@@ -12,7 +12,7 @@ use crate::Change;
 use crate::namespace::{define_query, find_target};
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::bind::{self, view::check};
-use kernel_sql_engine::catalog::{Catalog, Index, Materialized, Object, Table};
+use kernel_sql_engine::catalog::{Catalog, Dependencies, Index, Materialized, Object, Table};
 use kernel_sql_engine::exec::rebuild;
 use kernel_sql_engine::prepare::prepare;
 use kernel_sql_syntax::ddl::namespace::{CreateView, Refresh};
@@ -149,11 +149,21 @@ fn fill(change: &mut Change<'_>, oid: u32) -> Result<u64> {
     let table = change.definition(oid)?;
     let catalog = change.shared().as_owner_of(&table);
     let text = table.materialized.as_ref().map_or("", |own| &own.query);
-    let prepared = prepare(&catalog, text, &[])?;
+    let (prepared, read) = Dependencies::record(&catalog, || prepare(&catalog, text, &[]));
+    let prepared = prepared?;
     // The result of a function may have changed since the view was created.
-    let types = prepared.columns.iter().map(|own| own.data_type);
-    let fits = types.eq(table.visible_columns().iter().map(|own| own.data_type));
-    if !fits {
+    let declared = Vec::from_iter(
+        table
+            .visible_columns()
+            .iter()
+            .map(|column| column.data_type),
+    );
+    let fits = prepared
+        .columns
+        .iter()
+        .map(|column| &column.data_type)
+        .eq(&declared);
+    if !fits && !bind::view::has_retyped_columns(&prepared.columns, &declared, &read) {
         let message = format!(
             "the query of materialized view \"{}\" has other columns now",
             table.name

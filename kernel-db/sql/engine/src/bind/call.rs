@@ -354,6 +354,7 @@ impl Binder<'_> {
         {
             // A pattern sees the padding, which a cast would remove.
             left.data_type = DataType::Text;
+            Flag::RETYPED.note();
         }
         self.apply(function, vec![left, right])
     }

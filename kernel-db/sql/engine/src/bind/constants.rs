@@ -20,10 +20,10 @@ use sqlparser::ast::{self, VisitMut};
 use sqlparser::tokenizer::Location;
 
 use super::Binder;
-use super::rules::alone;
 use super::scope::Scope;
 use crate::cast::{self, CastContext, Session};
-use crate::catalog::{Catalog, Object, Table};
+use crate::catalog::{Catalog, FunctionDef, Object, Table};
+use crate::prepare::ParamScope;
 use crate::time::style;
 use crate::{Category, DataType, Value, text};
 use kernel_base::context::Context;
@@ -36,6 +36,8 @@ use kernel_sql_syntax::{parser, walk};
 pub enum Place<'t> {
     /// A view or a policy.
     Query,
+    /// The query of a function whose body was written as `RETURN expression`.
+    Body(&'t FunctionDef),
     /// An expression over the table's columns.
     Row(&'t Table),
     /// The same, whose value is assigned to this type.
@@ -144,7 +146,7 @@ impl Binder<'_> {
 
     fn bind_at(&mut self, expr: &ast::Expr, place: Place<'_>) -> Result<()> {
         match place {
-            Place::Query => Ok(()),
+            Place::Query | Place::Body(_) => Ok(()),
             Place::Row(table) => self.over_table(table, &table.name, expr).map(drop),
             Place::Value(table, to) => {
                 let bound = self.over_table(table, &table.name, expr)?;
@@ -198,6 +200,7 @@ fn edit_literals(
 /// Returns true if `edit` has changed the tree.
 fn rewrite_tree<T: VisitMut>(
     catalog: &Catalog,
+    scope: &ParamScope,
     tree: &mut T,
     bind: impl FnOnce(&mut Binder<'_>, &T) -> Result<()>,
     edit: &mut dyn Edit,
@@ -210,13 +213,15 @@ fn rewrite_tree<T: VisitMut>(
     if !may_change {
         return Ok(false);
     }
-    let literals = alone(&Arc::new(catalog.clone()), |binder| {
-        binder.authority.is_unchecked = true;
-        binder.literals = Some(Box::default());
-        // The caller binds the text again, and reports its errors with their positions.
-        let _ = bind(binder, tree);
-        Ok(binder.literals.take().unwrap_or_default())
-    })?;
+    let shared = Arc::new(catalog.clone());
+    let positional = scope.positional.clone();
+    let mut binder = Binder::new(&shared, scope.types.clone(), &scope.names, positional);
+    binder.columns_win = scope.columns_win;
+    binder.authority.is_unchecked = true;
+    binder.literals = Some(Box::default());
+    // The caller binds the text again, and reports its errors with their positions.
+    let _ = bind(&mut binder, tree);
+    let literals = binder.literals.take().unwrap_or_default();
     edit_literals(tree, |at, literal| match literals.typed.get(&at) {
         Some(of) => edit.change(catalog, literal, *of),
         None => Ok(None),
@@ -233,14 +238,24 @@ pub fn rewrite(
     if !text.contains(['\'', '$']) {
         return Ok(());
     }
-    if let Place::Query = place {
+    let scope = match place {
+        Place::Body(def) => ParamScope::of_arguments(def),
+        _ => ParamScope::default(),
+    };
+    if let Place::Query | Place::Body(_) = place {
+        let bind = |binder: &mut Binder<'_>, query: &ast::Query| {
+            if let Place::Body(def) = place {
+                binder.target_types = vec![(def.returns.data_type, None)];
+            }
+            binder.query(query).map(drop)
+        };
         if let Ok(mut query) = parser::parse_query(text)
-            && rewrite_tree(catalog, &mut query, |b, q| b.query(q).map(drop), edit)?
+            && rewrite_tree(catalog, &scope, &mut *query, bind, edit)?
         {
             *text = query_text(query.to_string());
         }
     } else if let Ok(mut expr) = parser::parse_expression(text)
-        && rewrite_tree(catalog, &mut expr, |b, e| b.bind_at(e, place), edit)?
+        && rewrite_tree(catalog, &scope, &mut expr, |b, e| b.bind_at(e, place), edit)?
     {
         *text = expr.to_string();
     }
@@ -270,7 +285,14 @@ pub fn definitions(object: &mut Object, visit: &mut Visit<'_>) -> Result<()> {
             let mut default = def.value.default.iter_mut();
             default.try_for_each(|text| visit(format!("default of {}", def.name), text, place))
         }
-        Object::Function(def) if def.args.iter().any(|arg| arg.default.is_some()) => {
+        Object::Function(def)
+            if def.options.has_fixed_body || def.args.iter().any(|arg| arg.default.is_some()) =>
+        {
+            if def.options.has_fixed_body {
+                let scope = Arc::clone(def);
+                let name = format!("function {}", def.name);
+                visit(name, &mut Arc::make_mut(def).body, Place::Body(&scope))?;
+            }
             for arg in &mut Arc::make_mut(def).args {
                 if let Some(text) = &mut arg.default {
                     let place = Place::Value(&no_table, arg.data_type);

@@ -7,6 +7,7 @@ use super::coerce::{compared_as, no_operator};
 use super::rows::row_fields;
 use super::{Binder, Typed};
 use crate::cast::{self, CastContext};
+use crate::catalog::Flag;
 use crate::plan::{CompareOp, Expr, InList};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -25,6 +26,15 @@ fn are_alike(operands: &[Typed]) -> bool {
     let mut known = types.filter(|of| *of != DataType::Unknown);
     let first = known.next().unwrap_or(DataType::Unknown);
     known.all(|of| of == first || of.is_int() && first.is_int())
+}
+
+/// True if the result of `=` can depend on the type in which such a value is compared.
+fn compares_by_partner(of: DataType) -> bool {
+    use DataType::{Bpchar, Citext, Date, Float4, Float8, Name, Timestamp};
+    matches!(
+        of,
+        Float4 | Float8 | Bpchar | Citext | Name | Date | Timestamp
+    )
 }
 
 /// True if PostgreSQL has an `=` that takes the left operand as it is, though the types differ.
@@ -54,6 +64,12 @@ impl Binder<'_> {
             let (mut exprs, _) = self.unify(all, "IN")?;
             in_list(exprs.remove(0), exprs, negated)
         } else {
+            if all
+                .iter()
+                .any(|operand| compares_by_partner(operand.data_type))
+            {
+                Flag::RETYPED.note();
+            }
             self.in_mixed_list(all.remove(0), all, negated)?
         };
         Ok(Typed::new(test, DataType::Bool))
@@ -125,6 +141,7 @@ impl Binder<'_> {
             Some(compared) => compared,
         };
         if keeps_left_type(left.data_type, compared) {
+            Flag::RETYPED.note();
             let operand = Typed::new(Expr::Operand, left.data_type);
             let is_equal = self.compare(CompareOp::Eq, operand, right)?;
             let case = Expr::Case {

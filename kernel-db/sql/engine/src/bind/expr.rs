@@ -458,7 +458,13 @@ impl Binder<'_> {
             // As in PostgreSQL, the type of ELSE is the first candidate.
             results.insert(0, self.expr(otherwise)?);
         }
+        let mut written = Vec::from_iter(results.iter().map(|result| result.data_type));
+        written.rotate_left(usize::from(otherwise.is_some()));
         let (mut exprs, data_type) = self.unify(results, "CASE")?;
+        let as_written = cast::common_type(&written, "CASE");
+        if as_written.is_ok_and(|of| of != data_type && of != DataType::Unknown) {
+            crate::catalog::Flag::RETYPED.note();
+        }
         let otherwise = otherwise.map(|_| Box::new(exprs.remove(0)));
         let whens = whens.into_iter().zip(exprs).collect();
         let case = Expr::Case { whens, otherwise };

@@ -38,11 +38,13 @@ impl GroupBy {
         self.sets.is_empty()
     }
 
-    /// The entries of the select list that a set may leave out, each with the index of its key.
-    /// Comparing expressions does not find them: an entry may be a constant, or equal to another.
-    pub fn nullable_entries(&self) -> Vec<(usize, usize)> {
+    /// The entries of the select list that a set may leave out or that are volatile, each with the
+    /// index of its key. Comparing expressions does not find them: an entry may be a constant, or
+    /// equal to another.
+    pub fn fixed_entries(&self) -> Vec<(usize, usize)> {
         let entries = self.entries.iter().enumerate();
-        let entries = entries.filter(|_| self.sets.len() > 1);
+        let entries =
+            entries.filter(|(key, _)| self.sets.len() > 1 || self.keys[*key].calls_volatile());
         entries
             .filter_map(|(key, entry)| entry.map(|entry| (entry, key)))
             .collect()

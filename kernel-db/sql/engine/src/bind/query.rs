@@ -287,7 +287,7 @@ pub(super) fn uneven_values() -> Error {
 }
 
 /// A query that selects from this one, with its columns cast: for one whose own rows must stay as they are.
-fn around(query: Query, types: &[DataType]) -> Query {
+pub(super) fn around(query: Query, types: &[DataType]) -> Query {
     let columns = query.columns.clone();
     let width = columns.len();
     let source = Source::Query(Box::new(query));

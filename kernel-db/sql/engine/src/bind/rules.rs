@@ -9,7 +9,9 @@ use sqlparser::ast;
 use super::printing::{Printing, print_by_default};
 use super::scope::Scope;
 use super::{Binder, Typed};
-use crate::catalog::{Catalog, ColumnDef, Index, IndexState, Table, TriggerEvent};
+use crate::catalog::{
+    Catalog, ColumnDef, Dependencies, Flag, Index, IndexState, Table, TriggerEvent,
+};
 use crate::functions::Volatility;
 use crate::plan::{
     Assignment, BoundTrigger, ComputedIndex, Expr, Link, RowRules, Side, actions_stay_local,
@@ -124,11 +126,14 @@ impl Binder<'_> {
             .collect()
     }
 
-    /// None if the statement would print a value otherwise than the index's writers did.
+    /// None if the statement would compute a value otherwise than the index's writers did.
     fn readable_index(&mut self, table: &Table, index: &Index) -> Result<Option<ComputedIndex>> {
-        let computed = self.computed_index(table, index)?;
+        let (computed, read) =
+            Dependencies::record(self.catalog, || self.computed_index(table, index));
+        let computed = computed?;
         let is_default = self.catalog.scope().has_default_output;
         let differs = self.printing.zone
+            || read.has(Flag::RETYPED) && !index.has_current_types
             || self.printing.bytes && !is_default
             || self.printing.intervals && !(is_default && index.has_default_style);
         Ok((!differs).then_some(computed))

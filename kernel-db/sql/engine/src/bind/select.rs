@@ -85,7 +85,7 @@ impl Binder<'_> {
         self.allow_set_calls(Allowed::InKeys);
         self.forbid(Some("GROUP BY"));
         let group_by = self.group_by(select, &selected)?;
-        for (entry, _) in group_by.nullable_entries() {
+        for (entry, _) in group_by.fixed_entries() {
             // A literal that becomes a key can no longer take its type from the statement around it.
             let column = &mut selected.columns[entry];
             let key = Typed::new(selected.project[entry].clone(), column.data_type);

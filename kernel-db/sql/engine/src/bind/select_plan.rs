@@ -173,7 +173,7 @@ impl Binder<'_> {
         let masks = (GROUPING_PLACES..).zip(first..).take(level.groupings.len());
         let places = Places(masks.collect());
         all.into_iter().for_each(|expr| places.apply(expr));
-        for (entry, key) in group_by.nullable_entries() {
+        for (entry, key) in group_by.fixed_entries() {
             bound.selected.project[entry] = Expr::Column(key);
         }
         Ok(Grouping {

@@ -50,6 +50,9 @@ impl Flag {
     pub const WAITS: Self = Self(4);
     /// It calls a function that is too long to compile on an event loop.
     pub const LARGE: Self = Self(8);
+    /// It has an expression whose type or value was another one before protocol 15: a regular
+    /// expression on `char(n)`, or an IN, NULLIF or CASE over mixed types.
+    pub const RETYPED: Self = Self(16);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

@@ -486,12 +486,24 @@ pub fn invoke(
     if def.options.volatility == Volatility::Volatile {
         ctx.snapshots.view = None;
     }
-    let call = || compiled.call(ctx, args);
+    let sets_lock_timeout = overridden
+        .as_ref()
+        .is_some_and(|set| set.has("lock_timeout"));
+    let call = || {
+        if sets_lock_timeout {
+            (ctx.env.budget)
+                .follow_lock_timeout(ctx.env.context.as_deref(), ctx.store.kind().takes_locks())?;
+        }
+        compiled.call(ctx, args)
+    };
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
     ctx.snapshots.view = view;
     ctx.is_essential = was_essential;
     if let Some(overridden) = overridden {
         overridden.leave(&mut ctx.env.context);
+        if sets_lock_timeout {
+            (ctx.env.budget).restore_lock_timeout(ctx.env.context.as_deref());
+        }
     }
     if let Some(outer) = outer_definer {
         ctx.definer = outer;

@@ -177,6 +177,13 @@ pub fn store_query(
     let mut count = 0;
     ctx.with_snapshot(prepared.snapshot.as_ref(), false, |ctx| {
         query::run(query, &Frame::new(params), ctx, &mut |ctx, mut row| {
+            let types = prepared.columns.iter().zip(&rules.table.columns);
+            for (value, (found, stored)) in row.iter_mut().zip(types) {
+                if found.data_type != stored.data_type {
+                    let context = crate::cast::CastContext::Assignment;
+                    *value = crate::cast::cast(value, stored.data_type, context)?;
+                }
+            }
             row.push(row_id(count));
             count += 1;
             write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx)

@@ -1,6 +1,5 @@
 //! Functions with LANGUAGE sql.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::ExecCtx;
@@ -11,7 +10,7 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
 use crate::plan::{Expr, Plan, QueryBody, Routing};
-use crate::prepare::{Kind, Name, ParamScope, Prepared, prepare_syntax};
+use crate::prepare::{Kind, ParamScope, Prepared, prepare_syntax};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::{Syntax, parse_many};
@@ -39,23 +38,7 @@ pub(super) fn compile_sql_function(
     catalog: &Arc<Catalog>,
     def: &FunctionDef,
 ) -> Result<Arc<dyn Procedure>> {
-    let mut scope = ParamScope {
-        types: Vec::new(),
-        names: HashMap::new(),
-        positional: Vec::new(),
-        columns_win: true,
-    };
-    for arg in def.inputs() {
-        let slot = scope.types.len();
-        scope.types.push(Some(arg.data_type));
-        scope.positional.push(slot);
-        if !arg.name.is_empty() {
-            scope.names.insert(arg.name.clone(), Name::Slot(slot));
-            scope
-                .names
-                .insert(format!("{}.{}", def.name, arg.name), Name::Slot(slot));
-        }
-    }
+    let scope = ParamScope::of_arguments(def);
     let mut statements = Vec::new();
     let parsed = parse_many(&def.body)?;
     for (statement, text) in &parsed {

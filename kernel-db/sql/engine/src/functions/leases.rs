@@ -1,10 +1,11 @@
 //! The functions with which a client takes, renews and returns read leases.
 
 use super::overload::{Overload, f};
+use super::session::Caller;
 use super::{FnCtx, WAIT_SECONDS_MAX, catalog_of, mismatch};
 use crate::DataType::{self, Bool, Float8, Int4, Int8, Regclass};
 use crate::Value;
-use crate::catalog::oid;
+use crate::catalog::{Privileges, oid};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{LEASE_US_MAX, LeaseAsk};
 
@@ -117,9 +118,14 @@ fn lease_claim(args: &[Value], context: &mut FnCtx<'_>) -> Result<Value> {
         return Err(mismatch(args));
     };
     let table = oid::object_id(*oid).and_then(|id| catalog_of(context).table_by_oid(id));
-    let Some(table) = table.map(|table| table.id) else {
+    let Some(table) = table else {
         return Ok(Value::Null);
     };
+    // A claim holds up readers, so it needs what LOCK TABLE needs for that.
+    let role = Caller::of(context).role();
+    let changing = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
+    catalog_of(context).require_of(role, table.secured(), changing)?;
+    let table = table.id;
     let (holder, lease) = (*holder, *lease);
     Ok(ask(
         context,

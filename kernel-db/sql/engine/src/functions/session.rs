@@ -268,6 +268,10 @@ fn set_config(args: &[Value], ctx: &mut FnCtx<'_>) -> Result<Value> {
         context.change(change);
     }
     crate::time::style::refresh(context);
+    if ctx.is_nested && name.eq_ignore_ascii_case("lock_timeout") {
+        ctx.budget
+            .follow_lock_timeout(Some(context), ctx.takes_locks)?;
+    }
     Ok(settings::shown(Some(context), name)
         .unwrap_or_default()
         .into())

@@ -26,6 +26,9 @@ pub struct Side {
     /// The index's first columns, in its order.
     pub parts: Vec<Part>,
     pub placement: Placement,
+    /// The values of the key that are `citext` here and text in the parent. They compare as text,
+    /// but the index finds them in any case.
+    pub text_fields: Vec<usize>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,11 +56,16 @@ impl Link {
         let index = index_for(child, &columns).ok_or_else(damaged)?;
         let parent_columns = parent.positions_of(&key.parent_columns);
         let parent_columns = parent_columns.ok_or_else(damaged)?;
-        Ok(Self {
-            key: key.clone(),
-            child: Side::new(child, columns, index).ok_or_else(damaged)?,
-            parent: Side::new(parent, parent_columns, key.parent_index).ok_or_else(damaged)?,
-        })
+        let parent = Side::new(parent, parent_columns, key.parent_index).ok_or_else(damaged)?;
+        let mut child = Side::new(child, columns, index).ok_or_else(damaged)?;
+        let is_citext = |side: &Side, field: usize| {
+            side.table.columns[side.columns[field]].data_type == DataType::Citext
+        };
+        child.text_fields = (0..child.columns.len())
+            .filter(|field| is_citext(&child, *field) && !is_citext(&parent, *field))
+            .collect();
+        let key = key.clone();
+        Ok(Self { key, child, parent })
     }
 
     /// The foreign keys of `table`.
@@ -102,11 +110,13 @@ impl Link {
     pub fn is_colocated(&self) -> bool {
         matches!(self.child.placement, Placement::Field(_))
             && self.child.placement == self.parent.placement
+            && self.child.text_fields.is_empty()
     }
 
     /// The child column whose value is the partition key of the parent row.
     pub fn routing_column(&self) -> Option<usize> {
         match self.parent.placement {
+            Placement::Field(field) if self.child.text_fields.contains(&field) => None,
             Placement::Field(field) => Some(self.child.columns[field]),
             Placement::Hashed | Placement::Anywhere => None,
         }
@@ -207,6 +217,7 @@ impl Side {
             index: id,
             parts,
             placement,
+            text_fields: Vec::new(),
         })
     }
 }

@@ -62,6 +62,8 @@ pub struct Scopes {
     pub is_trigger: bool,
     /// The transition tables of a trigger, which EXECUTE sees too.
     pub tables: HashMap<String, prepare::Name>,
+    /// By the slot of an argument of type `record`: the names and slots of copies of its fields.
+    pub argument_fields: HashMap<usize, Vec<(String, usize)>>,
 }
 
 impl Scopes {
@@ -284,6 +286,7 @@ impl Scopes {
         };
         for slot in slots {
             self.slots[slot].assigned = true;
+            self.reshaped += u64::from(self.argument_fields.remove(&slot).is_some());
         }
         Ok(variable)
     }
@@ -321,6 +324,9 @@ impl Scopes {
         }
         match variable {
             Variable::Scalar(slot) => {
+                for (field, copy) in self.argument_fields.get(&slot).into_iter().flatten() {
+                    names.insert(format!("{prefix}.{field}"), prepare::Name::Slot(*copy));
+                }
                 names.insert(prefix, prepare::Name::Slot(slot));
             }
             Variable::Record(record) => {

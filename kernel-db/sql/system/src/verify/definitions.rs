@@ -1,11 +1,11 @@
-//! Finds the definitions of earlier releases whose meaning still depends on the session.
+//! Finds the definitions of earlier releases whose meaning depends on the session, or has changed.
 
 use std::sync::Arc;
 
 use kernel_base::error::Result;
 use kernel_sql_engine::bind::constants::{self, Edit};
 use kernel_sql_engine::bind::{self, Definition};
-use kernel_sql_engine::catalog::{Catalog, Object, Table};
+use kernel_sql_engine::catalog::{Catalog, Dependencies, Flag, Index, Object, Table};
 use kernel_sql_types::DataType;
 use kernel_sql_types::admin::{Problem, ProblemKind};
 
@@ -54,8 +54,26 @@ pub(super) fn problems(catalog: &Arc<Catalog>, object: &Object) -> Result<Vec<Pr
             let detail = "Its value depends on the settings of the session that writes the row.";
             found.push(problem(ProblemKind::NotImmutable, name, detail.to_owned()));
         }
+        for index in table
+            .indexes
+            .iter()
+            .filter(|index| is_outdated(catalog, table, index))
+        {
+            let detail = "An earlier release has computed its expressions otherwise. REINDEX it.";
+            let name = format!("index {}", index.name);
+            found.push(problem(ProblemKind::OutdatedIndex, name, detail.to_owned()));
+        }
     }
     Ok(found)
+}
+
+fn is_outdated(catalog: &Arc<Catalog>, table: &Table, index: &Index) -> bool {
+    let keys = index.columns.iter().flat_map(|key| &key.expression);
+    let is_retyped = |text: &String| {
+        let bind = || bind::bind_definition(catalog, table, text, None, "");
+        Dependencies::record(catalog, bind).1.has(Flag::RETYPED)
+    };
+    !index.has_current_types && keys.chain(&index.predicate).any(is_retyped)
 }
 
 /// The indexes and generated columns that could not be created today.

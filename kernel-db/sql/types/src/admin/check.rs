@@ -38,6 +38,8 @@ pub enum ProblemKind {
     UnfixedConstant,
     /// An index or a generated column depends on the settings of the row's writer.
     NotImmutable,
+    /// An earlier release has computed the index's expressions otherwise.
+    OutdatedIndex,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -154,7 +154,8 @@ impl Step {
             Self::Changes => &[("changes", Bytea), ("position", Text)],
             Self::ListTables => &[("tables", Text)],
             Self::VerifyTable => &[("report", Text), ("resume", Bytea)],
-            Self::CreateSnapshot | Self::EraseInSnapshot => &[("stamp", Int8)],
+            Self::CreateSnapshot => &[("stamp", Int8)],
+            Self::EraseInSnapshot => &[("stamp", Int8), ("unsearched", Text)],
             Self::HoldMoment => &[("stamp", Int8), ("is_held", Bool)],
             Self::ScheduleSnapshots => &[("every_s", Int8), ("keep", Int8), ("disk_percent", Int8)],
             Self::RemoveSnapshot

@@ -67,6 +67,10 @@ impl Overridden {
         Self { names, before }
     }
 
+    pub fn has(&self, name: &str) -> bool {
+        self.names.iter().any(|replaced| replaced == name)
+    }
+
     /// Restores the settings. As in PostgreSQL, a change for the whole session outlasts the call.
     pub fn leave(self, context: &mut Option<Arc<Context>>) {
         let (context, before) = (editable(context), self.before.unwrap_or_default());

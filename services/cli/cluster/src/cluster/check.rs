@@ -145,7 +145,9 @@ fn problem_text(problem: &Problem) -> String {
         ProblemKind::DuplicateKey => "unique index",
         ProblemKind::MissingEntry | ProblemKind::StrayEntry => "index",
         ProblemKind::DamagedRow => "primary key",
-        ProblemKind::UnfixedConstant | ProblemKind::NotImmutable => "the definition of",
+        ProblemKind::UnfixedConstant | ProblemKind::NotImmutable | ProblemKind::OutdatedIndex => {
+            "the definition of"
+        }
     };
     let mut text = format!("{what} {}: {}", problem.constraint, problem.detail);
     if let Some(row) = &problem.row {

@@ -26,10 +26,14 @@ pub async fn run(
         println!("nothing was changed");
         return Ok(());
     }
-    let RolledBack { progress, shares } = roll_back(spec, to, tables).await?;
+    let RolledBack {
+        progress,
+        shares,
+        erasures,
+    } = roll_back(spec, to, tables).await?;
     print(spec, &progress, tables, shares.as_deref().ok(), json)?;
     warn_of_shares(&shares);
-    Ok(())
+    erasures
 }
 
 fn wanted(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<bool> {

@@ -107,25 +107,29 @@ fn released_cluster() -> LocalCluster {
     cluster
 }
 
-/// Before protocol 14, a standing call on node 1 works only for the partitions that it leads.
-async fn assert_standing_calls_stay_on_their_node(cluster: &LocalCluster) {
+/// A standing call on node 1 works for all partitions, whichever program leads them.
+async fn assert_standing_calls_cross_versions(cluster: &LocalCluster) {
     sql(cluster, 1, "CREATE TABLE watched (k int4 PRIMARY KEY)").unwrap();
     let connected = tokio_postgres::connect(&cluster.url(1), tokio_postgres::NoTls).await;
     let (client, connection) = connected.unwrap();
     tokio::spawn(connection);
-    let mut refused = 0;
     for k in 0..4 {
         let watch = format!("WATCH w{k} AS SELECT count(*) FROM watched WHERE k = {k}");
         client.batch_execute(&watch).await.unwrap();
-        if let Err(error) = client.batch_execute(&format!("AWAIT w{k}")).await {
-            assert_eq!(error.code().unwrap().code(), "55000", "{error:?}");
-            refused += 1;
-        }
+        client.batch_execute(&format!("AWAIT w{k}")).await.unwrap();
     }
-    assert!(refused > 0, "node 1 leads all partitions");
 }
 
-/// A staged commit and a sorted index build, whose log entries depend on the active version.
+/// A definition of a new node means the same on the old one, in any time zone.
+fn assert_constants_are_fixed_for_all_nodes(cluster: &LocalCluster) {
+    let view = "SET TimeZone = 'Asia/Tokyo'; \
+        CREATE VIEW moment AS SELECT '2024-01-01 09:00'::timestamptz AS at";
+    sql(cluster, 1, view).unwrap();
+    let is_fixed = "SELECT at = '2024-01-01 00:00+00' AS same FROM moment";
+    assert_eq!(sql(cluster, 3, is_fixed).unwrap()[0]["same"], true);
+}
+
+/// A staged commit and a sorted index build.
 fn assert_large_commits_reach_all_nodes(cluster: &LocalCluster, table: &str) {
     for setup in [
         format!("CREATE TABLE {table} (k int4 PRIMARY KEY, v int4)"),
@@ -182,7 +186,6 @@ fn assert_large_queries_agree(cluster: &LocalCluster) {
 #[ignore = "needs the last release, which make test-long builds"]
 fn long_a_cluster_of_the_last_release_upgrades_under_load() {
     let cluster = released_cluster();
-    let new_format = "CREATE TABLE ticket (k int4 PRIMARY KEY) WITH (dbos.cluster_local = true)";
     let view = "SELECT count(*) AS n FROM pairs";
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
@@ -192,9 +195,8 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
             keep_working(&told);
         }
         assert_versions(&cluster, [ready, ready, old]);
-        let refused = format!("{:?}", sql(&cluster, 1, new_format).unwrap_err());
-        assert!(refused.contains("needs protocol version 14"), "{refused}");
-        assert_standing_calls_stay_on_their_node(&cluster).await;
+        assert_standing_calls_cross_versions(&cluster).await;
+        assert_constants_are_fixed_for_all_nodes(&cluster);
         assert_large_queries_agree(&cluster);
         assert_large_commits_reach_all_nodes(&cluster, "mixed");
         let create = "CREATE VIEW pairs AS \
@@ -208,7 +210,6 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
 
         cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
         assert_versions(&cluster, [new; 3]);
-        sql(&cluster, 2, new_format).unwrap();
         assert_large_commits_reach_all_nodes(&cluster, "upgraded");
         cluster.dbos(&["up", "--no-dashboard"]).unwrap();
         keep_working(&told);

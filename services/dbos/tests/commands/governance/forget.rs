@@ -185,18 +185,24 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
     site.sql(
         DEFAULT,
         "CREATE TABLE a (id int PRIMARY KEY, mail text NOT NULL, copied text, town text);
-         INSERT INTO a VALUES (7, 'FORGOTTEN', 'FORGOTTEN too', 'Oslo'), (8, 'm', 'c', 'Rome')",
+         INSERT INTO a VALUES (7, 'FORGOTTEN', 'FORGOTTEN too', 'Oslo'), (8, 'm', 'c', 'Rome');
+         CREATE TABLE gone (id int PRIMARY KEY)",
     );
     site.run("snapshot create old");
     site.sql(
         DEFAULT,
         "ALTER TABLE a RENAME mail TO address; ALTER TABLE a DROP copied;
          ALTER TABLE a ALTER address DROP NOT NULL; ALTER TABLE a RENAME TO person;
-         ALTER TABLE person SET (dbos.subject = id, dbos.personal = address)",
+         ALTER TABLE person SET (dbos.subject = id, dbos.personal = address);
+         DROP TABLE gone",
     );
-    site.run("forget 7 --yes --timeout 5m");
+    let report = site.run("forget 7 --yes --timeout 5m --json");
+    let unsearched = r#""unsearched":[{"snapshot":"old","table":"public.gone"}]"#;
+    assert!(report.contains(unsearched), "{report}");
     assert_eq!(files_with(&site, "dbos", "FORGOTTEN"), "");
     site.run("cluster rollback --to old --yes");
+    let erasures = "SELECT subject FROM governance.forgotten WHERE completed_at IS NOT NULL";
+    assert_eq!(rows(&site, DEFAULT, erasures), "7");
     let all = "SELECT concat(id, mail, copied, town) FROM a ORDER BY id";
     assert_eq!(rows(&site, DEFAULT, all), "7Oslo;8mcRome");
 }

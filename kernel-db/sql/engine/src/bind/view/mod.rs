@@ -9,8 +9,11 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use super::Binder;
-use crate::catalog::View;
+use crate::DataType;
+use crate::cast::{CastContext, can_cast};
+use crate::catalog::{Dependencies, Flag, View};
 use crate::plan::Query;
+use crate::prepare::Column;
 use crate::prepare::Name;
 pub use columns::{ColumnUse, column_use, readers_through_functions, rename_column};
 pub(super) use freeze::Resolved;
@@ -61,10 +64,17 @@ impl Binder<'_> {
     /// Binds a view's query with its owner's privileges.
     pub(super) fn view_query(&mut self, view: &View) -> Result<Query> {
         let parsed = parse_query(&view.query)?;
-        let mut query = self.isolated(view.meta.owner, true, |binder| binder.query(&parsed))?;
+        let catalog = self.catalog;
+        let (query, read) = Dependencies::record(catalog, || {
+            self.isolated(view.meta.owner, true, |binder| binder.query(&parsed))
+        });
+        let mut query = query?;
+        let declared = Vec::from_iter(view.columns.iter().map(|column| column.data_type));
+        if has_retyped_columns(&query.columns, &declared, &read) {
+            query = super::query::around(query, &declared);
+        }
         query.view = Some((view.meta.oid, self.reader()));
-        let types = query.columns.iter().map(|c| c.data_type);
-        if !types.eq(view.columns.iter().map(|c| c.data_type)) {
+        if !query.columns.iter().map(|c| c.data_type).eq(declared) {
             let what = format!("a change of the column types of view \"{}\"", view.name);
             return Err(Error::unsupported(what).hint("drop the view and create it again"));
         }
@@ -73,6 +83,16 @@ impl Binder<'_> {
         }
         Ok(query)
     }
+}
+
+/// True if a query's columns differ from the `declared` ones only as an earlier release has typed
+/// them otherwise. Each value can then be cast to its declared type.
+pub fn has_retyped_columns(columns: &[Column], declared: &[DataType], read: &Dependencies) -> bool {
+    let pairs = || columns.iter().map(|column| column.data_type).zip(declared);
+    read.has(Flag::RETYPED)
+        && columns.len() == declared.len()
+        && pairs().any(|(now, then)| now != *then)
+        && pairs().all(|(now, then)| now == *then || can_cast(now, *then, CastContext::Implicit))
 }
 
 /// Fails if the view cannot be expanded in this catalogue.

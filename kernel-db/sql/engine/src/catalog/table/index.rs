@@ -76,6 +76,9 @@ pub struct Index {
     /// Its expressions print intervals in the default style. Before protocol 14, they use the writer's.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_default_style: bool,
+    /// It was built under protocol 15 or later. See [`crate::catalog::Flag::RETYPED`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_current_types: bool,
     /// Storage parameters as `name=value`. They have no effect.
     pub options: Vec<String>,
     pub comment: Option<String>,

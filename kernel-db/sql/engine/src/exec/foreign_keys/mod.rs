@@ -27,7 +27,7 @@ use super::{ExecCtx, Frame, keys, triggers, violations};
 use crate::cast::{self, CastContext};
 use crate::catalog::ReferentialAction;
 use crate::plan::{Link, RowRules, Side};
-use crate::{Value, bind, codec};
+use crate::{Value, bind, codec, text};
 pub use deferred::{Deferred, check_deferred, set_constraints};
 use kernel_base::error::{Error, Result};
 pub use orphans::orphans;
@@ -59,11 +59,16 @@ struct Checks {
 }
 
 fn key_of(side: &Side, row: &[Value]) -> Vec<Value> {
-    side.columns.iter().map(|c| row[*c].clone()).collect()
+    let mut key: Vec<Value> = side.columns.iter().map(|c| row[*c].clone()).collect();
+    for field in &side.text_fields {
+        key[*field] = text::to_text(&key[*field]).map_or(Value::Null, Value::from);
+    }
+    key
 }
 
 fn differs(side: &Side, old: &[Value], new: &[Value]) -> bool {
     side.columns.iter().any(|c| old[*c] != new[*c])
+        || !side.text_fields.is_empty() && key_of(side, old) != key_of(side, new)
 }
 
 /// The key of a child row, unless its NULLs exempt it from the constraint.
@@ -294,7 +299,7 @@ impl Checks {
             }
             for key in orphaned {
                 // The transaction may have changed or deleted the child row since.
-                if probe::first_row(&link.child, key, false, ctx)?.is_none() {
+                if !probe::has_child(link, key, ctx)? {
                     continue;
                 }
                 let was_there = ctx.store.sees_one_moment()

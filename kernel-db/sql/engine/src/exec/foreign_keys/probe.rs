@@ -228,6 +228,9 @@ pub(super) fn children(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Vec<(usize, Bytes)>> {
     let child = &link.child;
+    if !child.text_fields.is_empty() {
+        return children_with_case(child, keys, ctx);
+    }
     let range = |(i, key): (usize, &&[Value])| Some((i, Range::of(child, key)?));
     let ranges: Vec<(usize, Range)> = keys.iter().enumerate().filter_map(range).collect();
     if ctx.store.kind().takes_locks() {
@@ -247,6 +250,45 @@ pub(super) fn children(
         })?;
         if wanted == Wanted::Any && !found.is_empty() {
             break;
+        }
+    }
+    Ok(found)
+}
+
+/// True if a child row has `key`.
+pub(super) fn has_child(link: &Link, key: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    if link.child.text_fields.is_empty() {
+        return Ok(first_row(&link.child, key, false, ctx)?.is_some());
+    }
+    Ok(!children_with_case(&link.child, &[key], ctx)?.is_empty())
+}
+
+/// As [`children`], where the index also finds rows whose key differs in case.
+fn children_with_case(
+    child: &Side,
+    keys: &[&[Value]],
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Vec<(usize, Bytes)>> {
+    let mut found = Vec::new();
+    for (position, key) in keys.iter().enumerate() {
+        let Some(range) = Range::of(child, key) else {
+            continue;
+        };
+        let mut candidates = Vec::new();
+        range.each_newest(PAGE_ENTRIES, ctx, |entry, value| {
+            candidates.push(with_slot(child, row_key(child, entry, value)?));
+            Ok(ControlFlow::Continue(()))
+        })?;
+        for (candidate, slot) in candidates {
+            let Some(stored) = ctx.store.get_to_write(&candidate, slot)? else {
+                continue;
+            };
+            let row = codec::row::decode(&*child.table.arranged(&stored)?, &child.table.types())?;
+            let stored_key = super::key_of(child, &row);
+            let is_same = |field: &usize| stored_key[*field].as_str() == key[*field].as_str();
+            if child.text_fields.iter().all(is_same) {
+                found.push((position, candidate));
+            }
         }
     }
     Ok(found)

@@ -13,6 +13,7 @@ use crate::plpgsql::code::{Code, Place, ResultShape, Target};
 use crate::plpgsql::scope::{Level, Scopes, Variable};
 use crate::prepare::{Column, ParamScope};
 use crate::settings::name_scope;
+use crate::{DataType, Value};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
 use kernel_sql_syntax::plpgsql::ast::{Block, Statement, StatementKind};
@@ -108,8 +109,30 @@ impl<'p> LateCompiler<'p> {
         (compiler, body)
     }
 
+    /// Copies the fields of each argument of type `record` to new slots at the end of `frame`.
+    pub fn unpack_arguments(&mut self, frame: &mut Vec<Value>) -> Result<()> {
+        for slot in self.scopes.positional.clone() {
+            let record = match (&frame[slot], self.scopes.slots[slot].data_type) {
+                (Value::Record(record), DataType::Record) => record.clone(),
+                _ => continue,
+            };
+            let described = record.row_type().map_or(&[][..], |row| &row.fields);
+            let mut fields = Vec::new();
+            for (position, value) in record.iter().enumerate() {
+                let (name, data_type) = match described.get(position) {
+                    Some(field) => (field.name.clone(), field.data_type),
+                    None => (format!("f{}", position + 1), value.data_type()),
+                };
+                fields.push((name, self.scopes.slot(data_type)?));
+                frame.push(value.clone());
+            }
+            self.scopes.argument_fields.insert(slot, fields);
+        }
+        Ok(())
+    }
+
     /// What the command of EXECUTE can name: its parameters, and the transition tables.
-    pub fn command_scope(&self, types: &[Option<crate::DataType>]) -> ParamScope {
+    pub fn command_scope(&self, types: &[Option<DataType>]) -> ParamScope {
         ParamScope {
             names: self.scopes.tables.clone(),
             ..ParamScope::positional(types)

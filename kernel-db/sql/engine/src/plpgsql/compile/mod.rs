@@ -35,7 +35,10 @@ pub fn compile(catalog: &Arc<Catalog>, def: &FunctionDef, block: &Block) -> Resu
         Ok::<_, Error>(compiler)
     };
     let mut compiler = start()?;
-    let (body, read) = Dependencies::record(catalog, || compiler.block(block));
+    let (body, read) = Dependencies::record(catalog, || {
+        let body = compiler.block(block);
+        body.map_err(|error| compiler.about_record_field(error))
+    });
     if !block.is_dynamic && !read.has(Flag::DYNAMIC) {
         let body = match body {
             Err(error) if compiler.deferred => Code::Fail(error),
@@ -242,6 +245,7 @@ impl<'a> Compiler<'a> {
         let mark = (self.scopes.depth(), self.enclosing.len(), self.handling);
         match self.compile_statement(statement) {
             Err(error) if self.deferred => {
+                let error = self.about_record_field(error);
                 self.deferred = false;
                 self.scopes.truncate(mark.0);
                 self.enclosing.truncate(mark.1);
@@ -254,6 +258,25 @@ impl<'a> Compiler<'a> {
             }
             other => other,
         }
+    }
+
+    /// An unknown table may be an argument of type `record`, whose fields only a call knows.
+    fn about_record_field(&self, error: Error) -> Error {
+        let is_named = |name: &str| error.message().ends_with(&format!("\"{name}\""));
+        let mut records = self
+            .def
+            .args
+            .iter()
+            .filter(|arg| arg.data_type == DataType::Record);
+        if error.sqlstate() != sqlstate::UNDEFINED_TABLE || !records.any(|arg| is_named(&arg.name))
+        {
+            return error;
+        }
+        Flag::DYNAMIC.note();
+        Error::unsupported("this use of the fields of a record argument").hint(
+            "a field can be read only as name.field, and only of a record that is not NULL and was not \
+             assigned to; declare the argument with its row type",
+        )
     }
 
     fn site(&self, statement: &Statement, code: &Code) -> Site {

@@ -2,7 +2,7 @@
 
 use super::Compiler;
 use crate::DataType;
-use crate::catalog::FunctionDef;
+use crate::catalog::{Dependencies, Flag, FunctionDef};
 use crate::plpgsql::code::{
     Code, IntoCode, Item, NextRow, Place, RaiseCode, ResultShape, UsingOption,
 };
@@ -179,8 +179,18 @@ impl Compiler<'_> {
                 "cannot use RETURN QUERY in a non-SETOF function",
             ));
         }
-        let prepared = self.prepare(query)?;
-        let types: Vec<DataType> = prepared.columns.iter().map(|c| c.data_type).collect();
+        let (prepared, read) = Dependencies::record(self.catalog, || self.prepare(query));
+        let prepared = prepared?;
+        let mut types: Vec<DataType> = prepared.columns.iter().map(|c| c.data_type).collect();
+        if read.has(Flag::RETYPED) {
+            // An earlier release may have given the column the other type. Both have the same values.
+            let is_text = |of: DataType| matches!(of, DataType::Text | DataType::Varchar);
+            for (found, wanted) in types.iter_mut().zip(result_types(self.def)) {
+                if is_text(*found) && is_text(wanted) {
+                    *found = wanted;
+                }
+            }
+        }
         self.deferred = true;
         check_row(self.def, &types)?;
         self.deferred = false;
@@ -269,11 +279,7 @@ impl Compiler<'_> {
 
 /// 42804 unless a row of these types is a row of the result.
 pub(super) fn check_row(def: &FunctionDef, types: &[DataType]) -> Result<()> {
-    let returns = &def.returns;
-    let wanted: Vec<DataType> = match returns.columns.is_empty() {
-        true => vec![returns.data_type],
-        false => returns.columns.iter().map(|(_, t)| t.0).collect(),
-    };
+    let wanted = result_types(def);
     let mismatch = |detail: String| {
         let error = Error::new(
             sqlstate::DATATYPE_MISMATCH,
@@ -302,4 +308,12 @@ pub(super) fn check_row(def: &FunctionDef, types: &[DataType]) -> Result<()> {
             i + 1
         )),
     }
+}
+
+fn result_types(def: &FunctionDef) -> Vec<DataType> {
+    let returns = &def.returns;
+    if returns.columns.is_empty() {
+        return vec![returns.data_type];
+    }
+    returns.columns.iter().map(|(_, of)| of.0).collect()
 }

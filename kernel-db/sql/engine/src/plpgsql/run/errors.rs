@@ -93,6 +93,7 @@ impl Run<'_> {
         if let Some(context) = &context {
             crate::time::style::refresh(context);
         }
+        ctx.env.budget.restore_lock_timeout(context.as_deref());
         ctx.env.context = context;
         rollback_to(savepoint, ctx)?;
         self.frame[block.state] = Value::text(error.sqlstate());

@@ -76,7 +76,8 @@ impl Procedure for Program {
         match &self.late {
             None => run.statements(ctx, &self.body)?,
             Some(program) => {
-                let (compiler, body) = LateCompiler::new(program);
+                let (mut compiler, body) = LateCompiler::new(program);
+                compiler.unpack_arguments(&mut run.frame)?;
                 run.late = Some(Box::new(compiler));
                 run.late(ctx, &body)?
             }

@@ -424,6 +424,9 @@ impl Printer<'_> {
                 )
             }
             ([], _) if schema.is_some_and(|schema| schema != PG_CATALOG) => return None,
+            ([], "nullif") if keeps_first_type(&given) => {
+                (name.to_uppercase(), compared_types(&given))
+            }
             ([], "coalesce" | "greatest" | "least" | "nullif") => {
                 (name.to_uppercase(), vec![self.type_of(e)?; args.len()])
             }
@@ -446,6 +449,18 @@ impl Printer<'_> {
             args.collect::<Vec<_>>().join(", ")
         )))
     }
+}
+
+/// True if NULLIF returns the type of its first argument, but may compare in a wider one.
+fn keeps_first_type(given: &[DataType]) -> bool {
+    matches!(
+        given,
+        [DataType::Float4 | DataType::Date | DataType::Timestamp, _]
+    )
+}
+
+fn compared_types(given: &[DataType]) -> Vec<DataType> {
+    operand_types(&Op::Eq, [given[0], given[1]]).to_vec()
 }
 
 /// The types that PostgreSQL's operator takes. It has operators for mixed integer types.
