@@ -70,6 +70,14 @@ pub(super) async fn next_message(
     decoded.map_err(|_| stopping())?.map_err(from_wire)
 }
 
+/// Most queries begin with a keyword, and have no semicolon before their end. They need no lexer.
+fn only_statement(text: &str) -> Option<&str> {
+    let text = text.trim_end();
+    let sql = text.strip_suffix(';').unwrap_or(text).trim_end();
+    let is_single = sql.starts_with(|c: char| c.is_ascii_alphabetic()) && !sql.contains(';');
+    is_single.then_some(sql)
+}
+
 /// As [`lexer::statements`].
 pub(super) async fn statements(
     reader: &Reader,
@@ -83,7 +91,7 @@ pub(super) async fn statements(
         )
     };
     if text.len() <= SCANNED_BYTES_MAX {
-        return Ok(split(text));
+        return Ok(only_statement(text).map_or_else(|| split(text), |sql| vec![(0, sql.into())]));
     }
     let (text, _permit) = (Arc::clone(text), SCANS.acquire().await);
     on_thread(reader, move || {

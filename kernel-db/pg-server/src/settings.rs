@@ -163,16 +163,16 @@ impl Settings {
 
     pub fn get(&self, name: &str) -> Result<&str> {
         /// A transaction asks for several settings, and most have their defaults.
-        static DEFAULTS: LazyLock<foldhash::HashMap<&str, &str>> =
-            LazyLock::new(|| definitions().map(|d| (d.name, d.default)).collect());
-        let is_lower = name.is_ascii() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
-        let own = if is_lower {
-            self.values.get(name)
-        } else {
-            self.values.get(&name.to_lowercase())
-        };
-        let own = own.map(String::as_str);
-        own.or_else(|| DEFAULTS.get(name).copied())
+        static DEFAULTS: LazyLock<foldhash::HashMap<&str, &str>> = LazyLock::new(|| {
+            let is_lower = |name: &str| name == name.to_lowercase();
+            let all = definitions().map(|d| (d.name, d.default));
+            all.filter(|(name, _)| is_lower(name)).collect()
+        });
+        // Both maps have names in lower case, as most callers do.
+        let own = |name: &str| self.values.get(name).map(String::as_str);
+        own(name)
+            .or_else(|| DEFAULTS.get(name).copied())
+            .or_else(|| own(&name.to_lowercase()))
             .or_else(|| Some(definition(name)?.default))
             .ok_or_else(|| unrecognized(name))
     }

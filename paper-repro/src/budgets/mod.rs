@@ -148,9 +148,7 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
             // The tables and procedures are installed at full speed too.
             drop(installed(&home, rows).await?);
             let mut node = home.start_under_callgrind().await?;
-            if has_pgbench(rows) {
-                node.await_first_scan().await?;
-            }
+            node.await_first_scan().await?;
             for (row, [wakeups, syncs]) in rows.iter().zip(others) {
                 let counted = instructions(&home, &mut node, row, args).await;
                 report(row, [counted.context(row.name)?, wakeups, syncs])?;

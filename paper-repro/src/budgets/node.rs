@@ -182,8 +182,8 @@ impl Node {
         self.folder.join(format!("profile.{number}"))
     }
 
-    /// Waits until a node that has just started has scanned its stores. With large tables, that scan
-    /// takes more instructions than a whole series.
+    /// Waits until a node that has just started has scanned its stores. That scan happens once,
+    /// and can take more instructions than a whole series.
     pub async fn await_first_scan(&self) -> anyhow::Result<()> {
         let process = procfs::process::Process::new(self.child.id().try_into()?)?;
         let ticks = || process.stat().map(|stat| stat.utime + stat.stime);

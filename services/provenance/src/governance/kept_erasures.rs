@@ -10,7 +10,9 @@ use super::Session;
 const DATABASES: &str =
     "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate";
 const READ: &str = "SELECT to_jsonb(f)::text FROM governance.forgotten f";
-const MAY_WRITE: &str = "SET default_transaction_read_only = off";
+/// The rollback may have made the database read-only again. The installer has a connection of its
+/// own, so the setting is part of the URL.
+const MAY_WRITE: &str = "&options=-c%20default_transaction_read_only%3Doff";
 const RESTORE: &str = include_str!("../../sql/governance/restore_forgotten.sql");
 
 /// Each database that has erasures, with its rows as JSON.
@@ -36,12 +38,14 @@ impl KeptErasures {
             if rows.is_empty() || !databases(target).await?.contains(database) {
                 continue;
             }
-            let urls = db::in_database(target.urls()?, database);
+            let mut urls = db::in_database(target.urls()?, database);
+            for url in &mut urls {
+                url.push_str(MAY_WRITE);
+            }
             let mut session = Session::of_cluster(&urls).await?;
             if !session.is_installed().await? {
                 session.install().await?;
             }
-            session.execute(MAY_WRITE, &[]).await?;
             if session.trusts("governance.forgotten").await? {
                 for row in rows {
                     session.execute(RESTORE, &[row]).await?;
