@@ -2,6 +2,7 @@
 //! leaderships and its memory budget, and serves normally afterwards.
 
 use std::io::Write;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use kernel_db::node::Durability;
@@ -66,8 +67,10 @@ fn standing_calls(port: u16, client: usize) -> Vec<Reply> {
     replies
 }
 
-fn copies(port: u16, client: usize) -> Vec<Reply> {
-    let rows = (0..10_000).map(|row| format!("{client}\t{row}\t{}\n", "x".repeat(100)));
+fn copies(port: u16, _: usize) -> Vec<Reply> {
+    static NEXT_KEY: AtomicUsize = AtomicUsize::new(0);
+    let key = NEXT_KEY.fetch_add(1, Ordering::Relaxed);
+    let rows = (0..10_000).map(|row| format!("{key}\t{row}\t{}\n", "x".repeat(100)));
     let mut client = Client::connect(port);
     client.query("COPY bulk FROM STDIN");
     client.message('d', rows.collect::<String>().as_bytes());

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | a third | RocksDB's caches, applied changes, the column cache |
 //! | a fifth, divided among the partitions | row cache, stored responses, recent changes, log cache |
-//! | a sixteenth each, divided among the partitions | uncommitted entries, entries that wait for apply, watched keys |
+//! | a sixteenth each, divided among the partitions | the open batch, uncommitted entries, entries that wait for apply, watched keys |
 //! | a sixteenth each | buffers of segments, the overflow queue, messages to another node |
 //! | an eighth | unread results |
 //! | a quarter | the changes that wait for a backup |
@@ -20,6 +20,8 @@ const SHARED_BYTES_MIN: u64 = 1 << 20;
 const PARTITION_BYTES_MIN: u64 = 64 << 10;
 /// Batches of one row take so many times the bytes of their keys.
 const CHANGES_FACTOR: u64 = 4;
+/// A batch of deletions takes about so many times its bytes, in the overlay and during apply.
+const BATCH_FACTOR: u64 = 16;
 const LOG_CACHE_BYTES_MAX: u64 = 16 << 20;
 const QUEUE_BYTES_MAX: u64 = 64 << 20;
 const SEGMENT_BUFFER_BYTES_MAX: u64 = 128 << 20;
@@ -74,6 +76,10 @@ pub(super) fn fit_settings(config: &mut NodeConfig) {
     ];
     shrink(of_partition, share, PARTITION_BYTES_MIN);
     config.changes_bytes_max = changes_memory / CHANGES_FACTOR;
+
+    let batch_share = Bounds::of(config).replica_queue_bytes / BATCH_FACTOR;
+    let batch = [&mut config.batch_bytes_max];
+    shrink(batch, batch_share, PARTITION_BYTES_MIN);
 
     shrink([&mut config.unsent_bytes_max], budget / 8, SHARED_BYTES_MIN);
     let backup_buffer = [&mut config.backup_buffer_bytes];
