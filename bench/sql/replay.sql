@@ -69,6 +69,7 @@ BEGIN
     DELETE FROM sched.lease x WHERE x.pool = in_pool;
     DELETE FROM sched.worker x WHERE x.pool = in_pool;
     DELETE FROM sched.pool x WHERE x.pool = in_pool;
+    DELETE FROM sched.issued x WHERE x.pool = in_pool;
 END
 $$;
 

@@ -40,6 +40,7 @@ pub const SERVICE: Service = Service {
         "sched.finisher",
         "sched.backlog",
         "sched.slurm_id",
+        "sched.issued",
     ],
     migrations: &[
         FILES[1],
@@ -53,6 +54,7 @@ pub const SERVICE: Service = Service {
         sql!("0009_controls.sql"),
         sql!("0010_output_search.sql"),
         sql!("0011_bounded_steps.sql"),
+        sql!("0012_rollback.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -62,6 +64,7 @@ pub const SERVICE: Service = Service {
         FILES[5],
         FILES[6],
         sql!("jobs/common.sql"),
+        sql!("jobs/rollback.sql"),
         sql!("jobs/resources.sql"),
         sql!("jobs/machines.sql"),
         sql!("jobs/lanes.sql"),
@@ -126,6 +129,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0006_controls.sql"),
         sql!("access/0007_bounded_steps.sql"),
         sql!("access/0008_quota_roles.sql"),
+        sql!("access/0009_rollback.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

@@ -13,9 +13,11 @@ pub mod admin;
 pub mod certificates;
 mod config;
 pub mod log_rotation;
+mod problems;
 pub mod protocol;
 
 pub use config::{Durability, NodeConfig, WhenFull};
 pub use kernel_base::topology::NodeAddress;
 pub use kernel_base::{Class, Error, FORMAT_VERSION, Result, error};
 pub use kernel_sql_types::{DataType, Value, admin as records};
+pub use problems::NodeProblem;

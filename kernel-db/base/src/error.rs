@@ -11,10 +11,10 @@ use bytes::Bytes;
 /// The hint for a node whose data is damaged or lost. The node cannot rejoin under its id with an
 /// empty directory, because it would have forgotten its votes and acknowledgements. The new node
 /// comes first, because a cluster refuses to shrink below its number of replicas.
-pub const REPLACE_NODE_HINT: &str = "replace the affected node: add a node with a new id \
-    (`dbos cluster add`), then remove the old one (`dbos cluster remove ID`). Pass --name for a \
-    named cluster. This needs a majority of each partition's replicas on running nodes; without \
-    one, restore a backup of the whole cluster";
+pub const REPLACE_NODE_HINT: &str = "replace the affected node: `dbos cluster replace ID` adds a \
+    node with a new id, and then removes the old one. Pass --name for a named cluster. This needs \
+    a majority of each partition's replicas on running nodes; without one, see \
+    `dbos cluster recover --help`, or restore a backup of the whole cluster";
 
 /// What a caller may conclude from an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -152,7 +152,7 @@ where
     tracing::info!("stopping");
     stop.cancel();
     recorder.stop().await;
-    if stop_loops(&loops).await? {
+    if stop_loops(&loops, dir.path()).await? {
         dir.stopped_cleanly();
     }
     drop(threads);
@@ -192,7 +192,7 @@ fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::List
 
 /// All loops finish each step before any begins the next, because they serve each other's clients.
 /// Returns true if no replica is in crash recovery.
-async fn stop_loops(loops: &Loops) -> Result<bool> {
+async fn stop_loops(loops: &Loops, data_dir: &Path) -> Result<bool> {
     let all = || 0..loops.count();
     let complete = loops.ask_each(all(), RunningLoop::drain).await;
     loops.ask_each(all(), RunningLoop::hand_over).await;
@@ -203,6 +203,7 @@ async fn stop_loops(loops: &Loops) -> Result<bool> {
     loops.ask_each(all(), stop).await;
     let flushed = loops.ask_each(all(), RunningLoop::flush).await;
     flushed.into_iter().collect::<Result<()>>()?;
+    loops.changes.save(data_dir, loops.versions.get().active);
     Ok(!complete.contains(&false))
 }
 

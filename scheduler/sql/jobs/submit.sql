@@ -300,9 +300,11 @@ DECLARE
     id    int8;
     after int8[];
 BEGIN
+    PERFORM sched.follow_rollback(in_pool, in_now);
     -- The multiples of 1000 are reserved for explicit transactions.
     UPDATE sched.pool p SET last_job_id = p.last_job_id + 1 + (p.last_job_id % 1000 = 999)::int4
     WHERE p.pool = in_pool RETURNING p.last_job_id INTO id;
+    PERFORM sched.count_exchange(in_pool);
     after := sched.write_job(in_pool, in_now, id, in_spec, in_is_service);
     PERFORM sched.require_job(in_pool, a) FROM unnest(after) a;
     PERFORM sched.admit_job(in_pool, in_now, id, after);

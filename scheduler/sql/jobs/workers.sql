@@ -21,8 +21,10 @@ BEGIN
         unix_user text);
     PERFORM sched.require(w.cpus >= 1 AND w.memory >= 0, 'a worker needs cpus and memory');
     named := coalesce(sched.check_resources(w.resources), '{}') || '{"quarantine": 1}';
+    PERFORM sched.follow_rollback(in_pool, at_time);
     UPDATE sched.pool x SET last_worker_id = x.last_worker_id + 1 WHERE x.pool = in_pool
     RETURNING x.last_worker_id AS id, x.lease_s INTO p;
+    PERFORM sched.count_exchange(in_pool);
     budget := sched.join_machine(in_pool, w.machine);
     INSERT INTO sched.worker (pool, worker_id, name, host, cpus, memory, resources, labels, shards,
         limits, free_cpus, free_memory, free_resources, last_seen, lease_until, machine, budget_id,
@@ -94,7 +96,9 @@ RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     at_time timestamptz := sched.lock_pool(in_pool);
 BEGIN
+    PERFORM sched.follow_rollback(in_pool, at_time);
     PERFORM sched.remove_worker(in_pool, at_time, in_worker_id, 'stopped');
+    PERFORM sched.count_exchange(in_pool);
     PERFORM sched.dispatch(in_pool, at_time);
 END
 $$;
@@ -162,6 +166,7 @@ BEGIN
         RETURN;
     END IF;
     at_time := sched.lock_pool(in_pool);
+    PERFORM sched.follow_rollback(in_pool, at_time);
     PERFORM sched.apply_requests(in_pool, at_time, NULL);
     PERFORM sched.maintain(in_pool, at_time);
     PERFORM sched.dispatch(in_pool, at_time);
@@ -212,13 +217,16 @@ DECLARE
     bytes   int8 := 0;
     bounds  text;
     origin  text;
+    oldest  int4;
 BEGIN
-    SELECT p.lease_s, p.sandbox::text INTO lease_s, bounds FROM sched.pool p WHERE p.pool = in_pool;
+    PERFORM sched.follow_rollback(in_pool, at_time);
+    SELECT p.lease_s, p.sandbox::text, p.first_worker_id INTO lease_s, bounds, oldest
+    FROM sched.pool p WHERE p.pool = in_pool;
     UPDATE sched.worker w SET last_seen = at_time,
         lease_until = greatest(w.lease_until, at_time + make_interval(secs => sync.lease_s)),
         state = CASE WHEN in_draining THEN 'draining' ELSE w.state END
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
-    IF NOT FOUND THEN
+    IF NOT FOUND OR in_worker_id < oldest THEN
         RAISE EXCEPTION 'worker % is not in the pool', in_worker_id
             USING ERRCODE = 'P0002', HINT = 'end its tasks, then call sched.join again';
     END IF;
@@ -269,6 +277,9 @@ BEGIN
         bytes := bytes + octet_length(spec) + coalesce(octet_length(environment), 0);
         EXIT WHEN bytes >= 1048576;
     END LOOP;
+    IF bytes > 0 OR in_events::text <> '[]' THEN
+        PERFORM sched.count_exchange(in_pool);
+    END IF;
 END
 $$;
 

@@ -1,4 +1,6 @@
--- Whether the view exists, and whether superusers own the schema of the table.
+-- Whether the view exists, whether superusers own the schema of the table, and whether that schema is
+-- of this release.
 SELECT pg_catalog.to_regclass('dbos_problem.backups') IS NOT NULL,
        NOT EXISTS (SELECT FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_roles r ON r.oid = n.nspowner
-                   WHERE n.nspname = 'dbos_backup' AND NOT r.rolsuper)
+                   WHERE n.nspname = 'dbos_backup' AND NOT r.rolsuper),
+       pg_catalog.to_regclass('dbos_backup.periods') IS NOT NULL

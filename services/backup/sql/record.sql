@@ -1,3 +1,3 @@
 UPDATE dbos_backup.watched
-SET backed_up_at = coalesce(to_timestamp($2::int8::float8 / 1000000), backed_up_at), failure = $3
+SET backed_up_at = coalesce(dbos_backup.moment($2), backed_up_at), failure = $3, failure_hint = $4
 WHERE store = $1

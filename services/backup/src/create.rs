@@ -1,28 +1,24 @@
 //! Takes a backup: reads every partition at one commit stamp, and writes chunks and a manifest.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use dbos_operation::{Failure, Progress, Result, Servers, notify};
 use futures::future::LocalBoxFuture;
 use indicatif::HumanBytes;
-use kernel_api::records::{Records, Step};
 
 use crate::chunks::Chunker;
 use crate::continuous::Coverage;
-use crate::manifest::{Continued, Summary, Writer};
+use crate::manifest::{Continued, Omitted, Summary, Writer};
+use crate::ownership::Claimant;
 use crate::prune::{Pruned, Retention, prune_locked};
+use crate::scan::{Piece, Scan};
 use crate::session::{Session, Stop};
-use crate::store::{Location, Store};
-use crate::{Catalogues, Selection, erasures, ownership, watch};
+use crate::store::{Location, Store, new_holder};
+use crate::{Catalogues, erasures, watch};
 
+const OMITTED: &str = include_str!("../sql/omitted.sql");
 /// Snapshots that one command tries.
 const ATTEMPTS_MAX: u32 = 3;
-/// As a partition's number.
-const SYSTEM_GROUP: i64 = -1;
-/// A restarted node learns of the backup's hold on the history within this time.
-const HOLD_INTERVAL: Duration = Duration::from_secs(2);
-/// A step that has waited for a failover earns no longer pause than this.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub struct CreateOptions {
@@ -53,22 +49,24 @@ pub fn create<'a>(
     catalogues: &'a dyn Catalogues,
 ) -> LocalBoxFuture<'a, Result<Created>> {
     Box::pin(async move {
+        location.refuse_remote()?;
         let name = location.absolute()?;
-        let session = Session::open(target).await?;
-        let mut store = Store::for_writing(location);
-        if let Ok(open) = &store
-            && (options.retention.is_some() || options.age_max.is_some())
-        {
-            match ownership::witness(target, open).await {
-                Ok(Some((_, false))) => return Err(ownership::foreign(open)),
-                Ok(_) => {}
-                Err(failure) => store = Err(failure),
+        let mut session = Session::open(target).await?;
+        let claimant = Claimant::of_session(&mut session).await?;
+        let mut is_foreign = false;
+        let store = Store::create(location).and_then(|mut store| {
+            is_foreign = !claimant.may_write(&store)?;
+            if is_foreign {
+                return Err(store.foreign());
             }
-        }
+            claimant.claim(&mut store, &new_holder()?)?;
+            Ok(store)
+        });
         // A cluster that refuses writes, as with a full disk, must still get its backup.
         let warn =
             |failure: Failure| notify(format!("warning: dbos.problems was not updated: {failure}"));
-        if let Some(age_max) = options.age_max {
+        // An empty cluster must stay empty, so that it can take a restore.
+        if let Some(age_max) = options.age_max.filter(|_| !is_foreign) {
             watch::start(target, &name, age_max)
                 .await
                 .unwrap_or_else(warn);
@@ -76,9 +74,11 @@ pub fn create<'a>(
         let mut stamp = None;
         let work = async {
             let store = store?;
+            (watch::list_backups(target, &name, &store).await).unwrap_or_else(warn);
             let mut created = add(session, &store, options, catalogues, None).await?;
             stamp = Some(created.summary.stamp);
             let finished = finish(target, &store, options.retention).await;
+            (watch::list_backups(target, &name, &store).await).unwrap_or_else(warn);
             created.pruned = finished.map_err(|failure| Failure {
                 message: format!("created {}, but then failed: {failure}", created.summary),
                 ..failure.behind_changes()
@@ -98,6 +98,7 @@ async fn finish(
     store: &Store,
     retention: Option<Retention>,
 ) -> Result<Option<Pruned>> {
+    store.check_owner()?;
     // `dbos forget` skips a store until its first manifest is there.
     erasures::catch_up(target, store).await?;
     retention
@@ -163,143 +164,60 @@ async fn take(
     stream: Option<&Coverage>,
 ) -> Result<Created, Stop> {
     let first = stream.map(|stream| stream.next.get());
-    let started = Instant::now();
-    let snapshot = session.run(Step::Snapshot, &[]).await?;
-    let (stamp, partitions): (i64, i64) = (snapshot.get("stamp"), snapshot.get("partitions"));
-    let catalogue: &[u8] = snapshot.get("catalogue");
-    session.register(stamp, store).await?;
-    let mut copy = Copier {
-        selection: catalogues.selection(catalogue)?,
-        manifest: Writer::new(store, number, stamp, catalogue)?,
-        chunker: Chunker::default(),
-        unlisted: stream.map(|_| Chunker::default()),
-        session,
-        progress,
-        stamp,
-        partitions,
-        pace,
-        working_since: started,
-        held_at: started,
+    let omitted = omitted(session).await?;
+    let mut scan = Scan::start(session, catalogues).await?;
+    scan.pace = pace;
+    scan.reads_unlisted = stream.is_some();
+    let stamp = scan.stamp;
+    scan.session().register(stamp, store).await?;
+    let mut manifest = Writer::new(store, number, stamp, &scan.catalogue)?;
+    let mut listed = Chunker::default();
+    let mut unlisted = Chunker::default();
+    let mut sink = |piece: Piece<'_>| match piece {
+        Piece::Listed(record) => manifest.add(listed.push(record)),
+        Piece::Unlisted(record) => manifest.add_unlisted(unlisted.push(record)),
+        Piece::Break => {
+            manifest.add_unlisted(unlisted.take())?;
+            manifest.add(listed.take())
+        }
+        Piece::Progress {
+            partition,
+            partitions,
+        } => {
+            progress.update(format!(
+                "partition {partition} of {partitions}: {} read, {} written",
+                HumanBytes(manifest.summary.bytes),
+                HumanBytes(manifest.written_bytes),
+            ));
+            Ok(())
+        }
     };
-    copy.add_whole(snapshot.get("sequences"))?;
-    if stream.is_some() {
-        copy.partition(SYSTEM_GROUP).await?;
+    let checksum = scan.run(&mut sink).await?;
+    manifest.summary.checksum = Some(checksum);
+    manifest.summary.omitted = omitted;
+    if let Some((first, stream)) = first.zip(stream) {
+        let from = stream.present().await.max(stamp);
+        manifest.summary.continued = Some(Continued { first, from });
     }
-    for partition in 0..partitions {
-        copy.partition(partition).await?;
-    }
-    let counters = copy.selection.counter_records();
-    copy.add_whole(&counters)?;
-    copy.session.run(Step::Release, &[&stamp]).await?;
-    copy.session.run(Step::Check, &[&catalogue]).await?;
-    let continued = match first.zip(stream) {
-        Some((first, stream)) => Some(Continued {
-            first,
-            from: stream.present().await.max(stamp),
-        }),
-        None => None,
-    };
+    store.check_owner()?;
     // A complete backup must not lack the erasures that ran beside it.
-    erasures::catch_up(copy.session.target, store).await?;
+    erasures::catch_up(session.target, store).await?;
     Ok(Created {
-        written_bytes: copy.manifest.written_bytes,
-        compressed_bytes: copy.manifest.compressed_bytes,
-        summary: copy.manifest.commit(continued)?,
+        written_bytes: manifest.written_bytes,
+        compressed_bytes: manifest.compressed_bytes,
+        summary: manifest.commit()?,
         pruned: None,
     })
 }
 
-/// The copying of one snapshot.
-struct Copier<'a, 's> {
-    session: &'a mut Session<'s>,
-    progress: &'a Progress,
-    manifest: Writer<'a>,
-    selection: Box<dyn Selection>,
-    chunker: Chunker,
-    /// A continuous backup also copies the keys that the selection leaves out. They become visible if an
-    /// index build or a repartitioning ends, or if a rollback undoes a drop.
-    unlisted: Option<Chunker>,
-    stamp: i64,
-    partitions: i64,
-    pace: u32,
-    /// The end of the last pause.
-    working_since: Instant,
-    held_at: Instant,
-}
-
-impl Copier<'_, '_> {
-    /// Adds records that have their slots, in chunks of their own.
-    fn add_whole(&mut self, records: &[u8]) -> Result<(), Stop> {
-        for record in Records(records) {
-            self.manifest.add(self.chunker.push(record?))?;
-        }
-        Ok(self.manifest.add(self.chunker.take())?)
-    }
-
-    /// The first key from `key` on that may be wanted. The selection's last range is above all unlisted keys.
-    fn seek(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let selected = self.selection.seek(key)?;
-        Some(if self.unlisted.is_some() {
-            key.to_vec()
-        } else {
-            selected
-        })
-    }
-
-    async fn partition(&mut self, partition: i64) -> Result<(), Stop> {
-        let mut from = self.seek(&[]);
-        while let Some(key) = from {
-            let resume = self.page(Step::UnchangedRows, partition, &key).await?;
-            from = resume.and_then(|key| self.seek(&key));
-        }
-        self.manifest.add(self.chunker.take())?;
-        let mut cursor = Some(Vec::new());
-        while let Some(after) = cursor {
-            cursor = self.page(Step::ReplacedRows, partition, &after).await?;
-        }
-        self.manifest
-            .add_unlisted(self.unlisted.as_mut().and_then(Chunker::take))?;
-        Ok(self.manifest.add(self.chunker.take())?)
-    }
-
-    /// Copies the records of one step. Returns where the next step resumes.
-    async fn page(
-        &mut self,
-        step: Step,
-        partition: i64,
-        cursor: &[u8],
-    ) -> Result<Option<Vec<u8>>, Stop> {
-        self.pause().await;
-        let stamp = self.stamp;
-        if self.held_at.elapsed() >= HOLD_INTERVAL {
-            self.held_at = Instant::now();
-            self.session.run(Step::Hold, &[&stamp]).await?;
-        }
-        let page = (self.session.run(step, &[&stamp, &partition, &cursor])).await?;
-        for record in Records(page.get("records")) {
-            let record = record?;
-            if let Some(record) = self.selection.select(record)? {
-                self.manifest.add(self.chunker.push(record))?;
-            } else if let Some(unlisted) = &mut self.unlisted {
-                self.manifest.add_unlisted(unlisted.push(record))?;
-            }
-        }
-        self.progress.update(format!(
-            "partition {} of {}: {} read, {} written",
-            partition + 1,
-            self.partitions,
-            HumanBytes(self.manifest.summary.bytes),
-            HumanBytes(self.manifest.written_bytes),
-        ));
-        Ok(page.get("resume"))
-    }
-
-    /// Steps take longer on a busy cluster, so the pauses grow with its load.
-    async fn pause(&mut self) {
-        let pause = self.working_since.elapsed() * (100 - self.pace) / self.pace;
-        if !pause.is_zero() {
-            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
-        }
-        self.working_since = Instant::now();
-    }
+async fn omitted(session: &mut Session<'_>) -> Result<Omitted, Stop> {
+    let rows = match session.query(OMITTED).await {
+        Err(Stop::Unsupported(_)) => Vec::new(),
+        rows => rows?,
+    };
+    let count = |column: usize| rows.first().map_or(0, |row| row.get(column));
+    Ok(Omitted {
+        snapshots: count(0),
+        branches: count(1),
+    })
 }

@@ -9,6 +9,7 @@ use kernel_api::records::Erasure;
 use provenance::governance::Session;
 
 use crate::manifest::Reader;
+use crate::ownership::Claimant;
 use crate::store::{FORGOTTEN, Location, Store};
 
 /// A backup's stamp and an erasure's time may come from the clocks of different nodes.
@@ -18,23 +19,40 @@ const REPAIR: &str =
     "take the file from a copy of the store, or run `dbos governance update-backup`";
 const DATABASES: &str = include_str!("../sql/databases.sql");
 
-/// As [`store`], if the store holds a backup with one of these stamps. Another cluster may use it by now.
-pub fn store_if_own(location: Location<'_>, stamps: &[i64], erasures: &[String]) -> Result<bool> {
+/// What [`store_if_used`] has found.
+pub enum Recorded {
+    Yes,
+    /// The store holds no backup of this cluster any more.
+    Unused,
+    /// Another cluster owns the store, so it was not changed.
+    Foreign(Failure),
+}
+
+/// As [`store`], if the store holds a backup with one of these stamps.
+pub fn store_if_used(
+    cluster: &Claimant,
+    location: Location<'_>,
+    stamps: &[i64],
+    erasures: &[String],
+) -> Result<Recorded> {
     let store = Store::open(location)?;
     let is_listed = |number: &u32| {
         Reader::open(&store, *number).is_ok_and(|own| stamps.contains(&own.summary.stamp))
     };
-    let is_own = store.numbers()?.iter().any(is_listed);
-    if is_own {
-        add(&store, erasures)?;
+    if !store.numbers()?.iter().any(is_listed) {
+        return Ok(Recorded::Unused);
     }
-    Ok(is_own)
+    if !cluster.may_write(&store)? {
+        return Ok(Recorded::Foreign(store.foreign()));
+    }
+    add(&store, erasures).map(|()| Recorded::Yes)
 }
 
 /// Adds the erasures that the store lacks. Each is the JSON of `governance.forgotten`.
-pub fn store(location: Location<'_>, erasures: &[String]) -> Result<()> {
+pub fn store(cluster: &Claimant, location: Location<'_>, erasures: &[String]) -> Result<()> {
     let store = Store::open(location)?;
     store.select(None)?;
+    cluster.check(&store)?;
     add(&store, erasures)
 }
 
@@ -147,7 +165,5 @@ pub(crate) fn checksums(store: &Store) -> Result<BTreeSet<String>> {
 
 /// The newest intact manifest reveals the loss of an erasure that older backups need.
 fn listed_by(store: &Store, number: u32) -> Result<Vec<String>> {
-    let mut manifest = Reader::open(store, number)?;
-    while manifest.next_chunk()?.is_some() {}
-    Ok(manifest.erasures)
+    Ok(Reader::open(store, number)?.finish()?.erasures)
 }

@@ -3,20 +3,24 @@
 //! [`create()`], [`verify()`] and [`restore()`] talk to any node over SQL (`session`). This crate owns
 //! the files: `store` names and encrypts them, `chunks` holds the data by checksum, and a `manifest` lists
 //! the chunks of one backup. A [`Continuous`] backup adds `segments` of changes, which `replay` merges
-//! into a backup.
+//! into a backup. `ownership` decides which cluster may change a store.
 //!
 //! Only the SQL engine can read a catalogue. The caller supplies that as [`Catalogues`], so that
 //! this crate does not depend on the engine. `services/dbos/src/kernel.rs` has the implementation.
 
+mod chain;
+mod checksum;
 mod chunks;
 mod continuous;
 mod create;
 pub mod erasures;
+mod listing;
 mod manifest;
 mod ownership;
 mod prune;
 mod replay;
 mod restore;
+mod scan;
 mod segments;
 mod session;
 mod store;
@@ -31,8 +35,9 @@ use kernel_api::records::Record;
 pub use continuous::Continuous;
 pub use create::{CreateOptions, Created, create};
 pub use manifest::{Summary, time};
+pub use ownership::{Claimant, take_over};
 pub use prune::{Pruned, Retention, prune};
-pub use restore::{Restored, restore};
+pub use restore::{Compared, Restored, restore, restore_and_compare};
 pub use session::{Session, Stop};
 pub use store::{Access, Location, generate_key};
 pub use timeline::Wanted;
@@ -61,6 +66,9 @@ pub trait Selection {
 
     /// The record with its slot, or `None` if it does not belong to the backup.
     fn select<'a>(&mut self, record: Record<'a>) -> kernel_api::Result<Option<Record<'a>>>;
+
+    /// True for a key of the audit table, to which a restored cluster adds rows of its own.
+    fn is_audit(&self, key: &[u8]) -> bool;
 
     /// The counters of the selected rows' hidden ids, as encoded records.
     fn counter_records(&self) -> Vec<u8>;

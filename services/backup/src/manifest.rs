@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::checksum::Checksum;
 use crate::chunks::{Chunk, FILE_BYTES_MAX};
 use crate::erasures;
 use crate::segments::SegmentId;
@@ -29,6 +30,35 @@ struct Header {
     program: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     continued: Option<Continued>,
+    /// The owner of the store when the backup was taken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cluster: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    checksum: Option<Checksum>,
+    #[serde(default)]
+    omitted: Omitted,
+}
+
+/// What the cluster had, and a backup does not hold.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Omitted {
+    pub snapshots: i64,
+    pub branches: i64,
+}
+
+impl Omitted {
+    /// A sentence for the user, unless nothing was left out.
+    pub fn describe(self) -> Option<String> {
+        let Self {
+            snapshots,
+            branches,
+        } = self;
+        (snapshots + branches > 0).then(|| {
+            format!(
+                "the backup leaves out the snapshots ({snapshots}) and the branches ({branches})"
+            )
+        })
+    }
 }
 
 /// Ties a backup to the changes that follow it.
@@ -59,6 +89,9 @@ pub struct Summary {
     pub chunks: u64,
     pub bytes: u64,
     pub(crate) continued: Option<Continued>,
+    /// `None` in a backup of an earlier release.
+    pub(crate) checksum: Option<Checksum>,
+    pub omitted: Omitted,
     /// The first and the last stamp that it restores with its changes, if they were checked.
     pub covers: Option<(i64, i64)>,
 }
@@ -72,6 +105,8 @@ impl Summary {
             chunks: 0,
             bytes: 0,
             continued: None,
+            checksum: None,
+            omitted: Omitted::default(),
             covers: None,
         }
     }
@@ -94,6 +129,7 @@ impl Summary {
             "time": self.time(),
             "chunks": self.chunks,
             "bytes": self.bytes,
+            "omitted": self.omitted,
         });
         if let Some((from, to)) = self.covers {
             json["covers_from"] = time(from).into();
@@ -165,16 +201,19 @@ impl<'a> Writer<'a> {
     }
 
     /// Makes the backup complete and durable.
-    pub fn commit(mut self, continued: Option<Continued>) -> Result<Summary> {
+    pub fn commit(mut self) -> Result<Summary> {
+        let continued = self.summary.continued;
         let header = Header {
             stamp: self.summary.stamp,
             store_format: FORMAT_VERSION,
             program: env!("CARGO_PKG_VERSION").to_string(),
             continued,
+            cluster: self.store.claimed_by.clone(),
+            checksum: self.summary.checksum,
+            omitted: self.summary.omitted,
         };
         self.text
             .insert_str(0, &format!("{MAGIC} {VERSION}\n{}\n", json!(header)));
-        self.summary.continued = continued;
         self.summary.covers = continued.map(|own| (own.from, own.from));
         for checksum in erasures::checksums(self.store)? {
             self.line(&format!("erasure {checksum}"))?;
@@ -226,6 +265,8 @@ impl<'a> Reader<'a> {
         let mut summary = Summary::new(number, header.stamp);
         summary.count(&catalogue);
         summary.continued = header.continued;
+        summary.checksum = header.checksum;
+        summary.omitted = header.omitted;
         Ok(Self {
             lines,
             catalogue,
@@ -233,6 +274,12 @@ impl<'a> Reader<'a> {
             unlisted: Vec::new(),
             summary,
         })
+    }
+
+    /// Reads and checks the rest of the manifest, without the chunks that it lists.
+    pub fn finish(mut self) -> Result<Self> {
+        while self.next_chunk()?.is_some() {}
+        Ok(self)
     }
 
     /// The next chunk of records. Before it returns none, it checks the manifest's own checksum.

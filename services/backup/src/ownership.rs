@@ -1,37 +1,229 @@
-//! Whether a store belongs to the cluster that a command has reached.
+//! Which cluster may change a store.
 //!
-//! After a disaster, a new and empty cluster often has the address of the lost one. An unattended
-//! backup must neither write to that cluster, nor let its backups replace the only copy of the data.
-//! A cluster owns a store if it has taken or restored one of its backups.
+//! A restored copy has the original's schedules, and after a disaster an empty cluster often has the
+//! lost one's address. Neither may add backups, record erasures or apply a retention by accident. So
+//! a store names its owner, and any other cluster needs an explicit takeover.
+//!
+//! Stores of earlier releases have no owner. The cluster that took the newest backup claims one.
 
-use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, db};
+use std::collections::BTreeSet;
+
+use dbos_operation::{Failure, Progress, Result, Servers, TRY_AGAIN};
+use futures::future::LocalBoxFuture;
+use kernel_api::records::{Records, Step};
 use tokio_postgres::Client;
 
-use crate::manifest::Reader;
-use crate::store::Store;
+use crate::manifest::{Reader, Summary};
+use crate::session::{Session, Stop};
+use crate::store::{Location, Owner, Store};
+use crate::{erasures, watch};
 
 const REGISTERED: &str = include_str!("../sql/registered.sql");
+const REGISTRATIONS: &str = include_str!("../sql/registrations.sql");
+/// The event of the audit table's rows that register a backup.
+const REGISTRATION_EVENT: &[u8] = b"backup_directory";
 
-pub async fn knows(client: &Client, stamp: i64) -> Result<bool> {
+/// What a cluster knows of its own backups.
+pub struct Claimant {
+    /// `None` until all nodes run a release whose stores have owners.
+    name: Option<String>,
+    /// The id of the backup that was restored into the cluster.
+    restored: Option<String>,
+    registrations: Vec<Registration>,
+}
+
+/// A backup that the cluster or one of its originals has taken or restored.
+struct Registration {
+    stamp: i64,
+    at_us: i64,
+}
+
+impl Claimant {
+    pub async fn read(target: &dyn Servers) -> Result<Self> {
+        Self::of_session(&mut Session::open(target).await?).await
+    }
+
+    pub(crate) async fn of_session(session: &mut Session<'_>) -> Result<Self> {
+        let identity = match session.run(Step::Identify, &[]).await {
+            Err(Stop::Unsupported(_)) => None,
+            row => Some(row?),
+        };
+        let rows = session.query(REGISTRATIONS).await?;
+        let registrations = rows.iter().map(|row| Registration {
+            stamp: row.get(0),
+            at_us: row.get(1),
+        });
+        Ok(Self {
+            name: identity.as_ref().and_then(|row| row.get("cluster")),
+            restored: identity.as_ref().and_then(|row| row.get("restored")),
+            registrations: registrations.collect(),
+        })
+    }
+
+    fn knows(&self, stamp: i64) -> bool {
+        self.registrations.iter().any(|known| known.stamp == stamp)
+    }
+
+    /// The stamp of the newest backup that the cluster knows, with true, or else of any backup with
+    /// false. None if no backup is readable.
+    pub(crate) fn witness(&self, store: &Store) -> Result<Option<(i64, bool)>> {
+        let mut found = None;
+        for number in store.numbers()?.into_iter().rev() {
+            match Reader::open(store, number).map(|manifest| manifest.summary.stamp) {
+                Ok(stamp) if self.knows(stamp) => return Ok(Some((stamp, true))),
+                Ok(stamp) => found = Some((stamp, false)),
+                Err(failure) if failure.code == TRY_AGAIN => return Err(failure),
+                Err(_) => {}
+            }
+        }
+        Ok(found)
+    }
+
+    /// A restore registers its backup too, but only after that backup is complete.
+    fn has_taken(&self, backup: &Summary) -> bool {
+        let is_by_restore = |known: &Registration| {
+            let is_late = backup
+                .continued
+                .is_some_and(|period| known.at_us > period.from);
+            known.stamp <= backup.stamp && is_late
+        };
+        let is_copy = self.restored.as_ref().is_some_and(|restored| {
+            *restored == backup.id || self.registrations.iter().any(is_by_restore)
+        });
+        self.knows(backup.stamp) && !is_copy
+    }
+
+    /// True if the cluster owns the store or may claim it.
+    pub(crate) fn may_write(&self, store: &Store) -> Result<bool> {
+        if store.numbers()?.is_empty() {
+            return Ok(true);
+        }
+        Ok(match (store.owner()?, &self.name) {
+            // Nodes that are configured by hand can give a new cluster the name of a lost one.
+            (Some(owner), Some(name)) if owner.cluster == *name => {
+                self.witness(store)?.is_none_or(|(_, is_known)| is_known)
+            }
+            (Some(_), _) => false,
+            (None, _) => newest_intact(store)?.is_some_and(|backup| self.has_taken(&backup)),
+        })
+    }
+
+    pub(crate) fn check(&self, store: &Store) -> Result<()> {
+        if self.may_write(store)? {
+            return Ok(());
+        }
+        Err(store.foreign())
+    }
+
+    /// Locks the store, and records the cluster as its owner. Call [`Self::check`] first, so that
+    /// another cluster leaves the lock to the owner.
+    pub(crate) fn claim(&self, store: &mut Store, holder: &str) -> Result<()> {
+        store.begin_writing(holder)?;
+        let is_empty = store.numbers()?.is_empty();
+        let owner = if is_empty { None } else { store.owner()? };
+        // Another cluster may have written in between.
+        if owner.is_none() {
+            self.check(store)?;
+        }
+        store.claimed_by.clone_from(&self.name);
+        if let (None, Some(name)) = (owner, &self.name) {
+            store.set_owner(&Owner {
+                cluster: name.clone(),
+                is_mixed: is_mixed(store)?,
+            })?;
+        }
+        store.check_owner()
+    }
+}
+
+/// True if the cluster behind `client` has taken or restored the backup with this stamp.
+pub(crate) async fn is_registered(client: &Client, stamp: i64) -> Result<bool> {
     Ok(client.query_opt(REGISTERED, &[&stamp]).await?.is_some())
 }
 
-/// The stamp of the newest backup that the cluster knows, with true, or else of any backup with
-/// false. None if no backup is readable.
-pub async fn witness(target: &dyn Servers, store: &Store) -> Result<Option<(i64, bool)>> {
-    let (client, mut found) = (db::connect_to(target).await?, None);
+fn newest_intact(store: &Store) -> Result<Option<Summary>> {
     for number in store.numbers()?.into_iter().rev() {
-        match Reader::open(store, number).map(|manifest| manifest.summary.stamp) {
-            Ok(stamp) if knows(&client, stamp).await? => return Ok(Some((stamp, true))),
-            Ok(stamp) => found = Some((stamp, false)),
-            Err(failure) if failure.code == TRY_AGAIN => return Err(failure),
-            Err(_) => {}
+        match Reader::open(store, number).and_then(Reader::finish) {
+            Err(failure) if failure.code != TRY_AGAIN => {}
+            manifest => return Ok(Some(manifest?.summary)),
         }
     }
-    Ok(found)
+    Ok(None)
 }
 
-pub fn foreign(store: impl std::fmt::Display) -> Failure {
-    Failure::new(format!("{store} holds the backups of another cluster"))
-        .hint("restore from it, or name a new store; to take it over, run `create --incremental` once without a retention or --max-age")
+/// True if the audit table in the newest backup lacks an earlier backup, which another cluster must
+/// have taken. This needs no cluster. Damaged files can only make the answer true.
+fn is_mixed(store: &Store) -> Result<bool> {
+    let Some(newest) = newest_intact(store)? else {
+        return Ok(false);
+    };
+    let mut unseen = BTreeSet::new();
+    for number in store.numbers()?.into_iter().filter(|n| *n < newest.number) {
+        match Reader::open(store, number) {
+            Err(failure) if failure.code != TRY_AGAIN => {}
+            manifest => drop(unseen.insert(format!("{} ", manifest?.summary.stamp))),
+        }
+    }
+    let _progress = Progress::start("comparing the origins of the backups");
+    let holds = |value: &[u8], text: &[u8]| value.windows(text.len()).any(|part| part == text);
+    let mut manifest = Reader::open(store, newest.number)?;
+    while !unseen.is_empty()
+        && let Some(chunk) = manifest.next_chunk()?
+    {
+        let records = match chunk.load(store) {
+            Err(failure) if failure.code != TRY_AGAIN => continue,
+            records => records?,
+        };
+        for record in Records(&records).map_while(Result::ok) {
+            if holds(record.value, REGISTRATION_EVENT) {
+                unseen.retain(|stamp| !holds(record.value, stamp.as_bytes()));
+            }
+        }
+    }
+    Ok(!unseen.is_empty())
+}
+
+/// Fails if a retention could remove the only backups of another cluster.
+pub(crate) fn check_prunable(store: &Store) -> Result<()> {
+    let owner = store.owner()?;
+    if !owner.map_or_else(|| is_mixed(store), |owner| Ok(owner.is_mixed))? {
+        return Ok(());
+    }
+    let message =
+        format!("nothing was removed, because {store} holds backups of diverged clusters");
+    Err(Failure::new(message).hint(format!(
+        "keep a copy of the store if you need both. Then, {}",
+        store.take_over_hint()
+    )))
+}
+
+/// Makes `target` the owner of a store, and returns the store's name. It needs a superuser.
+///
+/// It takes no lock, which a continuous backup of the former owner would never give up. That command
+/// reads the owner every few seconds, and any other does so before it adds or removes a backup.
+pub fn take_over<'a>(
+    target: &'a dyn Servers,
+    location: Location<'a>,
+) -> LocalBoxFuture<'a, Result<String>> {
+    Box::pin(async move {
+        let store = Store::open(location)?;
+        store.select(None)?;
+        let mut session = Session::open(target).await?;
+        let claimant = Claimant::of_session(&mut session).await?;
+        let cluster = claimant.name.clone().ok_or_else(|| {
+            Failure::new("a takeover needs all nodes to run this release")
+                .hint("finish the upgrade first")
+        })?;
+        // The cluster must know a backup of its store, and retention never removes the newest.
+        if let Some(newest) = newest_intact(&store)? {
+            session.register(newest.stamp, &store).await?;
+        }
+        store.set_owner(&Owner {
+            cluster,
+            is_mixed: false,
+        })?;
+        erasures::catch_up(target, &store).await?;
+        watch::record(target, &location.absolute()?, None, None).await?;
+        Ok(store.canonical)
+    })
 }

@@ -10,15 +10,19 @@ use dbos_operation::{Progress, Result};
 use serde::Serialize;
 
 use crate::manifest::Reader;
-use crate::segments;
-use crate::store::{CHUNKS, Location, Store, manifest_name, new_owner};
+use crate::store::{CHUNKS, Location, Store, manifest_name, new_holder};
+use crate::{ownership, segments};
+
+/// The clocks of a cluster and of the command may differ by so much.
+const CLOCKS_APART_US: i64 = 300_000_000;
 
 /// A backup stays if either rule keeps it. The newest always stays.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     /// The number of newest backups to keep.
     pub count: u32,
-    /// Counted back from the newest backup, so that a time without backups expires none.
+    /// Counted back from the newest backup, so that a time without backups expires none. A backup
+    /// from the future stays, and does not count as the newest.
     pub period: Option<Duration>,
 }
 
@@ -33,13 +37,16 @@ pub struct Pruned {
 pub fn prune(location: Location<'_>, retention: Retention) -> Result<Pruned> {
     let mut store = Store::open(location)?;
     store.select(None)?;
-    store.lock(&new_owner()?)?;
+    store.lock(&new_holder()?)?;
     prune_locked(&store, retention)
 }
 
 pub(crate) fn prune_locked(store: &Store, retention: Retention) -> Result<Pruned> {
     let progress = Progress::start("looking for old backups");
     let (kept, removed_backups) = divide(store, retention)?;
+    if !removed_backups.is_empty() {
+        ownership::check_prunable(store)?;
+    }
     let (stored, mut used) = (chunk_names(store)?, HashSet::new());
     let mut first_segments = HashMap::new();
     for number in kept {
@@ -86,13 +93,20 @@ pub(crate) fn prune_locked(store: &Store, retention: Retention) -> Result<Pruned
 fn divide(store: &Store, retention: Retention) -> Result<(Vec<u32>, Vec<u32>)> {
     let mut older = store.select(None)?;
     let mut kept = older.split_off(older.len().saturating_sub(retention.count.max(1) as usize));
-    let (Some(period), Some(&newest)) = (retention.period, kept.last()) else {
+    let Some(period) = retention.period else {
         return Ok((kept, older));
     };
     let summary = |number| Reader::open(store, number).map(|manifest| manifest.summary);
-    let since = summary(newest)?
-        .stamp
-        .saturating_sub(period.as_micros().try_into().unwrap_or(i64::MAX));
+    let present = chrono::Utc::now().timestamp_micros() + CLOCKS_APART_US;
+    let mut newest = i64::MIN;
+    for number in older.iter().chain(&kept).rev() {
+        let stamp = summary(*number)?.stamp;
+        if stamp <= present {
+            newest = stamp;
+            break;
+        }
+    }
+    let since = newest.saturating_sub(period.as_micros().try_into().unwrap_or(i64::MAX));
     let (mut expired, mut later) = (Vec::new(), summary(kept[0])?);
     for number in older.into_iter().rev() {
         let backup = summary(number)?;

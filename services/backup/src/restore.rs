@@ -11,6 +11,7 @@ use provenance::{forget, governance};
 
 use crate::manifest::{Reader, Summary, time};
 use crate::replay::Replay;
+use crate::scan::{Piece, Scan};
 use crate::session::Session;
 use crate::store::{Location, Store, manifest_name};
 use crate::timeline::{self, Wanted};
@@ -40,6 +41,11 @@ pub fn restore<'a>(
 ) -> LocalBoxFuture<'a, Result<Restored>> {
     Box::pin(async move {
         let store = Store::open(location)?;
+        if let Some(to) = wanted.to {
+            timeline::clock_warning(&store, to)?
+                .into_iter()
+                .for_each(notify);
+        }
         let (number, to) = timeline::choose(&store, wanted)?;
         let session = Session::open(target).await?;
         let summary = check(&store, number, catalogues, &mut HashSet::new())?;
@@ -58,7 +64,7 @@ pub fn restore<'a>(
             // An age, or the end of a growing stream, is another moment in the next run.
             notify(format!("the exact moment is --to {}", time(to)));
         }
-        let (is_new, erasures) = loader.send(known, catalogues).await?;
+        let (is_new, erasures) = loader.send(Some(known), catalogues).await?;
         if erasures > 0 {
             purge_erased(target).await?;
         }
@@ -67,6 +73,55 @@ pub fn restore<'a>(
             to,
             is_new,
             erasures,
+        })
+    })
+}
+
+/// What [`restore_and_compare`] has found.
+pub struct Compared {
+    pub summary: Summary,
+    /// The keys and values that match the backup's checksum. `None` if it has no checksum.
+    pub records: Option<u64>,
+    /// A real restore would also add changes, or repeat erasures.
+    pub has_more: bool,
+}
+
+/// Fills the temporary cluster `target` with exactly the snapshot of one backup, reads it back, and
+/// compares it with the checksum that was taken at the backup. The default is the newest.
+pub fn restore_and_compare<'a>(
+    target: &'a dyn Servers,
+    location: Location<'a>,
+    number: Option<u32>,
+    catalogues: &'a dyn Catalogues,
+) -> LocalBoxFuture<'a, Result<Compared>> {
+    Box::pin(async move {
+        let store = Store::open(location)?;
+        let (number, to) = timeline::choose(&store, Wanted { number, to: None })?;
+        let summary = Reader::open(&store, number)?.finish()?.summary;
+        let loader = Loader {
+            session: Session::open(target).await?,
+            store: &store,
+            backup: &summary,
+            id: summary.id.clone(),
+            stamp: summary.stamp,
+            replay: None,
+        };
+        loader.send(None, catalogues).await?;
+        let _progress = Progress::start("comparing the restored rows");
+        let mut session = Session::open(target).await?;
+        let scan = Scan::start(&mut session, catalogues).await?;
+        let found = scan.run(&mut |_: Piece<'_>| Ok(())).await?;
+        if let Some(expected) = summary.checksum.filter(|expected| *expected != found) {
+            let cause = format!(
+                "restores {} keys that do not match the checksum of the {} that were backed up",
+                found.records, expected.records
+            );
+            return Err(store.damaged(&manifest_name(number), &cause));
+        }
+        Ok(Compared {
+            records: summary.checksum.map(|checksum| checksum.records),
+            has_more: to.is_some() || !erasures::after(&store, summary.stamp, &[])?.is_empty(),
+            summary,
         })
     })
 }
@@ -97,11 +152,16 @@ struct Loader<'a> {
 
 impl Loader<'_> {
     /// Returns false if an earlier command has finished this restore, and the number of erasures.
+    /// Without `known`, it repeats no erasure.
     async fn send(
         mut self,
-        known: &[Erasure],
+        known: Option<&[Erasure]>,
         catalogues: &dyn Catalogues,
     ) -> Result<(bool, usize)> {
+        let store = self.store;
+        let stamp = self.stamp;
+        let erasures =
+            || known.map_or(Ok(Vec::new()), |known| erasures::after(store, stamp, known));
         let manifest = Reader::open(self.store, self.backup.number)?;
         let catalogue = match &self.replay {
             Some(replay) => replay.catalogue.clone(),
@@ -113,14 +173,14 @@ impl Loader<'_> {
             .run(Step::BeginRestore, &[&self.id, &next_id])
             .await?;
         if begun.get("finished") {
-            return Ok((false, erasures::after(self.store, self.stamp, known)?.len()));
+            return Ok((false, erasures()?.len()));
         }
         let progress = Progress::start("restoring");
         self.send_rows(manifest, &progress).await?;
         progress.update("committing the catalogue");
         self.session.register(self.backup.stamp, self.store).await?;
         // The original cluster may have added an erasure while the rows were loading.
-        let erasures = erasures::after(self.store, self.stamp, known)?;
+        let erasures = erasures()?;
         let json = serde_json::json!(erasures).to_string();
         self.session
             .run(Step::FinishRestore, &[&self.id, &catalogue, &json])

@@ -7,7 +7,8 @@ use dbos_operation::{Failure, Result};
 use kernel_api::records::changes::Position;
 use serde::{Deserialize, Serialize};
 
-use crate::store::{SEGMENTS, Store};
+use crate::manifest::{Continued, time};
+use crate::store::{SEGMENTS, Store, is_damage};
 
 const MAGIC: &str = "dbos changes 1\n";
 const CHECKSUM_BYTES: usize = 64;
@@ -33,6 +34,17 @@ pub struct Header {
     pub previous: String,
     /// The size of the changes before compression.
     pub bytes: usize,
+    /// The latest changes of the distance between the command's clock and the cluster's time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clock: Vec<ClockOffset>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct ClockOffset {
+    /// The stamp from which it holds.
+    pub since: i64,
+    /// The lead of the command's clock.
+    pub ahead_us: i64,
 }
 
 pub struct Segment {
@@ -94,25 +106,53 @@ fn decode(store: &Store, file: &[u8]) -> Option<Segment> {
     })
 }
 
-/// Visits the segments from `first` on, up to the one that covers `stamp`.
+/// Visits the segments after a backup, up to the one that covers `stamp`. The hint for damage names
+/// the last moment before it.
 pub fn walk(
     store: &Store,
-    first: SegmentId,
+    continued: Continued,
     stamp: i64,
     visit: &mut dyn FnMut(&Segment) -> Result<()>,
 ) -> Result<()> {
-    let (mut id, mut previous) = (first, None);
-    loop {
-        let segment = id.load(store)?;
-        if previous.is_some_and(|checksum| segment.header.previous != checksum) {
-            return Err(store.damaged(&id.name(), "does not continue the segment before it"));
-        }
+    let mut id = continued.first;
+    let mut previous = None;
+    let mut covered = i64::MIN;
+    while covered < stamp {
+        let segment = id.load(store).and_then(|segment| {
+            if previous.is_some_and(|checksum| segment.header.previous != checksum) {
+                return Err(store.damaged(&id.name(), "does not continue the segment before it"));
+            }
+            Ok(segment)
+        });
+        let segment = segment.map_err(|failure| {
+            if !is_damage(&failure) || covered < continued.from {
+                return failure;
+            }
+            failure.hint(format!(
+                "the last moment before the damage is --to {}; or use another copy of the store",
+                time(covered)
+            ))
+        })?;
         visit(&segment)?;
-        if segment.header.covered >= stamp {
-            return Ok(());
-        }
-        (id, previous) = (id.next(), Some(segment.checksum));
+        id = id.next();
+        covered = segment.header.covered;
+        previous = Some(segment.checksum);
     }
+    Ok(())
+}
+
+/// Fails unless the store lists every segment from `first` to just before the number `end`.
+pub fn check_listed(store: &Store, first: SegmentId, end: u64) -> Result<()> {
+    let mut listed = Vec::new();
+    for number in first.number..end {
+        if number == first.number || number % FOLDER_SEGMENTS == 0 {
+            listed = numbers(store, &folder(first.stream, number / FOLDER_SEGMENTS))?;
+        }
+        if listed.binary_search(&number).is_err() {
+            return Err(store.damaged(&SegmentId { number, ..first }.name(), "is missing"));
+        }
+    }
+    Ok(())
 }
 
 /// Ascending.

@@ -17,6 +17,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub enum Stop {
     /// The rows of the snapshot are gone. A new snapshot may succeed.
     SnapshotLost(String),
+    /// The server is PostgreSQL, or a node of an earlier release.
+    Unsupported(Failure),
     Failed(Failure),
 }
 
@@ -35,7 +37,7 @@ impl From<kernel_api::Error> for Stop {
 impl From<Stop> for Failure {
     fn from(stop: Stop) -> Self {
         match stop {
-            Stop::Failed(failure) => failure,
+            Stop::Failed(failure) | Stop::Unsupported(failure) => failure,
             Stop::SnapshotLost(cause) => Self::with_code(TRY_AGAIN, cause).hint(
                 "no backup was added; try again with a higher --pace, or at a time without schema \
                  changes and node failures",
@@ -64,11 +66,27 @@ impl<'a> Session<'a> {
 
     /// Runs a step. Every step may be repeated, even if its outcome is unknown.
     pub async fn run(&mut self, step: Step, params: &[&(dyn ToSql + Sync)]) -> Result<Row, Stop> {
+        let mut rows = self.repeat(step, step.text(), params).await?;
+        (rows.pop()).ok_or_else(|| Failure::new("the node has sent no row").into())
+    }
+
+    /// Runs a query of the system's tables.
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<Row>, Stop> {
+        self.repeat(Step::Identify, sql, &[]).await
+    }
+
+    /// `step` only chooses the words of an error.
+    async fn repeat(
+        &mut self,
+        step: Step,
+        sql: &str,
+        params: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Stop> {
         let mut first_failure = None;
         loop {
-            let attempt = self.client.query_one(step.text(), params);
+            let attempt = self.client.query(sql, params);
             let (failure, is_node_lost) = match tokio::time::timeout(PATIENCE, attempt).await {
-                Ok(Ok(row)) => return Ok(row),
+                Ok(Ok(rows)) => return Ok(rows),
                 Ok(Err(error)) => (transient(step, &error)?, error.code().is_none()),
                 Err(_) => (Failure::new("the node does not respond"), true),
             };
@@ -99,11 +117,12 @@ fn transient(step: Step, error: &tokio_postgres::Error) -> Result<Failure, Stop>
             let failure = Failure::new("the server does not support `dbos cluster check`");
             Err(failure.hint("upgrade its nodes").into())
         }
-        sqlstate::SYNTAX_ERROR | sqlstate::FEATURE_NOT_SUPPORTED if step != Step::VerifyTable => {
+        sqlstate::SYNTAX_ERROR | sqlstate::FEATURE_NOT_SUPPORTED | sqlstate::UNDEFINED_TABLE
+            if step != Step::VerifyTable =>
+        {
             let failure = Failure::new("the server does not support `dbos backup`");
-            Err(failure
-                .hint("upgrade its nodes; for PostgreSQL, use pg_dump")
-                .into())
+            let hint = "upgrade its nodes; for PostgreSQL, use pg_dump";
+            Err(Stop::Unsupported(failure.hint(hint)))
         }
         sqlstate::QUERY_CANCELED | sqlstate::ADMIN_SHUTDOWN | sqlstate::PROTOCOL_VIOLATION => {
             Ok(failure)

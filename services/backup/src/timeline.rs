@@ -4,7 +4,7 @@ use dbos_operation::{Failure, Result, TRY_AGAIN};
 
 use crate::manifest::{Continued, Reader, time};
 use crate::segments;
-use crate::store::Store;
+use crate::store::{Store, is_damage};
 
 /// What to restore. With neither field, it is the latest moment of the store.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,8 +19,46 @@ pub struct Wanted {
 /// is stored, so a stream that ends before that has lost files.
 pub fn end(store: &Store, continued: Continued) -> Result<i64> {
     let last = segments::last(store, continued.first.stream)?;
-    let last = last.unwrap_or(continued.first).load(store)?;
-    Ok(last.header.covered.max(continued.from))
+    match last.unwrap_or(continued.first).load(store) {
+        Ok(last) => Ok(last.header.covered.max(continued.from)),
+        // The walk ends at the first damage, and names the last moment before it.
+        Err(failure) if is_damage(&failure) => {
+            segments::walk(store, continued, i64::MAX, &mut |_| Ok(())).and(Err(failure))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// A warning if the clock of the backup's machine differed from the cluster's time around `to`. A user
+/// who has read `to` from that clock means another moment.
+pub fn clock_warning(store: &Store, to: i64) -> Result<Option<String>> {
+    for stream in segments::streams(store)?.into_iter().rev() {
+        let last = segments::last(store, stream)?.map(|id| id.load(store));
+        let header = match last {
+            None => continue,
+            Some(Err(failure)) if is_damage(&failure) => continue,
+            Some(segment) => segment?.header,
+        };
+        let mut until = header.covered;
+        for offset in header.clock.iter().rev() {
+            let period = offset.since..=std::mem::replace(&mut until, offset.since);
+            let meant = to.saturating_sub(offset.ahead_us);
+            if offset.ahead_us != 0 && (period.contains(&meant) || period.contains(&to)) {
+                let side = if offset.ahead_us > 0 {
+                    "ahead of"
+                } else {
+                    "behind"
+                };
+                return Ok(Some(format!(
+                    "warning: the clock of the backup's machine was {:.0} s {side} the cluster's time, \
+                     which --to means. If you read the time from such a clock, use --to {}",
+                    offset.ahead_us.abs() as f64 / 1e6,
+                    time(meant)
+                )));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the number of the backup, and the stamp up to which changes must be added to it.

@@ -32,7 +32,8 @@ pub fn verify(
             Ok(summary) => on_intact(summary),
             Err(failure) if numbers.len() == 1 => return Err(failure),
             Err(failure) => {
-                Failure::new(format!("backup {number}: {}", failure.message)).report();
+                let message = format!("backup {number}: {}", failure.message);
+                Failure { message, ..failure }.report();
                 failed.push(number.to_string());
             }
         }
@@ -62,7 +63,7 @@ fn check_changes(
                 timeline::end(store, continued)?,
                 Progress::start("checking changes"),
             );
-            segments::walk(store, continued.first, end, &mut |segment| {
+            segments::walk(store, continued, end, &mut |segment| {
                 progress.update(format!(
                     "checking changes: at {}",
                     time(segment.header.covered)
@@ -85,8 +86,7 @@ pub fn check(
     intact: &mut HashSet<Chunk>,
 ) -> Result<Summary> {
     // The manifest comes first, so that its damage is not blamed on a chunk.
-    let mut manifest = Reader::open(store, number)?;
-    while manifest.next_chunk()?.is_some() {}
+    let manifest = Reader::open(store, number)?.finish()?;
     read_catalogue(store, &manifest.catalogue, catalogues)?;
     let total = HumanBytes(manifest.summary.bytes);
     let progress = Progress::start("checking");

@@ -8,8 +8,10 @@ use dbos_operation::{Failure, Result, Servers, db, notify};
 use dbos_text::escape;
 use tokio_postgres::Client;
 
+use crate::chain::Damage;
+use crate::listing::Listing;
 use crate::ownership;
-use crate::store::Location;
+use crate::store::{Location, Store};
 
 const INSTALLED: &str = include_str!("../sql/installed.sql");
 const INSTALL: &str = include_str!("../sql/install.sql");
@@ -25,21 +27,32 @@ async fn connect(target: &dyn Servers) -> Result<Client> {
     db::connect_to_database(target, Some("dbos")).await
 }
 
+/// It brings the schema of an earlier release up to date.
 async fn is_installed(client: &Client) -> Result<bool> {
     let row = client.query_one(INSTALLED, &[]).await?;
     if !row.get::<_, bool>(1) {
         return Err(Failure::new("a superuser must own the schema dbos_backup"));
     }
-    Ok(row.get(0))
+    let exists = row.get(0);
+    if exists && !row.get::<_, bool>(2) {
+        create_schema(client).await?;
+    }
+    Ok(exists)
+}
+
+async fn create_schema(client: &Client) -> Result<()> {
+    // Another command may install at the same time.
+    if let Err(error) = client.batch_execute(INSTALL).await
+        && !client.query_one(INSTALLED, &[]).await?.get::<_, bool>(2)
+    {
+        return Err(error.into());
+    }
+    Ok(())
 }
 
 async fn install(client: Client) -> Result<Client> {
-    // Another command may install at the same time.
-    if !is_installed(&client).await?
-        && let Err(error) = client.batch_execute(INSTALL).await
-        && !is_installed(&client).await?
-    {
-        return Err(error.into());
+    if !is_installed(&client).await? {
+        create_schema(&client).await?;
     }
     Ok(client)
 }
@@ -62,7 +75,19 @@ pub(crate) async fn record(
     let client = connect(target).await?;
     if is_installed(&client).await? {
         let message = failure.map(|failure| &failure.message);
-        client.execute(RECORD, &[&store, &stamp, &message]).await?;
+        let hint = failure.and_then(|failure| failure.hint.as_ref());
+        client
+            .execute(RECORD, &[&store, &stamp, &message, &hint])
+            .await?;
+    }
+    Ok(())
+}
+
+/// Brings the rows of the store's backups up to date, if it is watched.
+pub(crate) async fn list_backups(target: &dyn Servers, name: &str, store: &Store) -> Result<()> {
+    let client = &connect(target).await?;
+    if is_installed(client).await? {
+        Listing { client, name }.refresh(store).await?;
     }
     Ok(())
 }
@@ -88,7 +113,12 @@ pub(crate) struct Status<'a> {
     /// The last warning, so that each is printed once.
     warning: Option<String>,
     pub registered_as: String,
-    pub stamp: Option<i64>,
+    /// The newest backup, and the last stamp that it restores.
+    pub covered: Option<(u32, i64)>,
+    /// Damage that is not in the cluster's rows yet.
+    pub damage: Vec<Damage>,
+    /// Retention may have removed backups that still have rows.
+    pub has_pruned: bool,
     /// The stamp of a backup by which to recognise the cluster.
     pub witness: Option<i64>,
     /// Of the newest erasure that was copied.
@@ -104,15 +134,19 @@ impl<'a> Status<'a> {
             store,
             age_max,
             warning: None,
-            stamp: None,
+            covered: None,
+            damage: Vec::new(),
+            has_pruned: false,
             witness: None,
             erased_at_us: 0,
         }
     }
 
+    /// With the open `store`, it also lists the backups.
     /// It only warns if the cluster refuses the write, because such a cluster must still get its backup.
-    pub async fn report(&mut self, failure: Option<String>) {
-        let written = tokio::time::timeout(PATIENCE, self.write(failure.as_deref())).await;
+    pub async fn report(&mut self, store: Option<&Store>, failure: Option<&Failure>) {
+        let written = tokio::time::timeout(PATIENCE, self.write(store, failure)).await;
+        let failure = failure.map(|failure| failure.message.clone());
         let unwritten = written.map_err(Failure::new).flatten().err();
         let warning =
             failure.or(unwritten.map(|cause| format!("dbos.problems was not updated: {cause}")));
@@ -128,15 +162,15 @@ impl<'a> Status<'a> {
         }
     }
 
-    async fn write(&mut self, failure: Option<&str>) -> Result<()> {
+    async fn write(&mut self, store: Option<&Store>, failure: Option<&Failure>) -> Result<()> {
         let client = match self.client.take().filter(|client| !client.is_closed()) {
             Some(client) => client,
             None => {
                 let client = connect(self.target).await?;
                 if let Some(stamp) = self.witness
-                    && !ownership::knows(&client, stamp).await?
+                    && !ownership::is_registered(&client, stamp).await?
                 {
-                    return Err(ownership::foreign(escape::line(&self.store)));
+                    return Err(Failure::new("the cluster knows no backup of the store"));
                 }
                 install(client).await?
             }
@@ -148,13 +182,30 @@ impl<'a> Status<'a> {
                 &[
                     &self.store,
                     &age_max_s,
-                    &self.stamp,
-                    &failure,
+                    &self.covered.map(|(_, stamp)| stamp),
+                    &failure.map(|failure| &failure.message),
                     &self.registered_as,
                     &self.erased_at_us,
+                    &failure.and_then(|failure| failure.hint.as_ref()),
                 ],
             )
             .await?;
+        let listing = Listing {
+            client: &client,
+            name: &self.store,
+        };
+        let is_listed = match self.covered {
+            Some((number, stamp)) => listing.extend(number, stamp).await?,
+            None => false,
+        };
+        if let Some(store) = store.filter(|_| !is_listed || self.has_pruned) {
+            listing.refresh(store).await?;
+            self.has_pruned = false;
+        }
+        while let Some(damage) = self.damage.last() {
+            listing.record(damage).await?;
+            self.damage.pop();
+        }
         self.client = Some(client);
         Ok(())
     }

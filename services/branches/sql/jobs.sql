@@ -38,14 +38,16 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp 
 DECLARE
     b record;
 BEGIN
-    FOR b IN SELECT x.name, p[1]::int4 AS pool, p[2]::int8 AS job_id, p[3]::int8 AS task_index,
+    FOR b IN SELECT x.name, x.created_at, p[1]::int4 AS pool, p[2]::int8 AS job_id, p[3]::int8 AS task_index,
                     p[4]::int4 AS attempt
              FROM dbos.branches x, regexp_match(x.name,
                  '^job-(-?[0-9]{1,9})-([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,9})-[0-9a-f]{6}$') p
              WHERE p IS NOT NULL
     LOOP
+        -- After a rollback, a later attempt may have the same number. The nodes' clocks may differ.
         PERFORM 1 FROM sched.attempt a WHERE a.pool = b.pool AND a.job_id = b.job_id
             AND a.task_index = b.task_index AND a.attempt = b.attempt
+            AND a.started_at <= b.created_at + interval '500 milliseconds'
             AND NOT (a.cause = 'exit' AND a.exit_code = 0);
         CONTINUE WHEN NOT FOUND;
         PERFORM dbos_drop_branch(b.name);

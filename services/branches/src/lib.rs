@@ -31,7 +31,7 @@ macro_rules! sql {
 pub const SERVICE: Service = Service {
     name: "branches",
     tables: &["dbos_branch.effect", "dbos_branch.uncollected"],
-    migrations: &[sql!("0001_tables.sql")],
+    migrations: &[sql!("0001_tables.sql"), sql!("0002_rollback.sql")],
     procedures: &[
         sql!("messages.sql"),
         sql!("jobs.sql"),

@@ -4,7 +4,7 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::io::Read;
+use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -182,15 +182,28 @@ impl Daemon {
 
     /// An error that says what happened to it and quotes the end of its log.
     pub fn failure(&self, what: &str) -> Failure {
-        let log = fs::read(&self.log_path).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let mut tail: Vec<&str> = log.lines().rev().take(LOG_TAIL_LINES).collect();
-        tail.reverse();
+        let log = self.log_tail(LOG_TAIL_LINES);
+        let mut tail: Vec<&str> = log.lines().collect();
         // The trace lines before the final error message repeat it.
         let message = tail.iter().position(|line| line.starts_with("dbos: "));
         tail.drain(..message.unwrap_or(0));
         Failure::new(format!("{} {what}:\n{}", self.label, tail.join("\n")))
             .hint(format!("the full log is {}", self.log_path.display()))
+    }
+
+    /// The last lines of the log, within its last 64 KiB.
+    pub fn log_tail(&self, lines: usize) -> String {
+        let read_end = || {
+            let mut file = fs::File::open(&self.log_path)?;
+            let start = file.metadata()?.len().saturating_sub(64 << 10);
+            file.seek(SeekFrom::Start(start))?;
+            let mut bytes = Vec::new();
+            file.read_to_end(&mut bytes).map(|_| bytes)
+        };
+        let bytes = read_end().unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let all: Vec<&str> = text.lines().collect();
+        all[all.len().saturating_sub(lines)..].join("\n")
     }
 }
 

@@ -468,8 +468,7 @@ impl ClusterSpec {
         ))
         .hint(format!(
             "if its disk is not mounted, mount it and repeat this command. If the data is lost, replace \
-             the node while the others run: `dbos cluster add --name {name}`, then \
-             `dbos cluster remove {node} --name {name}`. If all nodes have lost their data, \
+             the node while the others run: `dbos cluster replace {node} --name {name}`. If all nodes have lost their data, \
              `dbos cluster destroy --name {name}` removes the rest"
         )))
     }

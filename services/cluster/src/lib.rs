@@ -46,6 +46,7 @@ pub mod rollback;
 pub mod security;
 mod settings;
 pub mod snapshots;
+mod startable;
 pub mod supervisor;
 pub mod system;
 mod target;

@@ -9,7 +9,7 @@ use dbos_operation::{Failure, Progress, Result, UNKNOWN, db};
 use kernel_api::Error;
 use kernel_api::admin::{self, Administration};
 
-use crate::home::ClusterSpec;
+use crate::home::{ClusterSpec, replace_file};
 use crate::restart::{Report, Restarted};
 use crate::zones;
 use crate::{environment, node_failure, ports, process, up};
@@ -23,6 +23,8 @@ const HAND_OVER: Duration = Duration::from_secs(10);
 const CATCH_UP: Duration = Duration::from_secs(120);
 /// Entries that a replica may be behind to count as caught up.
 const LAG_MAX: i64 = 64;
+/// See [`replace`].
+const SUCCESSOR: &str = "successor";
 
 /// Adds a node: a new process, then its share of the replicas. Goes on with an addition that was not brought to its end.
 pub async fn add(spec: &mut ClusterSpec, node: u16, zone: Option<String>) -> Result<()> {
@@ -175,6 +177,45 @@ pub async fn remove(mut spec: ClusterSpec, node: u16) -> Result<()> {
     spec.save_description()?;
 
     Ok(())
+}
+
+/// Adds a node in the zone of `node`, and removes `node`. Returns the new node. A file in the old
+/// node's directory names the new one, so that a repeated command adds no second node.
+pub async fn replace(mut spec: ClusterSpec, node: u16) -> Result<Option<u16>> {
+    spec.check_node(node)?;
+    let asked = running_beside(&spec, node)?;
+    if !spec.have_majority(&process::active_nodes(&spec)) {
+        return Err(
+            Failure::new("the running nodes have no majority").hint(format!(
+                "run `dbos cluster up{0}`. If most nodes are lost, run `dbos cluster recover{0}`",
+                spec.name_flag()
+            )),
+        );
+    }
+    let note = spec.node_dir(node).join(SUCCESSOR);
+    let noted = std::fs::read_to_string(&note).ok();
+    let noted = noted.and_then(|text| text.parse::<u16>().ok());
+    let noted = noted.filter(|successor| spec.ids().contains(successor));
+    let progress = progress_of(&spec, asked).await?;
+    if !progress.nodes.contains(&node.into()) {
+        return remove(spec, node).await.map(|()| noted);
+    }
+    let successor = noted.unwrap_or_else(|| spec.next_id());
+    if !progress.nodes.contains(&successor.into()) || process::running(&spec, successor).is_none() {
+        std::fs::create_dir_all(spec.node_dir(node))?;
+        replace_file(&note, &successor.to_string())?;
+        let zone = zone_of(&spec, node).await?;
+        add(&mut spec, successor, zone).await?;
+    }
+    remove(spec, node).await.map(|()| Some(successor))
+}
+
+/// As the cluster has recorded it, because the node's own files may be lost.
+async fn zone_of(spec: &ClusterSpec, node: u16) -> Result<Option<String>> {
+    let client = db::connect(&spec.urls()).await?;
+    let sql = format!("SELECT zone FROM dbos.zones WHERE node_id = {node}");
+    let rows = db::text_rows(&client, &sql).await?;
+    Ok(rows.into_iter().flatten().flatten().next())
 }
 
 /// Has the cluster move everything away from `node`, and waits until it has dropped the node.

@@ -2,6 +2,9 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixListener};
+use std::sync::{Mutex, PoisonError};
 
 use dbos_operation::{Failure, Result};
 use kernel_api::NodeConfig;
@@ -15,6 +18,9 @@ const PORT_STEP: u16 = 10;
 /// The settings of a node that contain ports.
 const PORT_SETTINGS: [&str; 3] = ["nodes", "moved_nodes", "metrics_port"];
 
+/// The ports that this process has last chosen. See [`reserve`].
+static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
+
 /// True if nothing listens on the address.
 pub fn is_free(address: SocketAddr) -> bool {
     TcpListener::bind(address).is_ok()
@@ -27,17 +33,30 @@ pub fn free_base_port(nodes: u16) -> Result<u16> {
         .filter_map(|(_, spec)| spec.as_ref().ok())
         .flat_map(ClusterSpec::addresses)
         .collect();
-    let free = |port: u16| {
+    let claim = |port: u16| {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        !taken.contains(&address) && is_free(address)
+        let reservation = reserve(port)?;
+        (!taken.contains(&address) && is_free(address)).then_some(reservation)
     };
-    (environment::first_port()?.unwrap_or(BASE_PORT)..u16::MAX - METRICS_PORTS - nodes)
-        .step_by(PORT_STEP.into())
-        .find(|base| {
-            let ports = [0, PEER_PORTS, METRICS_PORTS];
-            (0..nodes).all(|n| ports.iter().all(|above| free(base + above + n)))
-        })
-        .ok_or_else(|| Failure::new("no free ports on 127.0.0.1").hint("pass --port BASE"))
+    let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    reserved.clear();
+    let bases = environment::first_port()?.unwrap_or(BASE_PORT)..u16::MAX - METRICS_PORTS - nodes;
+    for base in bases.step_by(PORT_STEP.into()) {
+        let ports =
+            (0..nodes).flat_map(|n| [0, PEER_PORTS, METRICS_PORTS].map(|above| base + above + n));
+        if let Some(reservations) = ports.map(claim).collect() {
+            *reserved = reservations;
+            return Ok(base);
+        }
+    }
+    Err(Failure::new("no free ports on 127.0.0.1").hint("pass --port BASE"))
+}
+
+/// Keeps the commands of other users and homes from choosing a port on which no node listens yet. An
+/// abstract socket has the same scope as a port, and ends with its process.
+fn reserve(port: u16) -> Option<UnixListener> {
+    let name = unix::SocketAddr::from_abstract_name(format!("dbos-port-{port}")).ok()?;
+    UnixListener::bind_addr(&name).ok()
 }
 
 /// Fails if something listens where one of `nodes` is to.

@@ -25,9 +25,14 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a recovery needs of the kernel, which alone reads replicas.
 pub trait Replicas {
-    /// The cluster's nodes. Fails if the survivors need no recovery, or lack a partition.
-    fn check(&self, survivors: &[NodeConfig]) -> kernel_api::Result<Vec<NodeAddress>>;
-    /// Creates `output`, the first survivor's new data directory, from copies in `scratch`.
+    /// The cluster's nodes. Fails if the survivors lack a partition, or `are_running` with a majority.
+    fn check(
+        &self,
+        survivors: &[NodeConfig],
+        are_running: bool,
+    ) -> kernel_api::Result<Vec<NodeAddress>>;
+    /// Creates `output`, the first survivor's new data directory, from copies in `scratch`. Fails if
+    /// the replicas that open are a majority.
     fn build(
         &self,
         survivors: &[NodeConfig],
@@ -132,11 +137,14 @@ fn confirmed_plan(spec: &ClusterSpec) -> Result<Option<Plan>> {
 fn survivors(spec: &ClusterSpec, replicas: &dyn Replicas) -> Result<(u16, Vec<NodeConfig>)> {
     let mut nodes = spec.ids();
     nodes.retain(|node| spec.data_dir(*node).join("NODE").exists());
+    let running: Vec<u16> = process::active_nodes(spec);
     let configs: Vec<NodeConfig> = nodes
         .iter()
         .map(|node| spec.load_config(*node))
         .collect::<Result<_>>()?;
-    let mut remote = replicas.check(&configs).map_err(node_failure)?;
+    let mut remote = replicas
+        .check(&configs, nodes.iter().all(|node| running.contains(node)))
+        .map_err(node_failure)?;
     remote.retain(|node| spec.machine.is_some() && node.id != u64::from(spec.first_node()));
     for other in remote {
         if TcpStream::connect_timeout(&other.peer, CONNECT_TIMEOUT).is_ok() {

@@ -67,20 +67,30 @@ impl ClusterSpec {
         )
     }
 
-    /// The configuration of a node that is added: the defaults, with the durability, the cores, the
-    /// admitted users and the moved addresses of the other nodes.
+    /// The configuration of a node that is added. It has the first other node's settings, except for
+    /// its identity, paths and zone. Durability and admitted users follow from all other nodes.
     pub fn added_node_config(&self, node: u16) -> NodeConfig {
         let others = self.ids().into_iter().filter(|other| *other != node);
         let others: Vec<NodeConfig> = others.filter_map(|n| self.load_config(n).ok()).collect();
-        let mut config = self.node_config(node);
-        if let Some(first) = others.first() {
-            config.durability = weakest(others.iter().map(|other| other.durability));
-            config.cores = first.cores;
-            let is_open = others.iter().all(NodeConfig::admits_local_users);
-            config.allow_local_users = is_open.then_some(true);
-            config.moved_nodes.clone_from(&first.moved_nodes);
+        let new = self.node_config(node);
+        let Some(first) = others.first() else {
+            return new;
+        };
+        let is_open = others.iter().all(NodeConfig::admits_local_users);
+        NodeConfig {
+            format: new.format,
+            node_id: new.node_id,
+            nodes: new.nodes,
+            join: new.join,
+            tls_dir: new.tls_dir,
+            metrics_port: new.metrics_port,
+            data_dir: new.data_dir,
+            log_file: new.log_file,
+            zone: new.zone,
+            durability: weakest(others.iter().map(|other| other.durability)),
+            allow_local_users: is_open.then_some(true),
+            ..first.clone()
         }
-        config
     }
 
     /// Fails if the node could not start with its files as they are now.

@@ -11,7 +11,9 @@ use crate::environment::home;
 use crate::home::{ClusterSpec, FORMAT, check_name};
 use crate::lock::{Lock, PORTS};
 use crate::ports::{self, check_ports, free_base_port};
-use crate::{background, cores, local_users, machines, node_failure, process, security, zones};
+use crate::{
+    background, cores, local_users, machines, node_failure, process, security, startable, zones,
+};
 
 /// How long a cluster may take until every partition has a leader,
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,7 +64,7 @@ pub struct Started {
     pub started: Vec<u16>,
 }
 
-/// Starts the cluster and returns when every partition has a leader. What it started or made is undone on failure and when it is
+/// Starts the nodes that can start, and returns when every partition has a leader. What it started or made is undone on failure and when it is
 /// interrupted; of nodes that did not come up the logs are kept.
 pub async fn up(options: &UpOptions) -> Result<Started> {
     check_name(&options.name)?;
@@ -83,26 +85,25 @@ async fn start(options: &UpOptions) -> Result<Started> {
         None => (interrupts.during(create(options)).await?, true),
     };
     local_users::warn_if_open(&spec, options);
-    let missing = to_start(&spec)?;
-    if !created {
-        check_ports(&spec, &missing)?;
-    }
+    let missing = startable::nodes(&spec)?;
     let result = interrupts.during(start_all(&spec, &missing, created)).await;
-    if let Err(mut failure) = result {
-        process::stop(&spec, missing.iter().copied())?;
-        if created {
-            if failure.code != INTERRUPTED {
-                failure = spec.keep_logs(failure);
+    match result {
+        Ok(started) => Ok(Started {
+            spec,
+            created,
+            started,
+        }),
+        Err(mut failure) => {
+            process::stop(&spec, missing.iter().copied())?;
+            if created {
+                if failure.code != INTERRUPTED {
+                    failure = spec.keep_logs(failure);
+                }
+                spec.remove()?;
             }
-            spec.remove()?;
+            Err(failure)
         }
-        return Err(failure);
     }
-    Ok(Started {
-        spec,
-        created,
-        started: missing,
-    })
 }
 
 fn existing(mut spec: ClusterSpec, options: &UpOptions) -> Result<ClusterSpec> {
@@ -176,87 +177,72 @@ async fn create(options: &UpOptions) -> Result<ClusterSpec> {
     Ok(spec)
 }
 
-/// Nodes that do not run. One that has lost its data stays down, if the others can do without it.
-fn to_start(spec: &ClusterSpec) -> Result<Vec<u16>> {
-    let mut whole = Vec::new();
-    let mut lost = Vec::new();
-    for node in spec.ids() {
-        match spec.check_data(node) {
-            Ok(()) => whole.push(node),
-            Err(failure) if spec.machine.is_some() => {
-                return Err(failure.hint(format!(
-                    "if its disk is not mounted, mount it. If the data is lost, run `dbos cluster \
-                     destroy{}` here, join again on another port, and remove node {node}. If most machines \
-                     are lost, or a recovery was interrupted, run `dbos cluster recover` on the survivor",
-                    spec.name_flag()
-                )));
-            }
-            Err(failure) => lost.push((node, failure)),
-        }
-    }
-    if !lost.is_empty() && !spec.have_majority(&whole) {
-        let folder = |(node, _): &(u16, _)| spec.data_dir(*node).display().to_string();
-        let folders: Vec<String> = lost.iter().map(folder).collect();
-        return Err(majority_lost(spec, &folders.join(", "), &whole));
-    }
-    for (_, failure) in lost {
-        Failure {
-            message: format!("not started: {}", failure.message),
-            ..failure
-        }
-        .report();
-    }
-    whole.retain(|node| process::running(spec, *node).is_none());
-    for node in &whole {
-        spec.check_startable(*node)?;
-    }
-    Ok(whole)
-}
-
-fn majority_lost(spec: &ClusterSpec, folders: &str, survivors: &[u16]) -> Failure {
-    let folder = |node: &u16| spec.data_dir(*node).display().to_string();
-    let remains = if crate::recover::is_interrupted(spec) {
-        format!(
-            "A recovery was interrupted: `dbos cluster recover{}` finishes it",
-            spec.name_flag()
-        )
-    } else if survivors.is_empty() {
-        format!(
-            "No node has data left, and `dbos cluster destroy --name {}` removes the rest",
-            spec.name
-        )
-    } else {
-        let kept: Vec<String> = survivors.iter().map(folder).collect();
-        format!(
-            "Keep {}: it may hold the only copy of what was written since the last backup. \
-             `dbos cluster recover{}` makes a working cluster from it, without a backup",
-            kept.join(", "),
-            spec.name_flag()
-        )
-    };
-    Failure::new(format!(
-        "no node was started: the data in {folders} is missing, and it held the majority of a partition's replicas"
-    ))
-    .hint(format!(
-        "if a disk is not mounted, mount it and repeat this command. If the data is lost, \
-         restore a backup into a new cluster with `dbos cluster up --name \
-         NEW` and `dbos backup restore DIRECTORY --name NEW`. {remains}"
-    ))
-}
-
-async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<()> {
+/// Starts the nodes, and returns those that run.
+async fn start_all(spec: &ClusterSpec, nodes: &[u16], created: bool) -> Result<Vec<u16>> {
     for node in nodes {
         process::start(spec, *node)?;
     }
-    if !created && spec.machine.is_some() {
-        return wait_for_machines(spec).await;
+    let mut started = nodes.to_vec();
+    if created {
+        wait_ready(spec, nodes).await?;
+    } else if spec.machine.is_some() {
+        return wait_for_machines(spec).await.map(|()| started);
+    } else {
+        wait_majority(spec, &mut started).await?;
     }
-    wait_ready(spec, nodes).await?;
-    if nodes.len() == spec.ids().len() {
+    if started.len() == spec.ids().len() {
         // A node that stops meanwhile delays the switch, but not the use of the cluster.
         let _ = tokio::time::timeout(SWITCH_TIMEOUT, wait_switched(spec)).await;
     }
+    Ok(started)
+}
+
+/// As [`wait_ready`], but a node that ends or hangs only leaves `nodes` while the others have a majority.
+async fn wait_majority(spec: &ClusterSpec, nodes: &mut Vec<u16>) -> Result<()> {
+    while let Err(failure) = wait_ready(spec, nodes).await {
+        let has_ended = |node: &u16| process::running(spec, *node).is_none();
+        let (node, what) = match nodes.iter().copied().find(has_ended) {
+            Some(node) => (node, "ended while starting"),
+            None => (
+                silent_node(spec, nodes).await.ok_or(failure)?,
+                "was stopped, because it does not respond",
+            ),
+        };
+        nodes.retain(|other| *other != node);
+        let ended = process::daemon(spec, node).failure(what);
+        process::stop(spec, [node].into_iter())?;
+        if spec.ids().len() == 1 {
+            return Err(ended);
+        }
+        let log = spec.log_path(node);
+        let log = log.display();
+        let flag = spec.name_flag();
+        if !spec.have_majority(&process::active_nodes(spec)) {
+            return Err(ended.hint(format!(
+                "the full log is {log}. The other nodes have no majority. If most nodes cannot open \
+                 their data, `dbos cluster recover{flag}` makes a working cluster from the rest"
+            )));
+        }
+        let advice = format!(
+            "the full log is {log}. The other nodes serve without it. If it cannot open its data, \
+             `dbos cluster replace {node}{flag}` rebuilds it from them"
+        );
+        ended.hint(advice).report();
+    }
     Ok(())
+}
+
+/// A node that accepts no login, if the others have a majority without it.
+async fn silent_node(spec: &ClusterSpec, nodes: &[u16]) -> Option<u16> {
+    for &node in nodes {
+        let mut others = process::active_nodes(spec);
+        others.retain(|other| *other != node);
+        let asked = tokio::time::timeout(QUORUM_TIMEOUT, least_leaders(spec, &[node])).await;
+        if matches!(asked, Err(_) | Ok(Err(NotReady::Yet(_)))) && spec.have_majority(&others) {
+            return Some(node);
+        }
+    }
+    None
 }
 
 /// Waits until the nodes write their program's formats, which some statements require.

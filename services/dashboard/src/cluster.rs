@@ -51,6 +51,9 @@ pub trait Cluster: Send + Sync + 'static {
 pub struct Process {
     pub node: u16,
     pub state: ProcessState,
+    /// The last lines of a stopped node's log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]

@@ -191,12 +191,17 @@ async fn state(
     Extension(caller): Acting,
     headers: HeaderMap,
 ) -> Json<Value> {
+    let has_token = caller.role.is_some() || server.access.check_token(&headers).is_ok();
+    let mut processes = caller.cluster.processes();
+    for process in &mut processes {
+        process.log.take_if(|_| !has_token);
+    }
     Json(json!({
         "name": caller.cluster.name(),
         "flags": caller.cluster.flags(),
-        "processes": caller.cluster.processes(),
+        "processes": processes,
         "role": caller.role,
-        "has_token": caller.role.is_some() || server.access.check_token(&headers).is_ok(),
+        "has_token": has_token,
         "now_ms": chrono::Utc::now().timestamp_millis(),
     }))
 }

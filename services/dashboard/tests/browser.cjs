@@ -15,7 +15,7 @@ const workflows = { database: "shop", schema: "dbos" };
 
 /** Each page, its parameters, and texts that it must show. */
 const PAGES = [
-  ["cluster", {}, ["leader", "Statements per second", "schema change", "dead letters"]],
+  ["cluster", {}, ["leader", "Statements per second", "schema change", "dead letters", "Uptime"]],
   ["node", { id: 1 }, ["Connections", "Committed", "Disk space"]],
   ["partition", { id: 0 }, ["follower", "Table sizes"]],
   ["activity", {}, ["sched.submit", "partition 3"]],
@@ -47,6 +47,8 @@ const PAGES = [
   ["branch", { name: "trial", user: "dbos", path: "/docs/a.txt" }, [text, "-abc", "queue orders"]],
   ["branch", { name: "rehearsal" }, ["cannot be merged"]],
   ["statements", {}, ["Lock waits", "Median"]],
+  ["backups", {}, ["snapshot", "covered", /\d problems?/]],
+  ["quotas", {}, ["capped", "connections", "cpus"]],
   ["sql", {}, [text, "Who used the processors"]],
 ];
 

@@ -49,4 +49,6 @@ dbos sql --branch rehearsal -c 'CREATE TABLE fresh (id int)'
 dbos sql --branch trial -c "INSERT INTO \"${text//\"/\"\"}\" VALUES ('new')"
 echo "$text" | dbos fs put --branch trial --force - /docs/a.txt
 dbos queue send --branch trial orders "$text"
+dbos sql -c "CREATE ROLE capped CONNECTION LIMIT 5; SELECT sched.set_quota(0, 'capped', 'cpus', 2)"
+dbos backup create backups --pace 100 --max-age 1d
 wait $application

@@ -3,6 +3,7 @@
 import { adoptToken } from "./api.js";
 import { printable } from "./format.js";
 import { activityPage, procedurePage } from "./pages/activity.js";
+import { backupsPage } from "./pages/backups.js";
 import { branchPage, branchesPage } from "./pages/branches.js";
 import { clusterPage, nodePage, partitionPage } from "./pages/cluster.js";
 import { consolePage } from "./pages/console.js";
@@ -10,8 +11,10 @@ import { filesPage } from "./pages/files.js";
 import { jobPage } from "./pages/job.js";
 import { jobsPage } from "./pages/jobs.js";
 import { loginView, logoutButton } from "./pages/login.js";
+import { problemCount } from "./pages/problems.js";
 import { provenancePage } from "./pages/provenance.js";
 import { queuePage, queuesPage, topicPage } from "./pages/queues.js";
+import { quotasPage } from "./pages/quotas.js";
 import { schedulePage, servicePage, servicesPage } from "./pages/services.js";
 import { statementPage, statementsPage } from "./pages/statements.js";
 import { workerPage, workersPage } from "./pages/workers.js";
@@ -24,7 +27,7 @@ import { empty } from "./ui/widgets.js";
 import { html, nothing, render } from "./vendor/lit-html.min.js";
 
 const THEME_KEY = "dbos.theme";
-const SECTION_KEYS = "1234567890bs";
+const SECTION_KEYS = "1234567890bsuq";
 
 /** @type {Map<string, () => Page>} */
 const PAGES = new Map(
@@ -53,6 +56,8 @@ const PAGES = new Map(
     branch: branchPage,
     statements: statementsPage,
     statement: statementPage,
+    backups: backupsPage,
+    quotas: quotasPage,
   }),
 );
 
@@ -70,6 +75,8 @@ const SECTIONS = [
   ["provenance", "Provenance", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4"],
   ["branches", "Branches", "M6 3v14M6 13c0-4 8-2 8-6M12 3h4v4h-4z"],
   ["statements", "Statements", "M3 5h14M3 10h10M3 15h6"],
+  ["backups", "Backups", "M3 4h14v4H3zM4 8v8h12V8M8 11h4"],
+  ["quotas", "Quotas", "M3 15a7 7 0 1114 0zM10 15l3-5"],
 ];
 
 /**
@@ -143,7 +150,7 @@ function draw() {
           <h1>${printable(page.title)}</h1>
         </div>
         <div class="buttons">${page.actions}</div>
-        ${timeControl()}
+        ${problemCount()} ${timeControl()}
       </header>
       ${server.has_token || !server.isReachable ? nothing : noToken}
       <div class="panels">${page.body}</div>

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel_db::Result;
 use kernel_db::api::records::Record;
 use kernel_db::sql::backup::{Selection, encoded, exported};
-use kernel_db::sql::catalog::Catalog;
+use kernel_db::sql::catalog::{AUDIT, Catalog};
 use kernel_db::sql::schema::copied_catalog;
 
 pub struct Engine;
@@ -43,6 +43,10 @@ impl dbos_backup::Selection for Keys {
 
     fn select<'a>(&mut self, record: Record<'a>) -> Result<Option<Record<'a>>> {
         self.0.select(record)
+    }
+
+    fn is_audit(&self, key: &[u8]) -> bool {
+        key.starts_with(&AUDIT.id.to_be_bytes())
     }
 
     fn counter_records(&self) -> Vec<u8> {

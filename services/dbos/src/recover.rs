@@ -9,8 +9,8 @@ use kernel_db::node::{NodeAddress, NodeConfig, recover};
 pub struct StoredReplicas;
 
 impl Replicas for StoredReplicas {
-    fn check(&self, survivors: &[NodeConfig]) -> Result<Vec<NodeAddress>> {
-        recover::check(survivors)
+    fn check(&self, survivors: &[NodeConfig], are_running: bool) -> Result<Vec<NodeAddress>> {
+        recover::check(survivors, are_running)
     }
 
     fn build(

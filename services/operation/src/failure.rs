@@ -34,7 +34,7 @@ pub fn code_of(sqlstate: &str) -> u8 {
 }
 
 /// An operation's failure.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Failure {
     /// The class, which is also the exit code of `dbos`: 2 for invalid arguments, 4 for a missing
     /// object, [`UNKNOWN`], [`TRY_AGAIN`], [`INTERRUPTED`], and 1 for any other cause.

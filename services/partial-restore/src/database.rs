@@ -14,6 +14,9 @@ use crate::{Backup, Copied, Count, Request, check_name, quoted};
 const PREFIX: &str = "dbos_restoring_";
 const RELATIONS: &str = include_str!("../sql/relations.sql");
 const FORMER_OIDS: &str = include_str!("../sql/former_oids.sql");
+/// A materialized view's query must see the database's values of these.
+const RESET_FORMATS: &str =
+    "RESET search_path; RESET datestyle; RESET intervalstyle; RESET extra_float_digits";
 const LOCK: &str = "SELECT pg_try_advisory_lock($1::int8)";
 
 pub struct Plan {
@@ -119,6 +122,8 @@ async fn fill(
     let progress = Progress::start("creating objects");
     target.run_all(&definitions.before_rows).await?;
     progress.finish();
+    // The database now has its settings, such as the time zone, which only a new session takes.
+    let target = cluster.database(staged, "the running cluster").await?;
     target.resolve_public_names().await?;
     let mut count = 0;
     for table in source.texts(RELATIONS, &[&"r"]).await? {
@@ -145,7 +150,8 @@ async fn fill(
         ))
         .await?;
     target.run_all(&definitions.privileges).await?;
-    target.run("COMMIT; RESET search_path").await?;
+    target.run("COMMIT").await?;
+    target.run(RESET_FORMATS).await?;
     target.run_all(&refreshes).await?;
     record_former_oids(source, &target).await?;
     Ok(count)

@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use connection::Connection;
 use erasures::Erasures;
-use scratch::Scratch;
+pub use scratch::Scratch;
 
 /// What to restore.
 #[derive(Clone, Copy)]

@@ -98,6 +98,7 @@ impl Jobs {
         }
         let (backups, checks) = (&self.backups, &self.checks);
         match (step, params) {
+            (Step::Identify, []) => return Ok(backups.identify()),
             (Step::Snapshot, []) => return backups.backup_snapshot(info, deadline).await,
             (Step::Hold, [Int8(ts @ 0..)]) => backups.hold_history(ts.unsigned_abs()).await,
             (Step::Release, [Int8(ts @ 0..)]) => backups.release_history(ts.unsigned_abs()).await,

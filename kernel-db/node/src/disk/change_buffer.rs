@@ -6,15 +6,18 @@
 //!
 //! An entry is dropped once all readers have stored it. The buffer never delays a writer: when it is
 //! full, it drops its oldest entries. A reader that needed them asks another replica, or starts over.
-//! Nothing here is durable. Without a reader, apply pays for one atomic load.
+//! The buffer outlasts a clean restart ([`change_file`]), but not a crash. Without a reader, apply pays
+//! for one atomic load.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::change_file::{self, Entry, Part, Reader};
 use kernel_api::records::changes::{Buffered, Change, ChangeRequest, Position, Subscription};
 use kernel_base::error::{Error, Result};
 use kernel_sql::backup::may_be_restored;
@@ -40,11 +43,28 @@ struct Contents {
     bytes: usize,
 }
 
+impl Contents {
+    fn push_saved(&mut self, entry: Entry) {
+        let position = Position {
+            index: entry.index,
+            ts: entry.ts,
+        };
+        if let Some(tail) = self.tails.get_mut(&entry.group) {
+            self.bytes += memory(&entry.changes);
+            tail.entries.push_back((position, entry.changes));
+        } else {
+            self.tails.entry(entry.group).or_default().start = position;
+        }
+    }
+}
+
 /// The consecutive entries of one group that follow `start`.
 #[derive(Default)]
 struct Tail {
     start: Position,
     entries: VecDeque<(Position, Bytes)>,
+    /// The index of the last purge. The entries up to it may hold erased values.
+    purged_through: u64,
 }
 
 impl Tail {
@@ -165,6 +185,63 @@ impl ChangeBuffer {
         (offset == 0).then(|| (page.into(), Some(position)))
     }
 
+    /// Call it after the node's last apply. `protocol` is the active version. Erased values must not
+    /// return to the disk, so a reader that is behind a purge gets a gap.
+    pub fn save(&self, data_dir: &Path, protocol: u32) {
+        let now = Instant::now();
+        let contents = &mut *self.unexpired(now);
+        if contents.readers.is_empty() || protocol < change_file::SINCE {
+            return;
+        }
+        for tail in contents.tails.values_mut() {
+            contents.bytes -= tail.drop_through(tail.purged_through);
+        }
+        let mut head = Part::default();
+        for (name, (ends, stored)) in &contents.readers {
+            head.readers.push(Reader {
+                name: name.clone(),
+                seconds_left: (*ends - now).as_secs(),
+                stored: stored.clone(),
+            });
+        }
+        let part = |group: u32, position: Position, changes: Bytes| Part {
+            readers: Vec::new(),
+            entry: Some(Entry {
+                group,
+                index: position.index,
+                ts: position.ts,
+                changes,
+            }),
+        };
+        let tails = contents.tails.iter().flat_map(|(&group, tail)| {
+            let start = [(tail.start, Bytes::new())].into_iter();
+            let all = start.chain(tail.entries.iter().cloned());
+            all.map(move |(position, changes)| part(group, position, changes))
+        });
+        if let Err(error) = change_file::write(data_dir, [head].into_iter().chain(tails)) {
+            tracing::warn!("cannot save the changes that wait for a backup: {error}");
+        }
+    }
+
+    /// Call it before the node's first apply.
+    pub fn load(&self, data_dir: &Path) {
+        let parts = change_file::take(data_dir).unwrap_or_else(|error| {
+            tracing::warn!("cannot read the changes that wait for a backup: {error}");
+            Vec::new()
+        });
+        let mut contents = self.lock();
+        for part in parts {
+            for reader in part.readers {
+                let ends = Instant::now() + Duration::from_secs(reader.seconds_left);
+                contents.readers.insert(reader.name, (ends, reader.stored));
+                self.has_readers.store(true, Ordering::SeqCst);
+            }
+            if let Some(entry) = part.entry {
+                contents.push_saved(entry);
+            }
+        }
+    }
+
     fn add(&self, group: u32, entries: &[AppliedEntry], meta: &StateMeta, now: Instant) {
         let mut scratch = Vec::new();
         let encoded: Vec<Bytes> = entries
@@ -186,6 +263,9 @@ impl ChangeBuffer {
                 *bytes += memory(&changes);
                 let (index, ts) = (entry.index, end.ts.max(entry.ts));
                 tail.entries.push_back((Position { index, ts }, changes));
+                if is_purge(entry) {
+                    tail.purged_through = index;
+                }
             }
         }
         // A checkpoint has skipped entries, or the subscription is new.
@@ -222,6 +302,11 @@ impl ApplyObserver for ChangeBuffer {
             self.add(group, entries, &store.meta(), Instant::now());
         }
     }
+}
+
+fn is_purge(entry: &AppliedEntry) -> bool {
+    let mut changes = entry.changes();
+    changes.any(|(_, op)| matches!(op, Op::Put { key, .. } if key == PURGE_KEY))
 }
 
 fn encode(entry: &AppliedEntry, out: &mut Vec<u8>) -> Bytes {
@@ -326,6 +411,29 @@ mod tests {
         assert!(read(&buffer, 2, 2, 0).is_none());
         assert!(read(&buffer, 5, 99, 0).is_none());
         assert!(read(&buffer, 5, 5, 0).is_some());
+    }
+
+    #[test]
+    fn a_restart_continues_with_the_saved_entries_unless_their_file_is_damaged() {
+        let dir = tempfile::tempdir().unwrap();
+        let buffer = ChangeBuffer::new(10_000);
+        subscribe(&buffer, "a", 0);
+        (1..=3).for_each(|index| apply(&buffer, index, 10));
+        buffer.save(dir.path(), change_file::SINCE);
+        let file = std::fs::read(dir.path().join("CHANGES")).unwrap();
+        let restarted = ChangeBuffer::new(10_000);
+        restarted.load(dir.path());
+        assert!(!dir.path().join("CHANGES").exists());
+        for buffer in [&buffer, &restarted] {
+            apply(buffer, 4, 10);
+        }
+        assert_eq!(read(&restarted, 1, 1, 0), read(&buffer, 1, 1, 0));
+        assert_eq!(restarted.bytes(), buffer.bytes());
+
+        std::fs::write(dir.path().join("CHANGES"), &file[..file.len() - 20]).unwrap();
+        let restarted = ChangeBuffer::new(10_000);
+        restarted.load(dir.path());
+        assert!(restarted.list(1).is_empty());
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! A node's data directory: one process at a time, and never the directory of another cluster, node or newer format.
 //!
 //! `LOCK` is held for the life of the process; `NODE` names whose directory it is; `TOPOLOGY` is the newest list of nodes
-//! heard of; `PROTOCOL` has the protocol versions; `EVENTS` holds the rows of `dbos.events`.
+//! heard of; `PROTOCOL` has the protocol versions; `EVENTS` holds the rows of `dbos.events`. Between a clean stop
+//! and the next start, `CHANGES` holds what a continuous backup has not stored yet.
 //! Below it: `log/` (the log of all groups) and `state/<group>/` (one store per replica).
 
 use std::fs::{File, OpenOptions, TryLockError};
@@ -120,7 +121,7 @@ impl DataDir {
         match std::fs::read(&path) {
             Ok(bytes) => Topology::from_bytes(&bytes).map(Some).map_err(|error| {
                 let message = format!("{} is damaged: {}", path.display(), error.message());
-                Error::new(error.sqlstate(), message).hint(REPLACE_NODE_HINT)
+                Error::new(sqlstate::DATA_CORRUPTED, message).hint(REPLACE_NODE_HINT)
             }),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(io_error("read", &path, &e)),

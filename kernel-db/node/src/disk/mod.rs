@@ -7,6 +7,7 @@
 //! * `scratch` provides temporary files. `stalls` detects a disk that has stopped responding.
 
 pub mod change_buffer;
+mod change_file;
 pub mod datadir;
 mod group_commit;
 pub mod holds;

@@ -28,7 +28,7 @@ use kernel_storage::overflow::OverflowLog;
 use kernel_storage::rocks::RocksShared;
 use kernel_storage::segments::files::DiskSegments;
 use kernel_storage::segments::log::{SegmentLog, SegmentLogOptions};
-use kernel_storage::{LogStore, LogWrite};
+use kernel_storage::{LogStore, LogWrite, StateStore};
 
 /// What the event loops of a node open their replicas with.
 pub struct Storage {
@@ -99,6 +99,7 @@ pub fn open(
         ..config.clone()
     };
     let (loops, jobs) = Loops::new(&grown, placement.nodes().len(), certificates, versions);
+    loops.changes.load(dir.path());
     add_memory_uses(config, &loops, &rocks, overflow);
     let (senders, reports): (_, Vec<_>) = jobs.iter().map(|_| unbounded_channel()).unzip();
     let threads = Threads::start_all(&log, config.commit_round(), senders)?;
@@ -286,6 +287,7 @@ impl Storage {
             false => Vec::new(),
         };
         store.found(&voters)?;
+        crate::steady_time::note_stored(&store.meta());
         let replica_config = ReplicaConfig {
             unsent: Arc::clone(&self.loops.unsent),
             protocol: self.loops.versions.shared_active(),

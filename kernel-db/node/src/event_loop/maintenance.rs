@@ -133,6 +133,9 @@ impl Maintenance {
             self.drift();
             self.retire_damaged();
             self.withdraw();
+            for group in self.event_loop.groups().values() {
+                crate::steady_time::note_stored(&group.store.meta());
+            }
             if self.config.history_window_s == 0 {
                 self.keep_no_history();
             }
@@ -227,7 +230,8 @@ impl Maintenance {
     }
 
     async fn flush_group(&self, number: u32) {
-        let Some(group) = self.event_loop.group(number) else {
+        let group = self.event_loop.group(number);
+        let Some(group) = group.filter(|group| !group.has_failed.get()) else {
             return;
         };
         let (store, work) = (Arc::clone(&group.store), Arc::clone(&group.store));
@@ -261,7 +265,7 @@ impl Maintenance {
                 .send(number, Input::Applied(flush_report(&*store))),
             // A replica that was dropped meanwhile has nothing to keep.
             Ok(Err(_)) if self.event_loop.group(number).is_none() => {}
-            Ok(Err(error)) => super::fatal(&error),
+            Ok(Err(error)) => self.event_loop.fail_replica(number, &error),
             Err(error) => tracing::error!(group = number, "the flush task failed: {error}"),
         }
     }
@@ -300,7 +304,8 @@ impl Maintenance {
     }
 
     /// A leader that has found damage hands its group over, and is then quarantined. If the majority
-    /// needs this replica, it goes on serving what it can read.
+    /// needs this replica, it goes on serving what it can read. A follower is quarantined here only if
+    /// it takes no more writes.
     fn retire_damaged(&self) {
         let mut retiring = self.retiring.borrow_mut();
         for (&number, group) in self.event_loop.groups().iter() {
@@ -313,7 +318,9 @@ impl Maintenance {
             if is_spare(&status) {
                 retiring.insert(number);
                 give_away(&self.event_loop, &self.peers, |group, _| group == number);
-            } else if retiring.remove(&number) && status.role != Role::Leader {
+            } else if (retiring.remove(&number) || group.has_failed.get())
+                && status.role != Role::Leader
+            {
                 self.event_loop.quarantine(number, &damage);
             }
         }

@@ -80,6 +80,8 @@ pub struct Group {
     pub unflushed_bytes: Cell<u64>,
     /// Until then reads at a snapshot may need what is overwritten, if it is kept for them alone.
     pub read_until: Cell<Instant>,
+    /// The state store is so damaged that it takes no more writes.
+    pub has_failed: Cell<bool>,
 }
 
 impl Group {
@@ -94,6 +96,7 @@ impl Group {
             replica: RefCell::new(replica),
             store,
             role: Cell::new(role),
+            has_failed: Cell::new(false),
             leadership: RefCell::default(),
             unflushed_bytes: Cell::new(0),
             read_until: Cell::new(Instant::now()),
@@ -405,6 +408,7 @@ impl EventLoop {
                 }
             }
             Report::Applied { group, report } => inbox.push((group, Input::Applied(report))),
+            Report::Damaged { group, error } => self.fail_replica(group, &error),
             Report::Fatal(error) => fatal(&error),
         }
     }

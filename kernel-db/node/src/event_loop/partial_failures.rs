@@ -4,10 +4,12 @@
 //! Otherwise no other leader would do better, and an election would need the slow disks too.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kernel_api::NodeProblem;
 use kernel_replication::partition::Input;
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -20,8 +22,6 @@ use crate::peers::Peers;
 
 /// A disk has stalled when one write takes this long, and at least two election timeouts.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-const DISK_STALLED: &str = "disk_stalled";
-const LINK_CUT: &str = "link_cut";
 
 impl EventLoop {
     /// All loops of a node share it.
@@ -43,6 +43,8 @@ struct Watcher<'a> {
     aside: BTreeSet<u32>,
     /// The relayed links that are reported: the peer and the relay.
     relayed: Vec<(u64, u64)>,
+    /// The peers whose route is reported to drop large packets.
+    dropping: Vec<(u64, SocketAddr)>,
 }
 
 /// Runs on every loop until the node stops.
@@ -54,12 +56,14 @@ pub(super) async fn watch(config: Rc<NodeConfig>, event_loop: Rc<EventLoop>) {
         probe: None,
         aside: BTreeSet::new(),
         relayed: Vec::new(),
+        dropping: Vec::new(),
     };
     loop {
         pause(SAMPLE_INTERVAL).await;
         watcher.sample_disk();
         if event_loop.index() == FIRST {
             watcher.report_links();
+            watcher.report_dropped_packets();
         }
         watcher.stand_aside();
     }
@@ -84,7 +88,7 @@ impl Watcher<'_> {
         let (node, directory) = (config.node_id, config.data_dir.display());
         let subject = format!("node {node}");
         if was_stalled {
-            problems.clear(DISK_STALLED, &subject);
+            problems.clear(NodeProblem::DiskStalled, &subject);
         } else {
             let cause = format!(
                 "a write to {directory} has taken more than {} s",
@@ -93,7 +97,7 @@ impl Watcher<'_> {
             let fix = format!(
                 "repair the disk of node {node}: run `dmesg` and `findmnt -T {directory}` on its machine"
             );
-            problems.raise(DISK_STALLED, &subject, &cause, &fix);
+            problems.raise(NodeProblem::DiskStalled, &subject, &cause, &fix);
         }
     }
 
@@ -102,7 +106,7 @@ impl Watcher<'_> {
         let subject = |node| format!("node {own} to node {node}");
         let relayed = self.event_loop.peers.relayed();
         for &(node, _) in self.relayed.iter().filter(|link| !relayed.contains(link)) {
-            problems.clear(LINK_CUT, &subject(node));
+            problems.clear(NodeProblem::LinkCut, &subject(node));
         }
         for &(node, relay) in relayed.iter().filter(|link| !self.relayed.contains(link)) {
             let Some(address) = self.event_loop.peers.address(node) else {
@@ -113,9 +117,30 @@ impl Watcher<'_> {
                 "repair the route or firewall to {address}: run `ip route get {}` on the machine of node {own}",
                 address.ip()
             );
-            problems.raise(LINK_CUT, &subject(node), &cause, &fix);
+            problems.raise(NodeProblem::LinkCut, &subject(node), &cause, &fix);
         }
         self.relayed = relayed;
+    }
+
+    fn report_dropped_packets(&mut self) {
+        const KIND: NodeProblem = NodeProblem::LinkDropsPackets;
+        let node = self.config.node_id;
+        let problems = &self.event_loop.loops().problems;
+        let subject = |peer: u64| format!("node {node} to node {peer}");
+        let dropping = self.event_loop.peers.dropping_large_packets();
+        for (peer, _) in self.dropping.iter().filter(|link| !dropping.contains(link)) {
+            problems.clear(KIND, &subject(*peer));
+        }
+        for (peer, address) in dropping.iter().filter(|link| !self.dropping.contains(link)) {
+            let cause = format!("node {node} reaches node {peer} with small packets only");
+            let fix = format!(
+                "lower the MTU, or let ICMP pass, on the route to {address}: run `ip route get {}` \
+                 on the machine of node {node}",
+                address.ip()
+            );
+            problems.raise(KIND, &subject(*peer), &cause, &fix);
+        }
+        self.dropping = dropping;
     }
 
     fn stand_aside(&mut self) {

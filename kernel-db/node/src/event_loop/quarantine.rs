@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use super::{EventLoop, Group, Groups};
+use super::{EventLoop, Group, Groups, fatal};
 use kernel_base::error::{Error, Result};
 
 pub enum Quarantined {
@@ -17,6 +17,20 @@ pub enum Quarantined {
 }
 
 impl EventLoop {
+    /// Takes the error of a write to the state store of `group`. After damage, the next maintenance
+    /// quarantines the replica. Any other error ends the process, and so does the loss of the only copy.
+    pub fn fail_replica(&self, group: u32, error: &Error) {
+        let replica = self.group(group);
+        let has_copy = self.placement().voters(group).len() > 1;
+        if error.sqlstate() != sqlstate::DATA_CORRUPTED || replica.is_some() && !has_copy {
+            fatal(error);
+        }
+        if let Some(replica) = replica {
+            replica.store.note_damage(error.clone());
+            replica.has_failed.set(true);
+        }
+    }
+
     /// Stops the replica of `group`, which must not be the leader.
     pub fn quarantine(&self, group: u32, damage: &Error) {
         let mut groups = Groups::clone(&self.groups());

@@ -128,7 +128,12 @@ impl RunningLoop {
         async move {
             for group in groups.values() {
                 let store = Arc::clone(&group.store);
-                let flushed = tokio::task::spawn_blocking(move || store.flush()).await;
+                // A damaged store keeps its log, and is rebuilt after the next start.
+                let flush = move || match store.flush() {
+                    Err(error) if error.sqlstate() == sqlstate::DATA_CORRUPTED => Ok(()),
+                    flushed => flushed,
+                };
+                let flushed = tokio::task::spawn_blocking(flush).await;
                 flushed.map_err(|e| Error::internal(format!("the flush task failed: {e}")))??;
             }
             Ok(())

@@ -9,7 +9,7 @@ use crate::protocol::{HistoryCursor, HistoryPage, PullHistory};
 use kernel_sql::Value;
 
 pub struct History {
-    pub(super) vitals: super::vitals::Vitals,
+    pub(crate) vitals: super::vitals::Vitals,
     node: u64,
     /// Identifies this run of the process. Sequence numbers start again with each run.
     run: u64,

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use kernel_api::NodeProblem;
 use serde::{Deserialize, Serialize};
 
 /// A row of `dbos.problems`. It travels as JSON, so that later versions can add fields.
@@ -62,7 +63,8 @@ impl Problems {
     }
 
     /// Logs a new problem. A repeated call only replaces its cause and its fix.
-    pub fn raise(&self, kind: &str, subject: &str, cause: &str, fix: &str) {
+    pub fn raise(&self, kind: NodeProblem, subject: &str, cause: &str, fix: &str) {
+        let kind = kind.name();
         let (mut problem, raised) = (
             Problem::new(kind, subject, cause, fix),
             &mut self.lists().raised,
@@ -74,7 +76,8 @@ impl Problems {
         raised.insert(problem.key(), problem);
     }
 
-    pub fn clear(&self, kind: &str, subject: &str) {
+    pub fn clear(&self, kind: NodeProblem, subject: &str) {
+        let kind = kind.name();
         if self
             .lists()
             .raised

@@ -59,7 +59,7 @@ impl Vitals {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn space(&self, node: u64) -> Option<DiskSpace> {
+    pub fn space(&self, node: u64) -> Option<DiskSpace> {
         self.readings().by_node.get(&node)?.space
     }
 

@@ -61,6 +61,8 @@ const QUIET: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_millis(1500);
 /// Nobody waits for the answer to a ping or a cancel.
 const PING_ID: u64 = 0;
+/// More than a jumbo frame. A route that drops large packets thus counts as cut from the start.
+static PADDING: [u8; 10_000] = [0; 10_000];
 /// How often the silence is looked at.
 const WATCH: Duration = Duration::from_millis(100);
 
@@ -102,6 +104,8 @@ struct Link {
     connected: Cell<bool>,
     /// The node that the connection goes through.
     relay: Cell<Option<u64>>,
+    /// The direct route passes small packets only.
+    drops_large_packets: Cell<bool>,
     pong: RefCell<pong::Pong>,
     heard: Cell<tokio::time::Instant>,
     queue: RefCell<Vec<Bytes>>,
@@ -359,6 +363,7 @@ impl Link {
             address,
             connected: Cell::new(false),
             relay: Cell::new(None),
+            drops_large_packets: Cell::new(false),
             pong: RefCell::default(),
             heard: Cell::new(tokio::time::Instant::now()),
             queue: RefCell::default(),
@@ -398,7 +403,7 @@ impl Link {
     async fn serve(&self, mut socket: Socket) -> Error {
         let (read, write) = socket.split();
         self.heard.set(tokio::time::Instant::now());
-        self.enqueue(self.ping_frame());
+        self.enqueue(self.ping_frame(&PADDING));
         let result = tokio::select! {
             r = self.read(read) => r,
             r = self.write(write) => r,
@@ -409,11 +414,13 @@ impl Link {
             .unwrap_or_else(|| Error::retry(sqlstate::CONNECTION_FAILURE, "closed by the peer"))
     }
 
-    fn ping_frame(&self) -> Bytes {
+    fn ping_frame(&self, padding: &'static [u8]) -> Bytes {
         encode_frame(frame::Body::Call(Call {
             id: PING_ID,
             seen: self.clock.seen(),
-            body: Some(call::Body::Ping(Ping {})),
+            body: Some(call::Body::Ping(Ping {
+                padding: padding.into(),
+            })),
         }))
     }
 
@@ -431,7 +438,7 @@ impl Link {
             }
             if silence >= SILENCE || pinged.elapsed() >= PING_INTERVAL {
                 pinged = tokio::time::Instant::now();
-                self.enqueue(self.ping_frame());
+                self.enqueue(self.ping_frame(&[]));
             }
             if silence >= QUIET {
                 self.give_up_led_elsewhere();

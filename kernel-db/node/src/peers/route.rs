@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::disks::LOST;
-use super::{Link, PING_ID, Peers, SILENCE_MAX, Socket};
+use super::{Link, PADDING, PING_ID, Peers, SILENCE_MAX, Socket};
 use crate::event_loop::fatal;
 use crate::protocol::{Answer, FrameReader, Hello, PROTOCOL, encode_frame, frame, write_frames};
 
@@ -29,6 +29,8 @@ const GOOD_PROBES: u32 = 3;
 /// The return ends the calls under way, so it waits this long for a moment without any.
 const IDLE_WAIT: Duration = Duration::from_secs(5);
 const IDLE_POLL: Duration = Duration::from_millis(5);
+/// Between two looks at why a link is not direct.
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(2);
 /// A relay's buffer for each direction.
 const RELAY_BYTES: usize = 64 << 10;
 
@@ -56,18 +58,42 @@ impl Peers {
             .collect()
     }
 
+    /// The peers whose direct route passes small packets only.
+    pub fn dropping_large_packets(&self) -> Vec<(u64, SocketAddr)> {
+        let links = self.links.borrow();
+        let dropping = links.values().filter(|link| link.drops_large_packets.get());
+        dropping.map(|link| (link.node, link.address)).collect()
+    }
+
     pub fn address(&self, node: u64) -> Option<SocketAddr> {
         self.link(node).map(|link| link.address)
     }
 
     /// Runs until its task is aborted.
     pub(super) async fn keep_connected(self: Rc<Self>, link: Rc<Link>) {
+        tokio::join!(self.reconnect(&link), self.diagnose(&link));
+    }
+
+    /// A peer that is paused between two probes looks the same once, so it takes two rounds.
+    async fn diagnose(&self, link: &Link) {
+        let mut was_suspect = false;
+        loop {
+            sleep(DIAGNOSIS_INTERVAL).await;
+            let is_suspect = !link.is_direct()
+                && self.probe(link, &[]).await
+                && !self.probe(link, &PADDING).await;
+            link.drops_large_packets.set(is_suspect && was_suspect);
+            was_suspect = is_suspect;
+        }
+    }
+
+    async fn reconnect(&self, link: &Link) {
         let mut backoff = BACKOFF.0;
         loop {
             let started = Instant::now();
-            let mut has_responded = self.connect(&link, None).await;
+            let mut has_responded = self.connect(link, None).await;
             if !has_responded && let Some(relay) = self.relay_to(link.node) {
-                has_responded = self.connect(&link, Some(&relay)).await;
+                has_responded = self.connect(link, Some(&relay)).await;
             }
             if has_responded && started.elapsed() > BACKOFF.1 {
                 backoff = BACKOFF.0;
@@ -143,8 +169,8 @@ impl Peers {
         let mut good = 0;
         while good < GOOD_PROBES {
             sleep(BACKOFF.1).await;
-            let probe = timeout(SILENCE_MAX, self.probe(link)).await;
-            good = if probe == Ok(Some(())) { good + 1 } else { 0 };
+            let is_good = self.probe(link, &PADDING).await;
+            good = if is_good { good + 1 } else { 0 };
         }
         let deadline = Instant::now() + IDLE_WAIT;
         while !link.calls.borrow().is_empty() && Instant::now() < deadline {
@@ -152,10 +178,14 @@ impl Peers {
         }
     }
 
-    /// `Some` if the peer responds to a ping on a new direct connection.
-    async fn probe(&self, link: &Link) -> Option<()> {
+    /// True if the peer responds to a ping on a new direct connection.
+    async fn probe(&self, link: &Link, padding: &'static [u8]) -> bool {
+        timeout(SILENCE_MAX, self.ping(link, padding)).await == Ok(Some(()))
+    }
+
+    async fn ping(&self, link: &Link, padding: &'static [u8]) -> Option<()> {
         let mut socket = self.secure(dial(link.address).await?).await.ok()?;
-        let frames = [self.hello(link.node), link.ping_frame()];
+        let frames = [self.hello(link.node), link.ping_frame(padding)];
         write_frames(&mut socket, &frames).await.ok()?;
         let response = FrameReader::new(socket).next().await.ok()??;
         matches!(response, frame::Body::Answer(Answer { id: PING_ID, .. })).then_some(())

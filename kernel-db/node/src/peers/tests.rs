@@ -68,7 +68,7 @@ fn calls_to_a_leader_that_was_replaced_end_and_others_wait_on() {
     let (peers, link) = connected_to_node_2();
     let call = |group, on_loss| {
         peers
-            .call_leader(group, 2, call::Body::Ping(Ping {}), on_loss)
+            .call_leader(group, 2, call::Body::Ping(Ping::default()), on_loss)
             .1
     };
     let mut write = call(Some(1), OnLoss::Unknown);

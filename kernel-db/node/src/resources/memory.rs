@@ -29,7 +29,7 @@ const SHARE_FACTOR: i64 = 3;
 const PROGRAM_BYTES: u64 = 64 << 20;
 /// The smallest budget suffices for so many partitions. Each further one has buffers that cannot give way.
 const PARTITIONS_WITHIN_MIN: u32 = 4;
-const PARTITION_BYTES: u64 = 2 << 20;
+const PARTITION_BYTES: u64 = 4 << 20;
 /// Caches give way while less than this fraction of the budget is free.
 const SHORTAGE_DIVISOR: i64 = 16;
 /// A waiting statement gives up when less than [`PROGRESS_BYTES`] was freed in this time. Replicas

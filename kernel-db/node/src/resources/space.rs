@@ -12,6 +12,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use crate::NodeConfig;
 use crate::monitor::problems::Problems;
 use crate::protocol::DiskSpace;
+use kernel_api::NodeProblem;
 use kernel_storage::rocks::RocksShared;
 use kernel_storage::{disk_bytes, free_bytes};
 
@@ -20,7 +21,7 @@ const MIB: u64 = 1 << 20;
 const TIGHT_BYTES: u64 = 1024 * MIB;
 const BALLAST: &str = "BALLAST";
 const BALLAST_BYTES_MAX: u64 = 64 * MIB;
-const PROBLEM: &str = "low_disk_space";
+const PROBLEM: NodeProblem = NodeProblem::LowDiskSpace;
 
 /// Call it before the stores open. It frees the ballast, and bounds the log on a small disk.
 pub fn prepare_start(config: &mut NodeConfig) {

@@ -121,7 +121,11 @@ impl<'a> Session<'a> {
 
     async fn leave(&mut self) -> Result<()> {
         while !self.unreported.is_empty() {
-            self.sync().await?;
+            match self.sync().await {
+                // After a rollback the pool refuses the events, but still holds this worker's attempts.
+                Err(error) if error.sqlstate() == Some(NOT_THERE) => break,
+                synced => drop(synced?),
+            }
         }
         let sql = "SELECT sched.leave($1, $2)";
         self.context.jobs.execute(sql, &[&self.worker_id]).await?;

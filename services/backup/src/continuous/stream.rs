@@ -15,7 +15,7 @@ use kernel_api::records::changes::{
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::segments::{self, Header, SegmentId};
+use crate::segments::{self, ClockOffset, Header, SegmentId};
 use crate::session::Session;
 use crate::store::Store;
 
@@ -26,6 +26,10 @@ const SEGMENT_BYTES: usize = 8 << 20;
 const LOSS_PATIENCE: Duration = Duration::from_secs(2);
 /// The same, while a node that may have them is silent.
 const SILENCE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A smaller distance between the command's clock and the cluster's time does not count.
+const CLOCK_STEP_MIN_US: i64 = 1_000_000;
+const CLOCK_OFFSETS_MAX: usize = 32;
 
 /// How far the store has the stream.
 pub struct Coverage {
@@ -153,8 +157,36 @@ impl Stream<'_> {
         if !self.coverage.is_awaited.take() && is_recent {
             return Ok(None);
         }
+        let asked_us = chrono::Utc::now().timestamp_micros();
         let row = self.session.run(Step::Cut, &[]).await?;
-        row.get::<_, Option<&str>>(0).map(parse).transpose()
+        let cut: Option<Cut> = row.get::<_, Option<&str>>(0).map(parse).transpose()?;
+        let delay_us = chrono::Utc::now().timestamp_micros() - asked_us;
+        if let Some(cut) = cut
+            .as_ref()
+            .filter(|_| delay_us.abs() < CLOCK_STEP_MIN_US / 2)
+        {
+            self.note_clock(asked_us + delay_us / 2 - cut.stamp);
+        }
+        Ok(cut)
+    }
+
+    /// Records a step of the command's clock, so that a restore can warn of it.
+    fn note_clock(&mut self, ahead_us: i64) {
+        let clock = &mut self.header.clock;
+        if (ahead_us - clock.last().map_or(0, |last| last.ahead_us)).abs() < CLOCK_STEP_MIN_US {
+            return;
+        }
+        if clock.len() == CLOCK_OFFSETS_MAX {
+            clock.remove(0);
+        }
+        clock.push(ClockOffset {
+            since: self.header.covered,
+            ahead_us: if ahead_us.abs() < CLOCK_STEP_MIN_US {
+                0
+            } else {
+                ahead_us
+            },
+        });
     }
 
     /// Returns each group's index, if a replica has confirmed that position.

@@ -68,7 +68,7 @@ impl Changes {
             .continued
             .ok_or_else(|| Failure::new(format!("{backup} is not continuous")))?;
         let (period, mut stamp) = (backup.stamp + 1..=to, BASE);
-        segments::walk(store, continued.first, to, &mut |segment| {
+        segments::walk(store, continued, to, &mut |segment| {
             for change in Change::decode_all(&segment.changes) {
                 match change.map_err(Failure::new)? {
                     Change::Stamp(ts) => stamp = ts,
@@ -101,8 +101,7 @@ pub struct Replay {
 impl Replay {
     /// Reads and checks all changes after the backup, up to the stamp `to`.
     pub fn new(store: &Store, number: u32, to: i64, catalogues: &dyn Catalogues) -> Result<Self> {
-        let mut manifest = Reader::open(store, number)?;
-        while manifest.next_chunk()?.is_some() {}
+        let manifest = Reader::open(store, number)?.finish()?;
         let (_, next_id) = read_catalogue(store, &manifest.catalogue, catalogues)?;
         let mut changes = Changes::read(store, &manifest, to)?;
         let (catalogue, selection) = catalogues

@@ -1,4 +1,5 @@
-//! The endpoint and the secrets of a store. They come only from the caller and the `AWS_*` variables.
+//! The endpoint and the secrets of a store. They come only from the caller, the `AWS_*` variables and
+//! the files in `~/.aws`.
 //!
 //! No message repeats a value, because it may hold a secret.
 
@@ -11,6 +12,7 @@ use dbos_text::escape;
 use rusty_s3::Credentials;
 
 use super::directory::at;
+use super::profile::{self, Profile};
 
 const SECRET_FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -20,7 +22,7 @@ pub struct Access {
     pub key_file: Option<PathBuf>,
     pub endpoint: Option<String>,
     pub region: Option<String>,
-    /// In the format of AWS's shared credentials file.
+    /// In one of the forms that [`profile`] reads.
     pub credentials_file: Option<PathBuf>,
 }
 
@@ -38,29 +40,42 @@ impl Access {
             })
     }
 
-    pub(super) fn region(&self) -> String {
-        let given = self.region.clone().or_else(|| variable("AWS_REGION"));
-        given
-            .or_else(|| variable("AWS_DEFAULT_REGION"))
-            .unwrap_or_else(|| "us-east-1".into())
-    }
-
-    pub(super) fn credentials(&self) -> Result<Credentials> {
-        let Some(path) = &self.credentials_file else {
-            return credentials(variable).ok_or_else(|| {
-                Failure::usage("an s3:// store needs credentials").hint(
-                    "pass --s3-credentials, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-                )
-            });
+    /// The order is that of Amazon's tools: the caller's file, the variables, and the shared files.
+    pub(super) fn credentials_and_region(&self) -> Result<(Credentials, String)> {
+        let name = variable("AWS_PROFILE").unwrap_or_else(|| "default".into());
+        let from_variables = credentials(|name| variable(&format!("AWS_{}", name.to_uppercase())));
+        let mut profile = Profile::new();
+        let credentials = match (&self.credentials_file, from_variables) {
+            (Some(path), _) => {
+                profile = read_profile(path, &name)?;
+                credentials(|name| profile.get(name).cloned()).ok_or_else(|| {
+                    Failure::usage(format!(
+                        "{} lacks aws_access_key_id or aws_secret_access_key under [{}]",
+                        escape::path(path),
+                        escape::line(&name)
+                    ))
+                })?
+            }
+            (None, Some(credentials)) => credentials,
+            (None, None) => {
+                for path in shared_files() {
+                    profile.extend(read_profile(&path, &name)?);
+                }
+                credentials(|name| profile.get(name).cloned()).ok_or_else(|| {
+                    Failure::usage("an s3:// store needs credentials").hint(format!(
+                        "pass --s3-credentials, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
+                         add them under [{}] to ~/.aws/credentials",
+                        escape::line(&name)
+                    ))
+                })?
+            }
         };
-        let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".into());
-        let (text, section) = (read_secret(path)?, format!("[{profile}]"));
-        credentials(|name| setting(&text, &section, name)).ok_or_else(|| {
-            let (path, section) = (escape::path(path), escape::line(&section));
-            Failure::usage(format!(
-                "{path} lacks aws_access_key_id or aws_secret_access_key under {section}"
-            ))
-        })
+        let region = (self.region.clone())
+            .or_else(|| variable("AWS_REGION"))
+            .or_else(|| variable("AWS_DEFAULT_REGION"))
+            .or_else(|| profile.remove("region"))
+            .or_else(|| profile.remove("default_region"));
+        Ok((credentials, region.unwrap_or_else(|| "us-east-1".into())))
     }
 }
 
@@ -68,22 +83,35 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn setting(text: &str, section: &str, name: &str) -> Option<String> {
-    let lines = text
-        .lines()
-        .map(str::trim)
-        .skip_while(|line| *line != section)
-        .skip(1);
-    let mut pairs = lines
-        .take_while(|line| !line.starts_with('['))
-        .filter_map(|line| line.split_once('='));
-    let (_, value) = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(name))?;
-    Some(value.trim().to_owned())
+/// The files that the variables name, or those in `~/.aws` that exist. The last has precedence.
+fn shared_files() -> Vec<PathBuf> {
+    let find = |(variable_name, file): (&str, &str)| {
+        let default = || Some(std::env::home_dir()?.join(".aws").join(file));
+        let named = variable(variable_name).map(PathBuf::from);
+        named.or_else(|| default().filter(|path| path.exists()))
+    };
+    let files = [
+        ("AWS_CONFIG_FILE", "config"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
+    ];
+    files.into_iter().filter_map(find).collect()
+}
+
+fn read_profile(path: &Path, name: &str) -> Result<Profile> {
+    profile::parse(&read_secret(path)?, name).map_err(|malformed| {
+        Failure::usage(format!(
+            "{}, line {}: expected {}",
+            escape::path(path),
+            malformed.line,
+            malformed.expected
+        ))
+    })
 }
 
 fn credentials(value: impl Fn(&str) -> Option<String>) -> Option<Credentials> {
-    let (id, secret) = (value("AWS_ACCESS_KEY_ID")?, value("AWS_SECRET_ACCESS_KEY")?);
-    Some(match value("AWS_SESSION_TOKEN") {
+    let id = value("access_key_id")?;
+    let secret = value("secret_access_key")?;
+    Some(match value("session_token") {
         Some(token) => Credentials::new_with_token(id, secret, token),
         None => Credentials::new(id, secret),
     })

@@ -32,6 +32,23 @@ impl Directory {
             lock: None,
         }
     }
+
+    /// After a move or an unmount, a write would silently start another store at the same path.
+    fn check_in_place(&self) -> Result<()> {
+        let Some(lock) = &self.lock else {
+            return Ok(());
+        };
+        let path = self.path.join(LOCK);
+        let held = at(&path, lock.metadata())?;
+        let found = unless_missing(&path, path.metadata())?;
+        if found.is_some_and(|found| (found.dev(), found.ino()) == (held.dev(), held.ino())) {
+            return Ok(());
+        }
+        let shown = escape::path(&self.path);
+        Err(Failure::new(format!(
+            "{shown} was moved, removed or unmounted during the backup"
+        )))
+    }
 }
 
 impl Objects for Directory {
@@ -43,6 +60,7 @@ impl Objects for Directory {
     }
 
     fn put(&self, name: &str, data: &[u8]) -> Result<()> {
+        self.check_in_place()?;
         let path = self.path.join(name);
         let folder = path.parent().unwrap_or(&self.path);
         create_directory(folder)?;
@@ -85,6 +103,7 @@ impl Objects for Directory {
     }
 
     fn sync(&self) -> Result<()> {
+        self.check_in_place()?;
         for folder in self.list(CHUNKS)? {
             sync(&self.path.join(CHUNKS).join(folder))?;
         }

@@ -16,9 +16,9 @@ use super::s3::Bucket;
 
 pub const FOLDER: &str = "leases";
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
-/// The holder starts no change later than this after a renewal.
+/// The holder starts or continues no change later than this after a renewal.
 const VALIDITY: Duration = Duration::from_secs(60);
-/// Others ignore a lease of this age. By then the holder's last request has timed out.
+/// Others ignore a lease of this age. By then the holder's last request has taken effect.
 const EXPIRY_S: i64 = 120;
 
 pub struct LeasedBucket {

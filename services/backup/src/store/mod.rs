@@ -7,9 +7,10 @@ mod access;
 mod directory;
 mod key;
 mod lease;
+mod location;
+mod owner;
+mod profile;
 mod s3;
-
-use std::path::Path;
 
 use dbos_operation::{Failure, Result, TRY_AGAIN};
 use dbos_text::escape;
@@ -18,6 +19,8 @@ pub use access::Access;
 use directory::{Directory, at};
 use key::Key;
 pub use key::generate_key;
+pub use location::Location;
+pub use owner::Owner;
 use sha2::{Digest, Sha256};
 
 pub const CHUNKS: &str = "chunks";
@@ -25,8 +28,11 @@ pub const SEGMENTS: &str = "segments";
 pub const FORGOTTEN: &str = "forgotten";
 /// An empty, sealed file. It tells a wrong key from a damaged backup.
 const ENCRYPTED: &str = "encrypted";
+const MISSING: &str = "is missing";
+const DAMAGED: &str = "damaged backup";
 const MANIFEST_SUFFIX: &str = ".manifest";
-const OTHER_NAMES: [&str; 9] = [
+const OTHER_NAMES: [&str; 10] = [
+    owner::FOLDER,
     SEGMENTS,
     CHUNKS,
     FORGOTTEN,
@@ -62,42 +68,6 @@ trait Objects: Send + Sync {
     fn try_lock(&mut self, owner: &str) -> Result<bool>;
 }
 
-/// Where a store is, and how to get into it.
-#[derive(Clone, Copy)]
-pub struct Location<'a> {
-    /// A directory, or `s3://BUCKET/PREFIX`.
-    pub path: &'a Path,
-    pub access: &'a Access,
-}
-
-impl Location<'_> {
-    fn url(&self) -> Option<&str> {
-        self.path
-            .to_str()
-            .filter(|text| text.contains("://") || text.starts_with("s3:"))
-    }
-
-    pub(crate) fn is_bucket(&self) -> bool {
-        self.url().is_some()
-    }
-
-    /// True unless this is a directory without encryption.
-    pub fn needs_access(&self) -> bool {
-        self.url().is_some() || self.path.join(ENCRYPTED).exists()
-    }
-
-    /// A name that does not depend on the working directory, or on whether the store exists.
-    pub(crate) fn absolute(&self) -> Result<String> {
-        let name = match self.url() {
-            Some(url) => s3::split(url).map(|_| url.to_owned())?,
-            None => at(self.path, std::path::absolute(self.path))?
-                .to_string_lossy()
-                .into_owned(),
-        };
-        Ok(name.trim_end_matches('/').to_owned())
-    }
-}
-
 pub struct Store {
     objects: Box<dyn Objects>,
     key: Option<Key>,
@@ -105,6 +75,8 @@ pub struct Store {
     shown: String,
     /// The name under which the cluster remembers the store.
     pub canonical: String,
+    /// The cluster for which this command writes.
+    pub claimed_by: Option<String>,
 }
 
 impl Store {
@@ -115,24 +87,26 @@ impl Store {
         Ok(store)
     }
 
-    /// Creates the store if necessary, and locks it.
-    pub fn for_writing(location: Location<'_>) -> Result<Self> {
-        Self::for_writing_as(location, &new_owner()?)
-    }
-
-    pub fn for_writing_as(location: Location<'_>, owner: &str) -> Result<Self> {
-        let mut store = Self::connect(location, true)?;
+    /// As [`Self::open`], but it creates a directory that is missing.
+    pub fn create(location: Location<'_>) -> Result<Self> {
+        let store = Self::connect(location, true)?;
         store.check_key()?;
-        store.lock(owner)?;
-        // Another command may have started the store in between.
-        if !store.check_key()? && store.key.is_some() {
-            store.put(ENCRYPTED, &[])?;
-            store.sync()?;
-        }
         Ok(store)
     }
 
+    /// Locks the store, and marks a new one as encrypted if there is a key.
+    pub fn begin_writing(&mut self, holder: &str) -> Result<()> {
+        self.lock(holder)?;
+        // Another command may have started the store in between.
+        if !self.check_key()? && self.key.is_some() {
+            self.put(ENCRYPTED, &[])?;
+            self.sync()?;
+        }
+        Ok(())
+    }
+
     fn connect(location: Location<'_>, creates: bool) -> Result<Self> {
+        location.refuse_remote()?;
         let Location { path, access } = location;
         let key = access.key_file.as_deref().map(Key::read).transpose()?;
         let (objects, canonical): (Box<dyn Objects>, _) = match location.url() {
@@ -157,6 +131,7 @@ impl Store {
             key,
             shown,
             canonical,
+            claimed_by: None,
         })
     }
 
@@ -210,7 +185,7 @@ impl Store {
     pub fn try_get(&self, name: &str, bytes_max: u64) -> Result<Result<Vec<u8>, &'static str>> {
         let bytes_max = bytes_max + self.key.as_ref().map_or(0, |_| key::OVERHEAD_BYTES);
         Ok(match (self.objects.get(name, bytes_max)?, &self.key) {
-            (None, _) => Err("is missing"),
+            (None, _) => Err(MISSING),
             (Some(data), _) if data.len() as u64 > bytes_max => Err("has the wrong size"),
             (Some(data), Some(key)) => key.open(name, data).ok_or("fails authentication"),
             (Some(data), None) => Ok(data),
@@ -247,11 +222,8 @@ impl Store {
     }
 
     pub fn damaged(&self, name: &str, cause: &str) -> Failure {
-        Failure::new(format!(
-            "damaged backup: {self}/{} {cause}",
-            escape::line(name)
-        ))
-        .hint("use another copy of the store, or another backup in it with --number")
+        Failure::new(format!("{DAMAGED}: {self}/{} {cause}", escape::line(name)))
+            .hint("use another copy of the store, or another backup in it with --number")
     }
 
     /// The numbers of the complete backups, ascending.
@@ -285,8 +257,13 @@ impl std::fmt::Display for Store {
     }
 }
 
+/// True if a file is missing or wrong, as opposed to a store that cannot be read just now.
+pub fn is_damage(failure: &Failure) -> bool {
+    failure.message.starts_with(DAMAGED)
+}
+
 /// A random name for the holder of a store's lock.
-pub fn new_owner() -> Result<String> {
+pub fn new_holder() -> Result<String> {
     Ok(hex::encode(key::random()?))
 }
 

@@ -16,6 +16,7 @@ use indicatif::HumanBytes;
 use serde_json::json;
 
 use crate::partial_restore::{self, PartArgs};
+use crate::trial_restore;
 
 #[derive(Subcommand)]
 pub enum BackupCommand {
@@ -24,12 +25,18 @@ pub enum BackupCommand {
     /// It needs a superuser. If it is interrupted, run it again.
     Create(CreateArgs),
     /// Check every checksum of the backups in a store, and list them
+    ///
+    /// With --restore, it also proves that one of them restores.
     Verify(VerifyArgs),
     /// Fill a new cluster of any shape from a backup, or restore one database, table or directory
     ///
     /// For a whole cluster, run `dbos cluster up` first, and run `dbos up` afterwards. It needs a
     /// superuser. If it is interrupted, run it again.
     Restore(RestoreArgs),
+    /// Make this cluster the owner of a store, as after the loss of the cluster that has filled it
+    ///
+    /// The former owner can then no longer add or remove backups there. It needs a superuser.
+    TakeOver(TakeOverArgs),
     /// Remove old backups, and the chunks that no other backup uses
     Prune(PruneArgs),
     /// Write a new key for encrypted backups to a file
@@ -74,6 +81,19 @@ pub struct PruneArgs {
     /// Print one line of JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[derive(Args)]
+pub struct TakeOverArgs {
+    /// A directory, or s3://BUCKET/PREFIX
+    pub store: PathBuf,
+    #[command(flatten)]
+    pub access: StoreArgs,
+    /// Print one line of JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: TargetArgs,
 }
 
 #[derive(Args)]
@@ -127,6 +147,9 @@ pub struct VerifyArgs {
     /// Check only the backup with this number [default: all]
     #[arg(long)]
     pub number: Option<u32>,
+    /// Restore the newest backup, or that of --number, into a temporary node in $TMPDIR, and check it there
+    #[arg(long)]
+    pub restore: bool,
     /// Print one line of JSON for each backup
     #[arg(long)]
     pub json: bool,
@@ -165,7 +188,12 @@ impl RestoreArgs {
 pub async fn run(command: BackupCommand, catalogues: &dyn Catalogues) -> Result<()> {
     match command {
         BackupCommand::Create(args) => create(&args, catalogues).await,
+        BackupCommand::Verify(args) if args.restore => {
+            verify(&args, catalogues)?;
+            trial_restore::run(&args, catalogues).await
+        }
         BackupCommand::Verify(args) => verify(&args, catalogues),
+        BackupCommand::TakeOver(args) => take_over(&args).await,
         BackupCommand::Restore(args) => match args.part.request() {
             Some(request) => partial_restore::run(&args, &request, catalogues).await,
             None => restore(&args, catalogues).await,
@@ -237,6 +265,9 @@ fn print_created(args: &CreateArgs, created: Created) {
     if let Some((from, _)) = summary.covers {
         text += &format!("; it covers every moment from {} on", time(from));
     }
+    if let Some(omitted) = summary.omitted.describe() {
+        text += &format!("\n{omitted}");
+    }
     report(args.json, json, text);
 }
 
@@ -275,8 +306,10 @@ async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> 
     let changes = to
         .map(|to| format!(" with the changes up to {}", time(to)))
         .unwrap_or_default();
+    let take_over = take_over_command(args);
     if args.json {
         let mut json = summary.json();
+        json["take_over"] = take_over.into();
         json["already_restored"] = (!is_new).into();
         json["repeated_erasures"] = erasures.into();
         if let Some(to) = to {
@@ -288,9 +321,30 @@ async fn restore(args: &RestoreArgs, catalogues: &dyn Catalogues) -> Result<()> 
         if erasures > 0 {
             println!("repeated the later erasures: {erasures}");
         }
+        if let Some(omitted) = summary.omitted.describe() {
+            println!("{omitted}");
+        }
+        println!("the store still belongs to the original cluster. If this one replaces it, run:");
+        println!("  {}", escape::line(&take_over));
     } else {
         println!("{summary}{changes} was restored into this cluster earlier; nothing was changed");
     }
+    Ok(())
+}
+
+fn take_over_command(args: &RestoreArgs) -> String {
+    let mut words = vec![args.store.to_string_lossy().into_owned()];
+    words.extend(args.access.arguments());
+    // An argument of this process holds no NUL, which is all that the quoting refuses.
+    let words = shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default();
+    format!("dbos backup take-over {words}{}", args.target.flags())
+}
+
+async fn take_over(args: &TakeOverArgs) -> Result<()> {
+    let (path, access) = (&args.store, &args.access.access());
+    let store = dbos_backup::take_over(&args.target, Location { path, access }).await?;
+    let text = format!("{} now belongs to this cluster", escape::line(&store));
+    report(args.json, json!({"store": store}), text);
     Ok(())
 }
 

@@ -14,6 +14,9 @@ use dbos_operation::{Failure, Interrupts, Result, Servers};
 use serde_json::json;
 use tokio::net::TcpListener;
 
+/// Of a stopped node's log.
+const LOG_LINES: usize = 40;
+
 #[derive(Args)]
 pub struct DashboardArgs {
     /// The port to listen on [default: any free port]
@@ -158,7 +161,9 @@ impl Cluster for Local {
                 Some(_) => ProcessState::Running,
                 None => ProcessState::Stopped,
             };
-            Process { node, state }
+            let is_stopped = matches!(state, ProcessState::Stopped);
+            let log = is_stopped.then(|| process::daemon(&spec, node).log_tail(LOG_LINES));
+            Process { node, state, log }
         };
         spec.ids().into_iter().map(process).collect()
     }

@@ -11,6 +11,7 @@ mod install;
 mod partial_restore;
 mod problems;
 mod snapshot;
+mod trial_restore;
 
 use cli_console::block_on;
 use dbos_backup::Catalogues;

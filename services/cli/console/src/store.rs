@@ -30,4 +30,19 @@ impl StoreArgs {
             credentials_file: self.s3_credentials.clone(),
         }
     }
+
+    /// The flags as they were given, for a command that is suggested to the user.
+    pub fn arguments(&self) -> Vec<String> {
+        let text = |path: &PathBuf| path.to_string_lossy().into_owned();
+        let flags = [
+            ("--key-file", self.key_file.as_ref().map(text)),
+            ("--s3-endpoint", self.s3_endpoint.clone()),
+            ("--s3-region", self.s3_region.clone()),
+            ("--s3-credentials", self.s3_credentials.as_ref().map(text)),
+        ];
+        let given = flags
+            .into_iter()
+            .filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+        given.flatten().collect()
+    }
 }

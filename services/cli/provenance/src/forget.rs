@@ -12,7 +12,8 @@ use clap::Args;
 use cli_console::exit::tell;
 use cli_console::output::confirmed;
 use cli_console::{StoreArgs, TargetArgs};
-use dbos_backup::{Access, Location, erasures};
+use dbos_backup::erasures::{self, Recorded};
+use dbos_backup::{Access, Claimant, Location};
 use dbos_cluster::{Target, history};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -30,7 +31,7 @@ pub struct ForgetArgs {
     /// Confirm that the rows which the command calls uncertain are other people's
     #[arg(long)]
     keep_uncertain: bool,
-    /// Succeed even if a bucket or an encrypted store of backups cannot be opened
+    /// Succeed even if a bucket or an encrypted store of backups cannot be opened, or another cluster owns a store
     #[arg(long)]
     skip_unreached_backups: bool,
     /// How long to wait for the nodes to rewrite their files
@@ -51,10 +52,13 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
             "an erasure cannot be undone: pass --yes to confirm",
         ));
     }
+    let mut session = Session::open(&args.target).await?;
     let copies = LocalCopies {
         target: &args.target,
         access: args.access.access(),
+        claimant: Claimant::read(&args.target).await,
         unreached: RefCell::default(),
+        foreign: RefCell::default(),
         skips_unreached: args.skip_unreached_backups,
     };
     let request = Request {
@@ -64,7 +68,6 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
         spelling: crate::spelling,
         copies: &copies,
     };
-    let mut session = Session::open(&args.target).await?;
     let found = preview(&mut session, &request).await?;
     if !args.yes {
         found.iter().for_each(tell);
@@ -77,7 +80,8 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
         }
     }
     let report = forget(&mut session, &request).await?;
-    print(&report, &copies.unreached.borrow(), args.json);
+    warn_of_stores(&report, &copies);
+    print(&report, args.json);
     report.outcome()
 }
 
@@ -85,9 +89,28 @@ pub async fn run(args: ForgetArgs) -> Result<()> {
 struct LocalCopies<'a> {
     target: &'a Target,
     access: Access,
+    /// A failure matters only if the cluster has backups.
+    claimant: Result<Claimant>,
     skips_unreached: bool,
     /// Why a bucket or an encrypted directory was not updated.
     unreached: RefCell<HashMap<PathBuf, Failure>>,
+    /// The stores that another cluster owns.
+    foreign: RefCell<HashMap<PathBuf, Failure>>,
+}
+
+impl LocalCopies<'_> {
+    fn record(&self, location: Location<'_>, stamps: &[i64], all: &[String]) -> Result<bool> {
+        let claimant = self.claimant.as_ref().map_err(Failure::clone)?;
+        match erasures::store_if_used(claimant, location, stamps, all)? {
+            Recorded::Yes => Ok(true),
+            Recorded::Unused => Ok(false),
+            Recorded::Foreign(failure) => {
+                let mut foreign = self.foreign.borrow_mut();
+                foreign.insert(location.path.into(), failure);
+                Ok(false)
+            }
+        }
+    }
 }
 
 impl Copies for LocalCopies<'_> {
@@ -114,10 +137,10 @@ impl Copies for LocalCopies<'_> {
             let exists = path
                 .try_exists()
                 .map_err(|error| Failure::of_file(path, &error))?;
-            return Ok(exists && erasures::store_if_own(Location { path, access }, stamps, all)?);
+            return Ok(exists && self.record(Location { path, access }, stamps, all)?);
         }
         // Stores may have different keys, or be gone for good. Neither may delay the other steps.
-        erasures::store_if_own(location, stamps, all).or_else(|failure| {
+        self.record(location, stamps, all).or_else(|failure| {
             self.unreached.borrow_mut().insert(path.into(), failure);
             Ok(false)
         })
@@ -129,6 +152,16 @@ impl Copies for LocalCopies<'_> {
         erasures: &'a [String],
     ) -> Pin<Box<dyn Future<Output = Result<bool>> + 'a>> {
         Box::pin(async move {
+            if self.foreign.borrow().contains_key(Path::new(store)) {
+                if self.skips_unreached {
+                    return Ok(false);
+                }
+                return Err(Failure::new(format!(
+                    "{} lacks the erasure, because another cluster owns it: take it over, or pass \
+                     --skip-unreached-backups",
+                    escape::line(store)
+                )));
+            }
             if dbos_backup::await_erasures(self.target, store, erasures).await? {
                 return Ok(true);
             }
@@ -144,8 +177,17 @@ impl Copies for LocalCopies<'_> {
     }
 }
 
-fn print(report: &Report, unreached: &HashMap<PathBuf, Failure>, as_json: bool) {
-    for backup in report.backups.iter().filter(|own| !own.updated) {
+fn warn_of_stores(report: &Report, copies: &LocalCopies<'_>) {
+    let unreached = copies.unreached.borrow();
+    for backup in report.backups.iter().filter(|backup| !backup.updated) {
+        if let Some(cause) = copies.foreign.borrow().get(Path::new(&backup.directory)) {
+            let advice = cause.hint.as_deref().unwrap_or_default();
+            tell(format!(
+                "warning: {}, and lacks the erasure; {advice}",
+                cause.message
+            ));
+            continue;
+        }
         tell(format!(
             "warning: the backups in {} were not reached; if they still exist, run \
                  `dbos governance update-backup` on them",
@@ -158,6 +200,9 @@ fn print(report: &Report, unreached: &HashMap<PathBuf, Failure>, as_json: bool) 
             ));
         }
     }
+}
+
+fn print(report: &Report, as_json: bool) {
     for row in &report.uncertain {
         tell(format!(
             "warning: the events of {} stay: the transaction that deleted this row inserted one \

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use cli_console::output::{Rows, report};
 use cli_console::{StoreArgs, TargetArgs, query};
-use dbos_backup::{Location, erasures};
+use dbos_backup::{Claimant, Location, erasures};
 use dbos_operation::Result;
 use provenance::governance as sql;
 use provenance::governance::{Session, subject};
@@ -126,7 +126,8 @@ pub async fn run(args: GovernanceArgs) -> Result<()> {
         GovernanceCommand::UpdateBackup { store, access } => {
             let all = session.erasures().await?;
             let (path, access) = (&store, &access.access());
-            erasures::store(Location { path, access }, &all)?;
+            let claimant = Claimant::read(&args.target).await?;
+            erasures::store(&claimant, Location { path, access }, &all)?;
             let text = format!("recorded {} erasures in {}", all.len(), store.display());
             (text, json!({"erasures": all.len()}))
         }

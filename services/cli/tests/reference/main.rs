@@ -3,6 +3,8 @@
 //! The commands come from their clap definitions, and the settings from `dbos config --default`.
 //! `variables.md` lists the environment variables; `services/tidy` checks it against the code.
 
+mod advice;
+
 use std::path::Path;
 
 use clap::{Arg, ArgAction, Command, CommandFactory};

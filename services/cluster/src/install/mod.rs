@@ -19,8 +19,8 @@ const FILE_SYSTEM_USER: &str = "dbos";
 /// emulated or overloaded machine longer than a client's usual attempt.
 pub fn client_options() -> Options {
     Options {
-        attempt_timeout: Duration::from_secs(20),
-        deadline: Duration::from_secs(30),
+        attempt_timeout: Duration::from_secs(90),
+        deadline: Duration::from_secs(300),
         ..service::options()
     }
 }

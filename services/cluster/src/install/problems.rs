@@ -8,11 +8,19 @@ const CHECKS: Service = Service {
         "dbos_problem.services",
         "dbos_problem.queues",
         "dbos_problem.consumers",
+        "dbos_problem.jobs",
+        "dbos_problem.schedules",
     ],
-    migrations: &[(
-        "services/cluster/src/install/0001_problems.sql",
-        include_str!("0001_problems.sql"),
-    )],
+    migrations: &[
+        (
+            "services/cluster/src/install/0001_problems.sql",
+            include_str!("0001_problems.sql"),
+        ),
+        (
+            "services/cluster/src/install/0002_problems.sql",
+            include_str!("0002_problems.sql"),
+        ),
+    ],
     procedures: &[],
     replaceable: &[],
 };

@@ -1,6 +1,6 @@
 -- The running statements and open transactions, oldest first, without the first $1.
 SELECT pid, usename::text AS user_name, application_name, state, query_start,
-       query_start::text AS started, query
+       query_start::text AS started, backend_start::text AS connected, query
 FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_backend_pid()
   AND (application_name <> 'dbos-dashboard' OR query_start < now() - interval '1 second')
 ORDER BY query_start, pid LIMIT 51 OFFSET $1::int8

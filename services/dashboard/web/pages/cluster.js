@@ -6,7 +6,7 @@ import { query, server } from "../store.js";
 import { actionButton } from "../ui/actions.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, table, textColumn } from "../ui/table.js";
-import { badge, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
+import { badge, elapsed, empty, link, nodeLink, partitionLink } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 import { hotKeysPanel, tablesPanel } from "./activity.js";
 import { eventPanels } from "./events.js";
@@ -54,6 +54,9 @@ function nodeCard(node) {
     ["Leads", node.alive ? `${node.leaders} of ${node.replicas}` : "–"],
     ["Lag", format.count(node.lag)],
     ["Memory", format.bytes(node.memory_bytes)],
+    ["Free disk", format.bytes(node.free_bytes)],
+    ["Version", node.version ?? "–"],
+    ["Uptime", elapsed(node.started_at)],
   ];
   return html`<article class="node" aria-label="Node ${node.node_id}">
     <header>
@@ -116,7 +119,10 @@ function partitionTable(replicas) {
       [`node ${replica.node_id}`]: replica,
     });
   }
-  const nodes = [...new Set(replicas.map((replica) => replica.node_id))]
+  const members = state("nodes").rows ?? [];
+  const isDown = (/** @type {number} */ id) =>
+    members.some((node) => node.node_id === id && !node.alive);
+  const nodes = [...new Set([...replicas, ...members].map((row) => row.node_id))]
     .filter((id) => id !== null)
     .sort((a, b) => a - b);
   const cell = (/** @type {Row | undefined} */ replica) =>
@@ -134,7 +140,7 @@ function partitionTable(replicas) {
       numberColumn("Term", "term"),
       ...nodes.map((id) => ({
         title: `Node ${id}`,
-        cell: (/** @type {Row} */ row) => cell(row[`node ${id}`]),
+        cell: (/** @type {Row} */ row) => (isDown(id) ? badge("down") : cell(row[`node ${id}`])),
       })),
     ],
     [...partitions.values()],
@@ -164,6 +170,20 @@ function replicasPanel(column, id) {
     const own = rows.filter((row) => String(row[column]) === id);
     return own.length > 0 ? table(columns, own) : empty("No replica responds.");
   });
+}
+
+/**
+ * A stopped node answers no query, so its log is all that explains it.
+ * @param {string | null} id
+ * @returns {View}
+ */
+function logPanel(id) {
+  const log = server.processes.find(({ node }) => String(node) === id)?.log;
+  if (!log || moment()) return nothing;
+  return html`<section class="panel" aria-label="End of the log">
+    <header><h2>End of the log</h2></header>
+    <pre class="log" tabindex="0">${format.printable(log)}</pre>
+  </section>`;
 }
 
 /** @returns {Page} */
@@ -202,6 +222,7 @@ export function nodePage() {
   });
   const body = [
     nodesPanel(id),
+    logPanel(id),
     loadPanels(id),
     nodeUsagePanel(id),
     replicasPanel("node_id", id),

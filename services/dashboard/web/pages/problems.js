@@ -1,7 +1,8 @@
 // What needs attention, from `dbos.problems`.
 
 import { printable } from "../format.js";
-import { server } from "../store.js";
+import { href } from "../route.js";
+import { query, server } from "../store.js";
 import { listPanel, timeColumn } from "../ui/table.js";
 import { badge, code, nodeLink, withCode } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
@@ -20,6 +21,18 @@ function explanation({ subject, node_id: node, cause, fix }) {
       <span class="muted">Fix:</span>
       ${fix?.includes("`") && !fix.startsWith("dbos ") ? withCode(printable(fix)) : code(fix)}
     </p>`;
+}
+
+/**
+ * For the header of every page. A role that may not read the problems sees nothing.
+ * @returns {View}
+ */
+export function problemCount() {
+  const { rows } = query("cluster/problem_count", [], { presentOnly: true, every: 5000 });
+  const count = Number(rows?.[0].problems ?? 0);
+  if (count === 0) return nothing;
+  const text = count === 1 ? "1 problem" : `${count} problems`;
+  return html`<a href=${href("cluster", { at: null })}>${badge(text, "bad")}</a>`;
 }
 
 /** @returns {View} */

@@ -32,7 +32,10 @@ function servicesPanel(only) {
         title: "Service",
         cell: (row) => link(row.name, "service", { pool: pool(), name: row.name }),
       },
-      { title: "State", cell: (row) => badge(row.state) },
+      {
+        title: "State",
+        cell: (row) => badge(row.state === "degraded" && row.healthy === 0 ? "down" : row.state),
+      },
       {
         title: "Healthy replicas",
         cell: (row) =>

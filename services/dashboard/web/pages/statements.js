@@ -6,7 +6,7 @@ import { presentTime, query } from "../store.js";
 import { actionButton } from "../ui/actions.js";
 import { panel } from "../ui/panel.js";
 import { listPanel, numberColumn, textColumn } from "../ui/table.js";
-import { choiceFilter, code, empty, figures, link, textFilter } from "../ui/widgets.js";
+import { badge, choiceFilter, code, empty, figures, link, textFilter } from "../ui/widgets.js";
 import { html, nothing } from "../vendor/lit-html.min.js";
 
 const PRESENT = { presentOnly: true };
@@ -47,14 +47,16 @@ function cancelButton({ pid, started }) {
 
 /**
  * An idle transaction has no statement to cancel, so only the end of its connection frees its locks.
- * @param {Row} wait
+ * @param {string} label
+ * @param {number} pid
+ * @param {string | null} connected
  * @returns {View}
  */
-function endButton({ blocker: pid, blocker_connected: connected }) {
+function endButton(label, pid, connected) {
   if (connected === null) return nothing;
   const question = `End connection ${pid}, and roll back its transaction?`;
   const action = { action: "end_connection", pid, connected };
-  return actionButton("End blocker", action, { question, danger: true });
+  return actionButton(label, action, { question, danger: true });
 }
 
 /** @returns {View} */
@@ -70,7 +72,11 @@ function waitsPanel() {
       textColumn("Connection", "pid"),
       ...RUNNING,
       { title: "Blocked by", kind: "text", cell: blocker },
-      { title: "Actions", cell: (row) => html`${cancelButton(row)} ${endButton(row)}` },
+      {
+        title: "Actions",
+        cell: (row) =>
+          html`${cancelButton(row)} ${endButton("End blocker", row.blocker, row.blocker_connected)}`,
+      },
     ],
     empty: empty("No statement waits for a lock."),
   });
@@ -88,7 +94,11 @@ function runningPanel() {
       textColumn("Application", "application_name"),
       textColumn("State", "state"),
       ...RUNNING,
-      { title: "Actions", cell: (row) => (row.state === "active" ? cancelButton(row) : nothing) },
+      {
+        title: "Actions",
+        cell: (row) =>
+          row.state === "active" ? cancelButton(row) : endButton("End", row.pid, row.connected),
+      },
     ],
     empty: empty("No statement is running."),
   });
@@ -98,7 +108,8 @@ function runningPanel() {
 export function statementsPage() {
   const statement = (/** @type {Row} */ row) => {
     const key = { id: row.queryid, role: row.user_name, database: row.database_name };
-    return html`<a href=${href("statement", key)}>${code(row.query)}</a>`;
+    return html`<a href=${href("statement", key)}>${code(row.query)}</a>
+      ${row.is_system ? badge("system") : nothing}`;
   };
   const fingerprints = listPanel("Fingerprints", {
     query: "statements/list",

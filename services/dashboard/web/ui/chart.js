@@ -6,6 +6,8 @@ import { meter } from "./widgets.js";
 
 const HEIGHT = 170;
 const COLOURS = 6;
+/** The lines with these labels are red. */
+const FAILURES = ["failed", "errors"];
 /** The distances between ticks that are round in KiB, MiB and so on. */
 const BYTE_STEPS = Array.from({ length: 53 }, (_, power) => 2 ** power);
 
@@ -85,7 +87,7 @@ class Chart extends HTMLElement {
     // A tick on another day shows neither the year nor the seconds.
     const tickX = (/** @type {number} */ x) => showX(x).replace(/^\d{4}-(.*):00$/, "$1");
     const series = spec.series.map(({ label }, index) => {
-      const stroke = colour(`--series-${index % COLOURS}`);
+      const stroke = colour(FAILURES.includes(label) ? "--bad" : `--series-${index % COLOURS}`);
       return {
         label,
         stroke,

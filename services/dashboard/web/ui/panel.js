@@ -66,6 +66,8 @@ export function panel(title, source, body, options = {}) {
 function content({ rows, error, name }, body, options) {
   if (error?.code === INSUFFICIENT_PRIVILEGE && MONITORED.includes(name))
     return empty("Only members of the role pg_monitor see this. An administrator can grant it.");
+  if (error?.code === INSUFFICIENT_PRIVILEGE && name.startsWith("backups/"))
+    return empty("Only a superuser sees the backups.");
   if (options.uninstalled && NOT_INSTALLED.includes(error?.code ?? "")) return options.uninstalled;
   if (
     error &&

@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 const JUMPS: &str = "SELECT count(*) FROM dbos.problems WHERE kind = 'clock_jump'";
 
 /// The environment of a process whose clock is moved by the offset in `file`.
-fn faked(file: &Path) -> [(&'static str, String); 4] {
+pub fn faked(file: &Path) -> [(&'static str, String); 4] {
     [
         ("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1".into()),
         ("FAKETIME_TIMESTAMP_FILE", file.display().to_string()),
@@ -19,7 +19,7 @@ fn faked(file: &Path) -> [(&'static str, String); 4] {
     ]
 }
 
-fn set_clock(file: &Path, offset: &str) {
+pub fn set_clock(file: &Path, offset: &str) {
     std::fs::write(file.with_extension("new"), offset).unwrap();
     std::fs::rename(file.with_extension("new"), file).unwrap();
 }

@@ -42,7 +42,7 @@ fn a_node_that_lost_its_data_does_not_vote_and_is_replaced() {
     ] {
         let refused = cluster.dbos(command).unwrap_err().to_string();
         assert!(refused.contains("node 2"), "{refused}");
-        assert!(refused.contains("cluster remove 2"), "{refused}");
+        assert!(refused.contains("cluster replace 2"), "{refused}");
     }
     // Nothing was restarted before that was known.
     let status = cluster.dbos(&["cluster", "status"]).unwrap();
@@ -57,8 +57,7 @@ fn a_node_that_lost_its_data_does_not_vote_and_is_replaced() {
     cluster.dbos(&["cluster", "up"]).unwrap();
     assert_eq!(rows(&cluster, 1).trim(), r#"{"n":6}"#);
     assert!(!cluster.data().join("node-2").join("data").exists());
-    cluster.dbos(&["cluster", "add"]).unwrap();
-    cluster.dbos(&["cluster", "remove", "2"]).unwrap();
+    cluster.dbos(&["cluster", "replace", "2"]).unwrap();
     insert(&cluster, 6);
     assert_eq!(rows(&cluster, 4).trim(), r#"{"n":7}"#);
 }
@@ -109,7 +108,7 @@ fn the_others_start_if_they_are_a_majority() {
     let said = String::from_utf8(up.stderr).unwrap();
     assert!(up.status.success(), "{said}");
     assert!(said.contains("not started: node 2"), "{said}");
-    assert!(said.contains("cluster remove 2"), "{said}");
+    assert!(said.contains("cluster replace 2"), "{said}");
     assert_eq!(rows(&cluster, 1).trim(), r#"{"n":1}"#);
 
     cluster.dbos(&["cluster", "down"]).unwrap();

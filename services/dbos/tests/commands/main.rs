@@ -1,5 +1,6 @@
 //! The `dbos` commands, run as a user runs them. One binary, so that tests that wait overlap.
 
+mod advice;
 mod backup;
 mod boot;
 mod check;
@@ -8,6 +9,7 @@ mod clock_jumps;
 mod cluster;
 mod cookbook;
 mod dashboard;
+mod degraded;
 mod demo;
 mod disk_space;
 mod environment;
@@ -33,6 +35,7 @@ mod recover;
 mod repartition;
 mod replay;
 mod revoked_shares;
+mod rollback_jobs;
 mod secure;
 mod services;
 mod sharing;

@@ -146,9 +146,8 @@ async fn long_three_nodes_of_4_gib_keep_their_leaders() {
     nodes_stay_within(4096, 3, 1).await;
 }
 
-/// Fills all caches and queues of a node with the smallest budget that the manual allows.
-async fn caches_stay_within_the_smallest_budget(partitions: u16, seconds: u32) {
-    let limit_mib = 256 + 2 * u64::from(partitions - 4);
+/// Fills all caches and queues of a node.
+async fn caches_stay_within(limit_mib: u64, partitions: u16, seconds: u32) {
     let home = cluster_within(limit_mib, 1, partitions);
     let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
     query(&client, "CREATE TABLE t (k int PRIMARY KEY, v text)").await;
@@ -177,15 +176,17 @@ async fn caches_stay_within_the_smallest_budget(partitions: u16, seconds: u32) {
 }
 
 #[tokio::test]
-async fn caches_stay_within_the_smallest_budget_on_64_partitions() {
-    caches_stay_within_the_smallest_budget(64, 2).await;
+async fn caches_stay_within_a_small_budget_on_64_partitions() {
+    caches_stay_within(376, 64, 2).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes"]
 async fn long_caches_stay_within_the_smallest_budget() {
     for partitions in [4, 64] {
-        caches_stay_within_the_smallest_budget(partitions, 20).await;
+        // The smallest that the manual allows.
+        let limit_mib = 256 + 4 * u64::from(partitions - 4);
+        caches_stay_within(limit_mib, partitions, 20).await;
     }
 }
 

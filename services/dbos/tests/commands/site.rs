@@ -76,6 +76,16 @@ impl Site {
         assert!(ended.stderr.contains(cause), "{sql}: {ended:?}");
     }
 
+    /// Changes the file of a node of the cluster `default`, which applies them at its next start.
+    pub fn configure(&self, node: u16, settings: &[(&str, toml::Value)]) {
+        let file = self.path(&format!("dbos/default/node-{node}/config.toml"));
+        let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+        for (name, value) in settings {
+            config.insert((*name).to_owned(), value.clone());
+        }
+        fs::write(file, config.to_string()).unwrap();
+    }
+
     pub fn url(&self, cluster: &str, node: u16, user: &str, database: &str) -> String {
         let file = self.path(&format!("dbos/{cluster}/node-{node}/config.toml"));
         let config: toml::Table = fs::read_to_string(file).unwrap().parse().unwrap();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use dbos_client::Params;
-use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db, service};
+use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db, notify, service};
 use tokio_postgres::types::FromSqlOwned;
 use tokio_postgres::{Client, Row};
 
@@ -12,6 +12,8 @@ use crate::governance as sql;
 const SUBJECT_BYTES_MAX: usize = 512;
 /// For how long a statement is repeated after conflicts and failovers.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A longer wait is explained to the user.
+const QUIET_WAIT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const HAS_RELATION: &str = "SELECT to_regclass($1::text) IS NOT NULL";
 const IS_CLUSTER: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'dbos.purpose')";
@@ -72,6 +74,7 @@ impl<'a> Session<'a> {
         attempt: impl AsyncFn(&Client) -> Result<T, tokio_postgres::Error>,
     ) -> Result<T> {
         let started = Instant::now();
+        let mut is_explained = false;
         loop {
             let failure = match attempt(&self.client).await {
                 Ok(done) => return Ok(done),
@@ -81,6 +84,10 @@ impl<'a> Session<'a> {
                 self.reconnect().await || matches!(failure.code, TRY_AGAIN | UNKNOWN);
             if !is_transient || started.elapsed() >= PATIENCE {
                 return Err(failure);
+            }
+            if !is_explained && started.elapsed() >= QUIET_WAIT {
+                notify(format!("waiting for the cluster: {}", failure.message));
+                is_explained = true;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -132,7 +139,16 @@ impl<'a> Session<'a> {
     pub async fn install(&mut self) -> Result<()> {
         if self.is_superuser().await? {
             let client = service::client(self.target).await?;
-            sql::SERVICE.migrate(&client).await?;
+            let mut migration = std::pin::pin!(sql::SERVICE.migrate(&client));
+            match tokio::time::timeout(QUIET_WAIT, &mut migration).await {
+                Ok(migrated) => migrated?,
+                Err(_) => {
+                    notify(
+                        "waiting to install the schema governance; `dbos status` shows problems such as a full disk",
+                    );
+                    migration.await?
+                }
+            };
         } else if !self.is_installed().await? {
             return Err(Failure::new("only a superuser can add the first purpose"));
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::Backups;
@@ -23,7 +24,24 @@ use kernel_sql::catalog::Catalog;
 /// A node that misses a hold gets the next one.
 const HOLD_TIMEOUT: Duration = Duration::from_millis(250);
 
+/// Stores have an owner from this protocol version on.
+const OWNERS_SINCE: u32 = 15;
+
 impl Backups {
+    /// The row of `Step::Identify`. The name hides the cluster's id, which is a secret. Nodes that are
+    /// configured by hand may share that id with a restored copy, so the restore counts too.
+    pub fn identify(&self) -> Vec<Value> {
+        let catalog = self.schema.catalog();
+        let restored = catalog.restore().map(|restore| restore.backup.clone());
+        let id = self.cluster.config.cluster_number();
+        let restored_id = restored.as_deref().unwrap_or_default();
+        let digest = Sha256::digest(format!("owner of a store {id:032x} {restored_id}"));
+        let name = digest[..16].iter().map(|byte| format!("{byte:02x}"));
+        let active = self.cluster.event_loop.loops().versions.get().active;
+        let name = (active >= OWNERS_SINCE).then(|| name.collect::<String>());
+        vec![name.into(), restored.into()]
+    }
+
     /// The row of `Step::Snapshot`. The catalogue has just been refreshed.
     pub async fn backup_snapshot(&self, info: &ConnInfo, deadline: Instant) -> Result<Vec<Value>> {
         let catalog = self.schema.catalog();

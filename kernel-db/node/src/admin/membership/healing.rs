@@ -11,13 +11,14 @@ use std::time::Duration;
 use super::{Membership, absence_fix};
 use crate::monitor::EventKind;
 use crate::protocol::PROTOCOL;
+use kernel_api::NodeProblem;
 use kernel_base::error::Result;
 use kernel_base::topology::{SYSTEM, Topology};
 
 const TICK: Duration = Duration::from_secs(1);
 /// A node that crashes soon after each start has not returned.
 const RETURN_TICKS: u64 = 5;
-const PROBLEM: &str = "replicas_missing";
+const PROBLEM: NodeProblem = NodeProblem::ReplicasMissing;
 
 #[derive(Clone, Copy, Default)]
 struct Presence {

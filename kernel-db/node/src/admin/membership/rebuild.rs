@@ -18,12 +18,13 @@ use crate::admin::scrub::digests;
 use crate::cluster::MaintenanceWork;
 use crate::monitor::EventKind;
 use crate::protocol::{Scrub, maintain};
+use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::Topology;
 
 /// How long a group may take to show that it works without this node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const PROBLEM: &str = "replica_damaged";
+const PROBLEM: NodeProblem = NodeProblem::ReplicaDamaged;
 
 impl Membership {
     /// Takes the next step for each replica. `quarantined` must have been listed before `topology`
@@ -112,7 +113,8 @@ impl Membership {
             let fix = if topology.voters(group).len() > 1 {
                 "it is rebuilt once the other replicas run: `dbos up` starts stopped nodes"
             } else {
-                "it has no other copy: restore a backup with `dbos restore`"
+                "it has no other copy, so restore a backup into a new cluster: \
+                 `dbos cluster up --name NEW`, then `dbos backup restore STORE --name NEW`"
             };
             problems.raise(PROBLEM, &group_name(group), &cause, fix);
         }

@@ -17,8 +17,9 @@ use super::{STEP_BYTES, last_ts, rest};
 use crate::admin::membership::group_name;
 use crate::cluster::Cluster;
 use crate::protocol::Scrub;
+use kernel_api::NodeProblem;
 
-const PROBLEM: &str = "replicas_differ";
+const PROBLEM: NodeProblem = NodeProblem::ReplicasDiffer;
 const STABLE_ROUNDS: usize = 3;
 /// A range that keeps changing is left to the next pass.
 const ROUNDS_MAX: usize = 8;
@@ -138,7 +139,8 @@ async fn resolve(cluster: &Cluster, group: u32, sums: &Sums, voters: usize, rang
             "the replicas on the nodes {:?} hold different rows, and no majority agrees",
             sums.keys()
         );
-        let fix = "start stopped nodes with `dbos up`; if all run, look for broken rows with `dbos cluster check`, and restore a backup";
+        let fix = "start stopped nodes with `dbos up`. If all run, restore a backup into a new \
+                   cluster: `dbos cluster up --name NEW`, then `dbos backup restore STORE --name NEW`";
         cluster
             .event_loop
             .loops()

@@ -33,27 +33,47 @@ pub struct Recovered {
     pub undone_keys: usize,
 }
 
-/// Returns the cluster's nodes. 55000 if the survivors, which may be running, have a majority of
-/// every group, or no replica of one.
-pub fn check(survivors: &[NodeConfig]) -> Result<Vec<NodeAddress>> {
+/// Returns the cluster's nodes. 55000 if the survivors have no replica of a group, or if they
+/// `are_running` and have a majority of every group. Stopped ones may not open, which [`build`] finds.
+pub fn check(survivors: &[NodeConfig], are_running: bool) -> Result<Vec<NodeAddress>> {
     let topology = newest_topology(survivors)?;
-    let mut has_majority = true;
-    for (group, voters) in (0..).zip(topology.groups) {
-        let holders = survivors
-            .iter()
-            .filter(|node| survivor::state_dir(&node.data_dir, group).exists());
-        let holders: Vec<u64> = holders.map(|node| node.node_id).collect();
-        if holders.is_empty() {
+    let mut holders = Holders::new();
+    for group in SYSTEM..=topology.partition_groups() {
+        let has_replica = |node: &&NodeConfig| survivor::state_dir(&node.data_dir, group).exists();
+        let nodes = survivors.iter().filter(has_replica);
+        let nodes: Vec<u64> = nodes.map(|node| node.node_id).collect();
+        if nodes.is_empty() {
             return Err(no_replica(group));
         }
-        has_majority &=
-            voters.iter().filter(|node| holders.contains(node)).count() > voters.len() / 2;
+        holders.insert(group, nodes);
     }
-    if has_majority {
-        return Err(refusal("every partition still has a majority of its replicas")
-            .hint("run `dbos cluster up`, and replace lost nodes with `dbos cluster add` and `dbos cluster remove`"));
+    if are_running {
+        check_majority_lost(&topology, &holders)?;
     }
     Ok(topology.nodes)
+}
+
+/// The nodes that have a replica of each group.
+type Holders = BTreeMap<u32, Vec<u64>>;
+
+fn check_majority_lost(topology: &Topology, holders: &Holders) -> Result<()> {
+    let has_majority = |(group, voters): (u32, &Vec<u64>)| {
+        let nodes = holders.get(&group).into_iter().flatten();
+        nodes.filter(|node| voters.contains(node)).count() > voters.len() / 2
+    };
+    if !(SYSTEM..).zip(&topology.groups).all(has_majority) {
+        return Ok(());
+    }
+    let error = refusal("every partition still has a majority of its replicas");
+    Err(error.hint("run `dbos cluster up`, and `dbos cluster replace ID` for each lost node"))
+}
+
+/// `None` for damage, which only takes a survivor or one of its replicas out of the count.
+fn unless_damaged<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.sqlstate() == sqlstate::DATA_CORRUPTED => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Creates `output` as the data directory of the first survivor, which then is the only node.
@@ -67,9 +87,12 @@ pub fn build(survivors: &[NodeConfig], scratch: &Path, output: &Path) -> Result<
         let meta = replica.store.meta();
         (meta.applied_term, meta.applied_index)
     };
+    let mut holders = Holders::new();
     for config in survivors {
         let copy = scratch.join(config.node_id.to_string());
-        for replica in survivor::replay(config, &copy, groups.clone())? {
+        let replayed = unless_damaged(survivor::replay(config, &copy, groups.clone()))?;
+        for replica in replayed.into_iter().flatten() {
+            holders.entry(replica.group).or_default().push(replica.node);
             if newest
                 .get(&replica.group)
                 .is_none_or(|other| position(other) < position(&replica))
@@ -78,6 +101,7 @@ pub fn build(survivors: &[NodeConfig], scratch: &Path, output: &Path) -> Result<
             }
         }
     }
+    check_majority_lost(&topology, &holders)?;
     let replicas = groups.map(|group| newest.remove(&group).ok_or_else(|| no_replica(group)));
     let mut replicas: Vec<Replica> = replicas.collect::<Result<_>>()?;
     cut::confirm_decisions(&mut replicas);
@@ -91,7 +115,10 @@ fn newest_topology(survivors: &[NodeConfig]) -> Result<Topology> {
         datadir::check(config)?;
         let path = config.data_dir.join("TOPOLOGY");
         known.push(match std::fs::read(&path) {
-            Ok(bytes) => Topology::from_bytes(&bytes)?,
+            Ok(bytes) => match Topology::from_bytes(&bytes) {
+                Ok(topology) => topology,
+                Err(_) => continue,
+            },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => config.first_topology(),
             Err(error) => return Err(io_error("read", &path, &error)),
         });
@@ -109,7 +136,10 @@ fn name(group: u32) -> String {
 }
 
 fn no_replica(group: u32) -> Error {
-    refusal(&format!("{} has no surviving replica", name(group)))
+    refusal(&format!(
+        "{} has no surviving replica that opens",
+        name(group)
+    ))
 }
 
 fn refusal(cause: &str) -> Error {

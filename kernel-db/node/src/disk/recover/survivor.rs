@@ -99,7 +99,7 @@ pub fn open_log(config: &NodeConfig, dir: &DataDir) -> Result<Arc<dyn LogStore>>
     open::open_log(&config, &dir.log(), identity)
 }
 
-/// Returns the node's replicas of `groups`, except those that never received an entry.
+/// Returns the node's replicas of `groups`, except those that are damaged or never received an entry.
 pub fn replay(
     config: &NodeConfig,
     copy: &Path,
@@ -111,6 +111,8 @@ pub fn replay(
         data_dir: copy.into(),
         ..config.clone()
     })?;
+    // A node with a damaged list of nodes does not start, so it must not count towards a majority.
+    dir.topology()?;
     let versions = StoredVersions::open(copy)?;
     let rocks = open::shared(config).with_protocol(versions.shared_active());
     let log = open::with_segments(open_log(config, &dir)?, &dir, &versions, &rocks)?;
@@ -121,8 +123,11 @@ pub fn replay(
             cluster: config.cluster_number(),
             number: group,
         };
-        let store = State::open(&state_dir(copy, group), &rocks, identity)?;
-        let evidence = apply_log(&*log, group, &store)?;
+        let opened = State::open(&state_dir(copy, group), &rocks, identity);
+        let applied = opened.and_then(|store| Ok((apply_log(&*log, group, &store)?, store)));
+        let Some((evidence, store)) = super::unless_damaged(applied)? else {
+            continue;
+        };
         if store.meta().applied_index > 0 {
             replicas.push(Replica {
                 group,

@@ -7,7 +7,8 @@
 //! What need not be synced is appended in place, on the event loop: two wake-ups cost more than the
 //! write. Such an append never waits for a sync (`kernel_storage::overflow`). The log writer syncs
 //! it in the background. An error here must stop the process: a failed fsync may have lost what it
-//! was asked to keep, and a replica that skips an entry is no replica (I7).
+//! was asked to keep, and a replica that skips an entry is no replica (I7). Damage in a state store
+//! stops only that replica's apply, for good.
 
 mod postponed;
 
@@ -15,8 +16,8 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -50,6 +51,11 @@ pub enum Report {
     Applied {
         group: u32,
         report: AppliedReport,
+    },
+    /// The group's state store is damaged, and gets no further entry.
+    Damaged {
+        group: u32,
+        error: Error,
     },
     /// The process must end.
     Fatal(Error),
@@ -408,12 +414,19 @@ fn apply_loop(
     reports: &UnboundedSender<Report>,
 ) {
     let mut next = Instant::now();
+    let mut damaged: Vec<Weak<State>> = Vec::new();
     while let Ok(first) = jobs.recv() {
         let is_awaited = rest_until(next, hurried);
         let began = Instant::now();
         next = began + APPLY_PAUSE;
         let mut merged: BTreeMap<u32, (Arc<State>, ApplyJob)> = BTreeMap::new();
         for (store, job) in std::iter::once(first).chain(jobs.try_iter()) {
+            if damaged
+                .iter()
+                .any(|weak| weak.as_ptr() == Arc::as_ptr(&store))
+            {
+                continue;
+            }
             match merged.get_mut(&job.group) {
                 Some((_, waiting)) => waiting.merge(job),
                 None => {
@@ -428,6 +441,11 @@ fn apply_loop(
                 Ok(report) => Report::Applied { group, report },
                 // A replica that was dropped meanwhile is to go.
                 Err(_) if store.is_doomed() => continue,
+                Err(error) if error.sqlstate() == sqlstate::DATA_CORRUPTED => {
+                    damaged.retain(|weak| weak.strong_count() > 0);
+                    damaged.push(Arc::downgrade(&store));
+                    Report::Damaged { group, error }
+                }
                 Err(error) => Report::Fatal(error),
             };
             let fatal = matches!(report, Report::Fatal(_));

@@ -11,6 +11,7 @@ use futures::future::join_all;
 
 use super::{ClusterStatus, Rows};
 use crate::monitor::Problem;
+use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::Budget;
 use kernel_replication::txn_manager::gone;
@@ -57,7 +58,7 @@ async fn check(status: &ClusterStatus, name: &str) -> Vec<Problem> {
             let fix =
                 format!("run `SELECT * FROM {view}`; `dbos install` repairs the services' checks");
             vec![Problem::new(
-                "check_failed",
+                NodeProblem::CheckFailed.name(),
                 name,
                 &format!("the check {view} has failed: {error}"),
                 &fix,

@@ -16,7 +16,7 @@ mod snapshots;
 mod statements;
 
 use super::ClusterStatus;
-use crate::protocol::{TableRows, encode_values};
+use crate::protocol::{DiskSpace, TableRows, encode_values};
 use kernel_sql::Value;
 use kernel_sql::cluster::LAST_NODE;
 
@@ -94,6 +94,14 @@ impl ClusterStatus {
         topology.nodes.iter().map(|node| row(node.id)).collect()
     }
 
+    /// This node's row of `dbos.disks`, once it has measured its disk.
+    fn disk_rows(&self) -> Rows {
+        let node = self.cluster.config.node_id;
+        let space = self.cluster.event_loop.loops().history.vitals.space(node);
+        let row = |space: DiskSpace| vec![super::int4(node), super::int8(space.free_bytes)];
+        Vec::from_iter(space.map(row))
+    }
+
     /// This node's row of `dbos.versions`.
     fn version_row(&self) -> Vec<Value> {
         let versions = self.cluster.event_loop.loops().versions.get();
@@ -131,6 +139,7 @@ impl ClusterStatus {
                 VERSIONS => vec![self.version_row()],
                 ACCOUNT_PARTS => quotas::account_parts(),
                 "memory" => vec![memory::budget_row(self.cluster.config.node_id)],
+                "disks" => self.disk_rows(),
                 PROBLEM_PARTS => self.problem_parts(),
                 HEALTH_PARTS => self.health_parts().await,
                 _ => continue,

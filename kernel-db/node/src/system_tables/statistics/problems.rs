@@ -10,6 +10,7 @@ use crate::clock::wall_us;
 use crate::event_loop::loops::FIRST;
 use crate::monitor::Problem;
 use crate::system_tables::int4;
+use kernel_api::NodeProblem;
 use kernel_sql::Value;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(15);
@@ -31,6 +32,7 @@ impl ClusterStatus {
         let decode = |row: &Vec<Value>| serde_json::from_str(row.first()?.as_str()?).ok();
         let mut found: Vec<Problem> = take(PROBLEM_PARTS).iter().filter_map(decode).collect();
         found.extend(take("nodes").iter().filter_map(|row| silent_node(row)));
+        found.extend(self.too_few_copies());
         let leaderless = Vec::from_iter(take("partitions").iter().filter_map(|row| no_leader(row)));
         // The checks need a snapshot of all partitions.
         if leaderless.is_empty() {
@@ -78,8 +80,23 @@ impl ClusterStatus {
             .collect()
     }
 
+    /// After a recovery, and until enough machines have joined a new cluster.
+    fn too_few_copies(&self) -> Option<Problem> {
+        let topology = self.cluster.placement.topology();
+        let wanted = topology.replicas;
+        let nodes = topology.nodes.len();
+        let lacking = wanted.checked_sub(nodes).filter(|lacking| *lacking > 0)?;
+        let copies = topology.groups.iter().map(Vec::len).min()?;
+        let cause = format!(
+            "the cluster has too few nodes for its {wanted} replicas; copies of the data: {copies}"
+        );
+        let fix = format!("run `dbos cluster add` for each missing node; missing nodes: {lacking}");
+        let kind = NodeProblem::TooFewCopies.name();
+        Some(Problem::new(kind, "the cluster", &cause, &fix))
+    }
+
     fn check_certificate(&self) {
-        const KIND: &str = "certificate_expiring";
+        const KIND: NodeProblem = NodeProblem::CertificateExpiring;
         let loops = self.cluster.event_loop.loops();
         let Some(certificates) = &loops.certificates else {
             return;
@@ -109,10 +126,13 @@ fn silent_node(row: &[Value]) -> Option<Problem> {
         return None;
     };
     let node = unsigned(node);
-    let fix = format!("run `dbos cluster restart {node}` on its machine, or repair the network");
+    let fix = format!(
+        "run `dbos cluster restart {node}` on its machine, or repair the network. If its data is \
+         damaged or lost, run `dbos cluster replace {node}`"
+    );
     Some(
         Problem::new(
-            "node_silent",
+            NodeProblem::NodeSilent.name(),
             &format!("node {node}"),
             &format!("node {node} does not respond"),
             &fix,
@@ -129,9 +149,10 @@ fn no_leader(row: &[Value]) -> Option<Problem> {
     let subject = format!("partition {}", unsigned(partition));
     let cause = format!("{subject} has no leader, so its statements wait or fail");
     Some(Problem::new(
-        "no_leader",
+        NodeProblem::NoLeader.name(),
         &subject,
         &cause,
-        "start a majority of its nodes with `dbos cluster up`",
+        "start a majority of its nodes with `dbos cluster up`. If they are lost for good, run \
+         `dbos down` and `dbos cluster recover`",
     ))
 }

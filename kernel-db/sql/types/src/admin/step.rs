@@ -6,6 +6,9 @@ use crate::DataType::{self, Bool, Bytea, Int8, Text};
 /// snapshot. All but those of a snapshot's hold need a superuser.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Returns the name by which a store knows this cluster, which a restored copy does not share,
+    /// and the id of the backup that was restored into it. The name is NULL before protocol 15.
+    Identify,
     /// Chooses the backup's commit stamp, and returns the catalogue and the sequences of that time.
     Snapshot,
     /// Makes all nodes retain the row versions of a stamp for two more minutes.
@@ -65,7 +68,8 @@ pub enum Step {
 }
 
 impl Step {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
+        Self::Identify,
         Self::Snapshot,
         Self::Hold,
         Self::Release,
@@ -93,6 +97,7 @@ impl Step {
 
     pub fn text(self) -> &'static str {
         match self {
+            Self::Identify => "BACKUP IDENTIFY",
             Self::Snapshot => "BACKUP SNAPSHOT",
             Self::Hold => "BACKUP HOLD $1",
             Self::Release => "BACKUP RELEASE $1",
@@ -121,7 +126,9 @@ impl Step {
 
     pub fn params(self) -> &'static [DataType] {
         match self {
-            Self::Snapshot | Self::BeginPurge | Self::Cut | Self::ListTables => &[],
+            Self::Identify | Self::Snapshot | Self::BeginPurge | Self::Cut | Self::ListTables => {
+                &[]
+            }
             Self::VerifyTable => &[Int8, Bytea],
             Self::Hold | Self::Release | Self::PurgeStatus | Self::ReleaseMoment => &[Int8],
             Self::UnchangedRows | Self::ReplacedRows => &[Int8, Int8, Bytea],
@@ -141,6 +148,7 @@ impl Step {
     /// The columns of the one row that the step returns.
     pub fn columns(self) -> &'static [(&'static str, DataType)] {
         match self {
+            Self::Identify => &[("cluster", Text), ("restored", Text)],
             Self::Snapshot => &[
                 ("stamp", Int8),
                 ("partitions", Int8),

@@ -159,6 +159,19 @@ pub enum ClusterCommand {
         #[command(flatten)]
         name: Name,
     },
+    /// Rebuild a node whose data is lost or damaged from the other nodes
+    ///
+    /// It adds a node with the next unused id in the same zone, and then removes this one with its
+    /// data. Repeat the command to finish an interrupted replacement.
+    Replace {
+        /// Node id
+        node: u16,
+        /// Print one line of JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        name: Name,
+    },
     /// Add partitions to a running cluster, and spread the rows over all of them
     ///
     /// It needs a superuser, and free disk space for a second copy of the rows. The cluster

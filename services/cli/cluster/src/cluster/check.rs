@@ -2,6 +2,7 @@
 //!
 //! A node does the work in short steps. This command walks the tables and prints what it finds.
 
+use std::fmt;
 use std::io::Write;
 
 use clap::Args;
@@ -9,10 +10,11 @@ use cli_console::TargetArgs;
 use cli_console::exit::{tell, written};
 use cli_console::output::spinner;
 use dbos_backup::Session;
-use dbos_operation::{Failure, Result};
+use dbos_operation::{Failure, Result, Servers};
 use dbos_text::escape;
 use indicatif::ProgressBar;
 use kernel_api::records::{Problem, ProblemKind, Report, Step, TableName};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
@@ -26,10 +28,11 @@ pub struct CheckArgs {
     pub target: TargetArgs,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Totals {
+#[derive(Clone, Copy, Default, Serialize)]
+pub struct Totals {
     tables: usize,
     rows: u64,
+    #[serde(rename = "index_entries")]
     entries: u64,
     problems: usize,
 }
@@ -42,36 +45,51 @@ struct Checker<'a> {
 }
 
 pub async fn run(args: &CheckArgs) -> Result<()> {
+    let totals = check_tables(&args.target, args.json).await?;
+    let summary = if args.json {
+        json!(totals).to_string()
+    } else {
+        totals.to_string()
+    };
+    written(writeln!(std::io::stdout(), "{summary}"))?;
+    totals.outcome()
+}
+
+/// Checks all tables, and prints each problem.
+pub async fn check_tables(target: &dyn Servers, as_json: bool) -> Result<Totals> {
     let mut checker = Checker {
-        session: Session::open(&args.target).await?,
+        session: Session::open(target).await?,
         progress: spinner("check"),
-        as_json: args.json,
+        as_json,
         totals: Totals::default(),
     };
     let checked = checker.check_all().await;
     checker.progress.finish_and_clear();
-    checked?;
-    let Totals {
-        tables,
-        rows,
-        entries,
-        problems,
-    } = checker.totals;
-    let summary = if args.json {
-        json!({"tables": tables, "rows": rows, "index_entries": entries, "problems": problems})
-            .to_string()
-    } else {
-        format!("checked {tables} tables, {rows} rows and {entries} index entries")
-    };
-    written(writeln!(std::io::stdout(), "{summary}"))?;
-    if problems == 0 {
-        return Ok(());
+    checked.map(|()| checker.totals)
+}
+
+impl Totals {
+    pub fn outcome(&self) -> Result<()> {
+        let problems = self.problems;
+        if problems == 0 {
+            return Ok(());
+        }
+        let noun = if problems == 1 { "problem" } else { "problems" };
+        Err(Failure::new(format!("found {problems} {noun}")).hint(
+            "delete or correct a row that breaks a constraint; drop and create an index that does not \
+             match its rows; replace a definition that depends on the session",
+        ))
     }
-    let noun = if problems == 1 { "problem" } else { "problems" };
-    Err(Failure::new(format!("found {problems} {noun}")).hint(
-        "delete or correct a row that breaks a constraint; drop and create an index that does not \
-         match its rows; replace a definition that depends on the session",
-    ))
+}
+
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "checked {} tables, {} rows and {} index entries",
+            self.tables, self.rows, self.entries
+        )
+    }
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T> {

@@ -2,7 +2,7 @@
 
 pub mod args;
 mod cert;
-mod check;
+pub(crate) mod check;
 mod confirm;
 mod machines;
 mod recover;
@@ -16,7 +16,7 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::time::Duration;
 
 use cli_console::exit::written;
-use cli_console::output::{ColumnType, Rows};
+use cli_console::output::{ColumnType, Rows, report};
 use dbos_cluster::{ClusterSpec, Lock, background, members, process, supervisor, system};
 use dbos_operation::{Failure, Result};
 use dbos_text::escape;
@@ -42,6 +42,7 @@ pub async fn run(
         ClusterCommand::Resume { node, name } => pause(&name.cluster()?, node, false),
         ClusterCommand::Add { node, zone, name } => add(&name, node, zone).await,
         ClusterCommand::Remove { node, name } => remove(&name, node).await,
+        ClusterCommand::Replace { node, json, name } => replace(&name, node, json).await,
         ClusterCommand::Repartition(args) => repartition::run(&args).await,
         ClusterCommand::Recover(args) => recover::run(&args, replicas).await,
         ClusterCommand::Check(args) => check::run(&args).await,
@@ -94,6 +95,28 @@ async fn remove(name: &Name, node: u16) -> Result<()> {
     }
     members::remove(spec, node).await?;
     println!("node {node} is removed");
+    Ok(())
+}
+
+async fn replace(name: &Name, node: u16, as_json: bool) -> Result<()> {
+    let (spec, _lock) = ClusterSpec::locked(&name.name).await?;
+    if spec.machine.is_some() {
+        let flag = spec.name_flag();
+        return Err(Failure::usage("on several machines, a new node joins by itself").hint(format!(
+            "`dbos cluster add{flag}` prints the command for a new or emptied machine. Then run \
+             `dbos cluster remove {node}{flag}`"
+        )));
+    }
+    let successor = members::replace(spec, node).await?;
+    let text = match successor {
+        Some(successor) => format!("node {successor} has replaced node {node}"),
+        None => format!("node {node} is removed"),
+    };
+    report(
+        as_json,
+        serde_json::json!({"removed": node, "added": successor}),
+        text,
+    );
     Ok(())
 }
 

@@ -33,7 +33,7 @@ pub async fn nodes(args: &UpArgs) -> Result<()> {
             println!("{}", started_json(&started));
         } else {
             print_started(&started);
-            let (url, name) = (started.spec.first_url(), &started.spec.name);
+            let (url, name) = (url(&started.spec), &started.spec.name);
             println!("try: {}    or: dbos sql --name {name}", psql(&url));
         }
         Ok(())
@@ -90,15 +90,17 @@ fn psql(url: &str) -> String {
 
 fn started_json(started: &Started) -> Value {
     let spec = &started.spec;
-    let node = |n: u16| json!({"node": n, "url": spec.url(n), "log": spec.log_path(n)});
+    let node = |n: u16| json!({"node": n, "url": spec.url(n), "log": spec.log_path(n), "running": process::running(spec, n).is_some()});
     let nodes: Vec<Value> = spec.ids().into_iter().map(node).collect();
     json!({"name": spec.name, "created": started.created, "started": started.started, "secure": spec.secure, "nodes": nodes})
 }
 
 fn print_started(started: &Started) {
     let spec = &started.spec;
+    let is_down = |node: &u16| process::running(spec, *node).is_none();
     let what = match (started.created, started.started.is_empty()) {
         (true, _) => "created and running",
+        _ if spec.ids().iter().any(is_down) => "running without some nodes",
         (false, true) => "already running",
         (false, false) => "running again on its data",
     };
@@ -112,12 +114,15 @@ fn print_started(started: &Started) {
     );
     status::print_security(spec);
     for node in spec.ids() {
-        let paused = match process::paused(spec, node) {
-            true => "   paused",
-            false => "",
+        let state = if is_down(&node) {
+            "   not running"
+        } else if process::paused(spec, node) {
+            "   paused"
+        } else {
+            ""
         };
         println!(
-            "  node {node}: {}   log {}{paused}",
+            "  node {node}: {}   log {}{state}",
             spec.short_url(node),
             escape::path(&spec.log_path(node))
         );

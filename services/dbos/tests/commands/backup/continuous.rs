@@ -194,6 +194,7 @@ fn long_lost_changes_start_a_new_stream_and_retention_removes_the_old_one() {
     });
     site.sql("default", "DELETE FROM big WHERE k > 500");
     let lost = now(&site);
+    site.run("cluster kill 1");
     site.run("cluster restart 1");
     backup.signal(Signal::CONT);
     await_coverage(&site);
@@ -309,6 +310,7 @@ fn an_empty_cluster_at_the_same_address_replaces_no_backup_and_stays_restorable(
     }
     site.run("backup restore b");
     assert_eq!(site.sql("default", DIGEST), expected);
+    site.run("backup take-over b");
     site.run("backup create b --incremental --keep 1 --pace 100");
 }
 
@@ -320,6 +322,7 @@ fn retention_keeps_the_backup_before_a_gap() {
     let (covered, expected) = (now(&site), site.sql("default", DIGEST));
     stop(&site, backup);
     site.sql("default", "DELETE FROM big");
+    site.run("cluster kill 1");
     site.run("cluster restart 1");
     assert!(stop(&site, start(&site, "b --keep 1")).contains("no longer have"));
     restore(&site, &format!("b --to {covered}"));

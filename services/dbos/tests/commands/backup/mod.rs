@@ -2,12 +2,14 @@
 
 mod bucket;
 mod contents;
-mod continuous;
+pub mod continuous;
 mod directories;
-mod faults;
+mod drills;
+pub mod faults;
+mod flaky_bucket;
 mod partial;
 mod refusals;
-mod stores;
+pub mod stores;
 
 use crate::site::{Site, tree};
 

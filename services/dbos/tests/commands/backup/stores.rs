@@ -141,6 +141,8 @@ fn a_released_store_takes_increments_and_retention_removes_only_what_is_unused()
     assert!(tar.status().unwrap().success());
     site.run("backup restore backup");
     let create = "backup create backup --incremental --pace 100";
+    site.refused(create, 1, "another cluster");
+    site.run("backup take-over backup");
     site.run(create);
     assert_eq!(site.run("backup verify backup").lines().count(), 2);
     let older = files(&site, "backup/chunks");

@@ -191,7 +191,13 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
     // The rollback writes the record of the erasure also into a database that is read-only again.
     let read_only = "ALTER DATABASE dbos SET default_transaction_read_only";
     site.sql(DEFAULT, &format!("{read_only} = on"));
-    site.run("snapshot create old");
+    let writable = site.url(
+        DEFAULT,
+        1,
+        "dbos",
+        "dbos?options=-cdefault_transaction_read_only%3Doff",
+    );
+    site.run(&format!("snapshot create old --target {writable}"));
     let statements = format!("SET TRANSACTION READ WRITE; {read_only} = off");
     site.sql(DEFAULT, &statements);
     site.sql(

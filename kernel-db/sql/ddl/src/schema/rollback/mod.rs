@@ -32,6 +32,8 @@ pub struct WayBack {
     change: Uncommitted,
     /// The oids of the objects that go back, whether or not their definitions change.
     oids: BTreeSet<u32>,
+    /// No tables were chosen.
+    is_whole: bool,
     pub neighbours: Neighbours,
     /// A snapshot retains the garbage of that time, whether or not it is due.
     pub is_retained: bool,
@@ -88,6 +90,7 @@ impl WayBack {
             then: then.clone(),
             change,
             oids,
+            is_whole: tables.is_empty(),
             neighbours,
             is_retained: false,
         })
@@ -106,7 +109,17 @@ impl WayBack {
     pub fn storage_ids(&self) -> Vec<u32> {
         let tables = self.oids.iter();
         let tables = tables.filter_map(|oid| self.target().table_by_oid(*oid));
+        let tables = tables.filter(|table| !self.keeps_rows(table));
         tables.map(|table| table.id).collect()
+    }
+
+    /// The rows of a cluster-local table describe the running cluster, which a rollback does not
+    /// change. They go back only if the table was chosen, or must match a parent or an older definition.
+    fn keeps_rows(&self, table: &Table) -> bool {
+        self.is_whole
+            && self.now.is_cluster_local(table)
+            && table.foreign_keys.is_empty()
+            && !self.change.changed.contains(&table.meta.oid)
     }
 
     pub fn changed_objects(&self) -> Vec<ChangedObject> {

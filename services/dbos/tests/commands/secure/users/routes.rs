@@ -23,8 +23,14 @@ const QUERIES: [&str; 8] = [
 /// The SQLSTATE that a panel shows in place of rows. The other panels of its page still load.
 fn refusal(panel: &str, is_allowed: bool) -> Option<&'static str> {
     match panel {
-        "activity/hot_keys" | "cluster/sessions" | "cluster/problems" | "statements/list"
-        | "statements/show" => Some("42501"),
+        "activity/hot_keys"
+        | "cluster/sessions"
+        | "cluster/problems"
+        | "statements/list"
+        | "statements/show"
+        | "cluster/problem_count" => Some("42501"),
+        // No store is watched.
+        "backups/stores" | "backups/periods" | "backups/list" => Some("42P01"),
         _ if is_allowed => None,
         "jobs/why" => Some("42501"),
         "queues/dead_letters" | "queues/messages" | "queues/show" => Some("P0002"),
@@ -91,6 +97,8 @@ impl Data {
             "queues/subscriptions" | "queues/topics" => json!([name, "0"]),
             "services/cron" | "services/list" | "workers/list" => json!(["0", null, "0"]),
             "cluster/problems" | "statements/running" | "statements/waits" => json!(["0"]),
+            "backups/stores" | "backups/periods" | "backups/list" => json!(["0"]),
+            "quotas/roles" | "quotas/jobs" => json!(["0"]),
             "console/names" => json!([r#"["job"]"#]),
             "statements/list" => json!([null, null, "0"]),
             "statements/show" => json!(["1", name, "dbos"]),

@@ -1,0 +1,1 @@
+SELECT (SELECT count(*) FROM dbos.snapshots), (SELECT count(*) FROM dbos.branches)

@@ -1,0 +1,2 @@
+-- How many problems the cluster has.
+SELECT count(*) AS problems FROM dbos.problems

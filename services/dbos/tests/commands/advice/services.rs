@@ -1,0 +1,66 @@
+//! The problems of jobs, services, queues and provenance.
+
+use std::process::Stdio;
+
+use testkit::wait_until;
+
+use super::Scene;
+use crate::backup::faults::Running;
+
+const UP: &str = "dbos up --nodes 1 --partitions 1 --no-dashboard";
+const WITHOUT_WORKERS: &str = "dbos cluster up --nodes 1 --partitions 1 && dbos install";
+
+pub fn drop_the_queues(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.sql("DROP SCHEMA mq CASCADE");
+}
+
+pub fn forget_a_consumer(scene: &mut Scene) {
+    scene.shell("dbos cluster up --nodes 1 --partitions 1");
+    scene
+        .site
+        .configure(1, &[("provenance_bytes_max", 1_000_000.into())]);
+    scene.shell("dbos cluster restart 1 && dbos install");
+    scene.sql("CREATE TABLE pad (v text) WITH (dbos.provenance = 'write_data')");
+    scene.sql("SELECT dbos_provenance_ack('peek', 0, 0)");
+    let pad = "INSERT INTO pad SELECT repeat('x', 1000) FROM generate_series(1, 300)";
+    scene.sql(pad);
+    assert_eq!(scene.fixes("consumer_behind"), Some(Vec::new()));
+    scene.sql(pad);
+}
+
+pub fn reject_a_message(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.shell("dbos queue create q --max-deliveries 1 && dbos queue send q x");
+    scene.sql("SELECT mq.reject(receipt) FROM mq.receive('q', 1)");
+}
+
+pub fn submit_without_a_worker(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.shell("dbos job submit -- true");
+}
+
+pub fn kill_a_busy_worker(scene: &mut Scene) {
+    scene.shell(WITHOUT_WORKERS);
+    scene.shell("dbos job submit -- sh -c '[ -e ran ] || { touch ran; sleep 20; }'");
+    let mut worker = scene.site.command("worker");
+    let worker = Running(
+        worker
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    wait_until("the task", || scene.site.path("ran").exists());
+    drop(worker);
+}
+
+pub fn schedule_a_failure(scene: &mut Scene) {
+    scene.shell(UP);
+    scene.shell("dbos cron add often '* * * * * *' -- false");
+}
+
+pub fn start_a_crashing_service(scene: &mut Scene) {
+    scene.shell(UP);
+    scene.shell("dbos service create web -- sh -c 'exit 7'");
+}
