@@ -11,7 +11,9 @@ pub const VARIABLE: &str = "PGOPTIONS";
 const JOB: &str = "dbos.job";
 /// A connection that lost this setting would write to the trunk, so it travels with the others.
 const BRANCH: &str = "dbos.branch";
-const SETTINGS: [&str; 4] = [JOB, "dbos.workflow", "dbos.mount", BRANCH];
+/// It decides whether a connection may write, so it travels too.
+const READ_ONLY: &str = "default_transaction_read_only";
+const SETTINGS: [&str; 5] = [JOB, "dbos.workflow", "dbos.mount", BRANCH, READ_ONLY];
 
 /// A job's pool and id.
 pub type Job = (i32, i64);

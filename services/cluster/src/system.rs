@@ -3,7 +3,9 @@
 //! Each step of `up` looks at what exists and does only what is missing. Running it again is
 //! therefore the recovery from any interruption.
 
-use dbos_operation::{Failure, Interrupts, Progress, Result, service};
+use std::time::{Duration, Instant};
+
+use dbos_operation::{Failure, Interrupts, Progress, Result, TRY_AGAIN, service};
 use futures::future::LocalBoxFuture;
 use scheduler::Scheduler;
 
@@ -12,6 +14,8 @@ use crate::install::{self, Installation};
 use crate::lock::Lock;
 use crate::up::{Started, UpOptions, data_directory, up_locked, wait_serving};
 use crate::{background, dashboard, foreground, process, security, supervisor};
+
+const ABSENCE_MAX: Duration = Duration::from_secs(20);
 
 /// What [`up`] has found or started.
 pub struct System {
@@ -71,26 +75,53 @@ pub fn start_services(
 ) -> LocalBoxFuture<'_, Result<(Installation, Vec<background::Running>)>> {
     Box::pin(async move {
         wait_serving(spec).await?;
-        let progress = Progress::start("installing the services");
-        let client = service::client_with(&spec.target(), install::client_options()).await?;
-        let is_new = spec.secure && !scheduler::has_access_rules(&client).await?;
-        let services = install::migrate_services(&client, spec.secure).await?;
-        if spec.secure {
-            security::set_up(&client).await?;
+        tokio::select! {
+            started = install_and_start(spec) => started,
+            failure = loss_of_majority(spec) => Err(failure),
         }
-        if is_new {
-            client
-                .script("SELECT sched.set_role_sandbox('public', '{}')")
-                .await?;
-        }
-        progress.update("starting the workers");
-        let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
-        if !foreground::IS_RUNNING.load(std::sync::atomic::Ordering::Relaxed) {
-            supervisor::ensure_running(spec)?;
-        }
-        progress.finish();
-        Ok((services, workers))
     })
+}
+
+async fn install_and_start(spec: &ClusterSpec) -> Result<(Installation, Vec<background::Running>)> {
+    let progress = Progress::start("installing the services");
+    let client = service::client_with(&spec.target(), install::client_options()).await?;
+    let is_new = spec.secure && !scheduler::has_access_rules(&client).await?;
+    let services = install::migrate_services(&client, spec.secure).await?;
+    if spec.secure {
+        security::set_up(&client).await?;
+    }
+    if is_new {
+        client
+            .script("SELECT sched.set_role_sandbox('public', '{}')")
+            .await?;
+    }
+    progress.update("starting the workers");
+    let workers = background::ensure_running(spec, &Scheduler::new(client)).await?;
+    if !foreground::IS_RUNNING.load(std::sync::atomic::Ordering::Relaxed) {
+        supervisor::ensure_running(spec)?;
+    }
+    progress.finish();
+    Ok((services, workers))
+}
+
+/// Returns when too few nodes have run for [`ABSENCE_MAX`]. The installer waits for minutes, which
+/// only a slow node deserves.
+async fn loss_of_majority(spec: &ClusterSpec) -> Failure {
+    let mut last_seen = Instant::now();
+    while last_seen.elapsed() < ABSENCE_MAX {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if spec.have_majority(&process::active_nodes(spec)) {
+            last_seen = Instant::now();
+        }
+    }
+    Failure::with_code(
+        TRY_AGAIN,
+        "too few nodes are running to install the services",
+    )
+    .hint(format!(
+        "`dbos cluster status{0}` shows which have ended, and `dbos up{0}` continues",
+        spec.name_flag()
+    ))
 }
 
 /// Stops the workers while they can still report to the nodes, then stops the nodes.

@@ -266,7 +266,7 @@ fn print_created(args: &CreateArgs, created: Created) {
         text += &format!("; it covers every moment from {} on", time(from));
     }
     if let Some(omitted) = summary.omitted.describe() {
-        text += &format!("\n{omitted}");
+        text += &format!("; {omitted}");
     }
     report(args.json, json, text);
 }

@@ -21,7 +21,7 @@ BEGIN
             SELECT q.job_id INTO unfit FROM sched.queue q
             WHERE q.pool = pool_id AND q.hold = 'unfit' AND q.queued_at < long_ago LIMIT 1;
             CONTINUE WHEN NOT FOUND;
-            RETURN QUERY SELECT 'no_worker'::text AS kind, pool_id::text,
+            RETURN QUERY SELECT 'no_worker'::text AS kind, 'pool ' || pool_id,
                 format('job %s waits, because it fits no worker of pool %s', unfit, pool_id),
                 format('read `dbos job why %1$s --pool %2$s`, and start a worker that fits, or run '
                        '`dbos job cancel %1$s --pool %2$s`', unfit, pool_id);
@@ -29,13 +29,13 @@ BEGIN
             OR EXISTS (SELECT 1 FROM sched.request r WHERE r.pool = pool_id AND r.requested_at < long_ago)
             OR EXISTS (SELECT 1 FROM sched.cron c WHERE c.pool = pool_id AND c.next_at < long_ago)
         THEN
-            RETURN QUERY SELECT 'no_worker'::text AS kind, pool_id::text,
+            RETURN QUERY SELECT 'no_worker'::text AS kind, 'pool ' || pool_id,
                 format('jobs wait in pool %s, and no worker runs', pool_id),
                 'run ' || dbos_problem.worker_command(pool_id);
         END IF;
     END LOOP;
     RETURN QUERY
-    SELECT DISTINCT ON (w.pool) 'job_stuck'::text AS kind, w.pool::text,
+    SELECT DISTINCT ON (w.pool) 'job_stuck'::text AS kind, 'pool ' || w.pool,
            format('job %s counts as running, but its worker %s is silent', r.job_id, w.name),
            'only a worker requeues it: run ' || dbos_problem.worker_command(w.pool)
     FROM sched.worker w JOIN sched.running r ON r.pool = w.pool AND r.worker_id = w.worker_id

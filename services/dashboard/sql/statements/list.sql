@@ -2,7 +2,9 @@
 -- object of the system or of its services come last.
 SELECT queryid::text AS queryid, user_name, database_name, query, calls, errors, total_ms, p50_ms,
        p99_ms, max_ms,
-       query ~* '\m((sched|mq|fs|msg|dbos|information_schema)\.|(pg|dbos|sched)_[a-z])|\mp_key\M|^\s*(SET|RESET|SHOW|BEGIN|COMMIT|ROLLBACK|AWAIT)\M' AS is_system
+       query ~* ('\m(sched|mq|fs|provenance|governance|dbos|information_schema)\.'
+                 || '|\m(pg|dbos|sched|fs)_[a-z]|\m(p_key|service_migration)\M'
+                 || '|^\s*(SET|RESET|SHOW|BEGIN|COMMIT|ROLLBACK|AWAIT)\M') AS is_system
 FROM dbos.statement_statistics
 WHERE $1::text IS NULL OR strpos(lower(query), lower($1)) > 0
 ORDER BY is_system,

@@ -200,6 +200,9 @@ async fn caches_give_way_to_a_statement() {
         let insert = format!("INSERT INTO t SELECT g, repeat(md5(g::text), 16) FROM {keys}");
         query(&client, &insert).await;
     }
+    // The memory that the inserts have used would already make the caches give way.
+    home.dbos(&["cluster", "restart", "1"]);
+    let client = connect(&format!("postgres://dbos@127.0.0.1:{}/dbos", home.port())).await;
     let mebibytes = async |name: &str| -> u64 {
         let sql = format!("SELECT bytes >> 20 FROM dbos.memory_uses WHERE name = '{name}'");
         query(&client, &sql).await.parse().unwrap()
@@ -211,10 +214,10 @@ async fn caches_give_way_to_a_statement() {
     assert!(mebibytes("column_cache").await > 20);
 
     // A role may take three quarters of what is free, so this fits only without the caches.
-    // The value exists twice for a moment.
+    // The value counts three times for a moment.
     let free = "SELECT limit_bytes - used_bytes FROM dbos.memory";
     let free: u64 = query(&client, free).await.parse().unwrap();
-    let bytes = (free / 4 * 3 + (4 << 20)) / 2;
+    let bytes = (free / 4 * 3 + (10 << 20)) / 3;
     let large = format!("SELECT octet_length(repeat('x', {bytes} + (random() * 0)::int))");
     assert_eq!(query(&client, &large).await, bytes.to_string());
     assert_eq!(mebibytes("column_cache").await, 0);

@@ -198,7 +198,7 @@ fn a_snapshot_loses_the_values_of_renamed_and_dropped_columns() {
         "dbos?options=-cdefault_transaction_read_only%3Doff",
     );
     site.run(&format!("snapshot create old --target {writable}"));
-    let statements = format!("SET TRANSACTION READ WRITE; {read_only} = off");
+    let statements = format!("BEGIN READ WRITE; {read_only} = off; COMMIT");
     site.sql(DEFAULT, &statements);
     site.sql(
         DEFAULT,
