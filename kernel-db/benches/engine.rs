@@ -168,7 +168,7 @@ impl Engine {
                 }
             }
             Some(Report::Applied { report, .. }) => self.step(Input::Applied(report)),
-            Some(Report::Fatal(error)) => panic!("{error}"),
+            Some(Report::Fatal(error) | Report::Damaged { error, .. }) => panic!("{error}"),
             None => panic!("the threads are gone"),
         }
     }
