@@ -31,6 +31,8 @@ const CONTENT_MD5: &str = "content-md5";
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 /// Of one object whose content does not match its ETag.
 const DOWNLOADS_MAX: u32 = 8;
+/// So many equal downloads in a row show that an ETag is no MD5. A faulty link can repeat its damage.
+const EQUAL_DOWNLOADS: u32 = 4;
 /// A longer pause is announced.
 const QUIET_PAUSE_MAX: Duration = Duration::from_secs(4);
 
@@ -130,7 +132,7 @@ impl Bucket {
         })
     }
 
-    /// An object that does not match its ETag is fetched again, until two downloads agree.
+    /// An object that does not match its ETag is fetched again, until several downloads agree.
     pub fn get(&self, name: &str, bytes_max: u64) -> Result<Option<Vec<u8>>> {
         let key = format!("{}{name}", self.prefix);
         let action = self.signer.get_object(Some(&self.credentials), &key);
@@ -140,6 +142,7 @@ impl Bucket {
             ..Call::new(Method::GET, &sign)
         };
         let mut previous = None;
+        let mut equal = 0;
         for _ in 0..DOWNLOADS_MAX {
             let Some(response) = self.send(&call)? else {
                 return Ok(None);
@@ -147,7 +150,9 @@ impl Bucket {
             if response.body().len() as u64 > bytes_max || self.matches_etag(&response) {
                 return Ok(Some(response.into_body()));
             }
-            if previous.as_ref() == Some(response.body()) {
+            let is_repeated = previous.as_ref() == Some(response.body());
+            equal = if is_repeated { equal + 1 } else { 1 };
+            if equal == EQUAL_DOWNLOADS {
                 self.has_md5_etags.store(false, Ordering::Relaxed);
                 return Ok(previous);
             }
