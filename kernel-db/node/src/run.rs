@@ -101,11 +101,10 @@ where
 {
     let own = config.own()?.clone();
     // Ports first: a second start of the same node says so before it touches anything.
-    let clients = pg::Listener::from(bind(own.sql, "sql").await?);
-    let clients = match config.is_secure() {
-        true => clients,
-        false => clients.with_unix_socket(&config.socket_directory)?,
-    };
+    let mut clients = pg::Listener::from(bind(own.sql, "sql").await?);
+    if !config.is_secure() {
+        clients = clients.with_unix_socket(&config.socket_directory)?;
+    }
     let peers = bind(own.peer, "peer").await?;
     let metrics = bind_metrics(config.metrics_port).await?;
     let dir = DataDir::open(&config)?;
@@ -117,7 +116,8 @@ where
     if let Some(preflight) = preflight {
         loops.restart.preflight.get_or_init(|| preflight);
     }
-    let (limits, stop) = (limits(&config, &loops), CancellationToken::new());
+    let limits = limits(&config, &loops);
+    let stop = CancellationToken::new();
     let owner_only = !config.is_secure() && !config.admits_local_users();
     let clients = if owner_only {
         clients.for_owner_only(own.sql)

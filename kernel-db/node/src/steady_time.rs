@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn a_node_that_continues_from_its_stamps_follows_a_majority_any_distance() {
-        let (system, later) = (-100 * CATCH_UP_MAX_US, 5 * CATCH_UP_MAX_US);
+        let system = -100 * CATCH_UP_MAX_US;
+        let later = 5 * CATCH_UP_MAX_US;
         assert_eq!(catch_up(0, system, &[later, later], 3), later);
         assert_eq!(catch_up(0, system, &[later, 0], 3), 0);
     }

@@ -169,10 +169,10 @@ impl Settings {
             all.filter(|(name, _)| is_lower(name)).collect()
         });
         // Both maps have names in lower case, as most callers do.
-        let own = |name: &str| self.values.get(name).map(String::as_str);
-        own(name)
+        let session_value = |name: &str| self.values.get(name).map(String::as_str);
+        session_value(name)
             .or_else(|| DEFAULTS.get(name).copied())
-            .or_else(|| own(&name.to_lowercase()))
+            .or_else(|| session_value(&name.to_lowercase()))
             .or_else(|| Some(definition(name)?.default))
             .ok_or_else(|| unrecognized(name))
     }

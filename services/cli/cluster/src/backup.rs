@@ -341,8 +341,11 @@ fn take_over_command(args: &RestoreArgs) -> String {
 }
 
 async fn take_over(args: &TakeOverArgs) -> Result<()> {
-    let (path, access) = (&args.store, &args.access.access());
-    let store = dbos_backup::take_over(&args.target, Location { path, access }).await?;
+    let location = Location {
+        path: &args.store,
+        access: &args.access.access(),
+    };
+    let store = dbos_backup::take_over(&args.target, location).await?;
     let text = format!("{} now belongs to this cluster", escape::line(&store));
     report(args.json, json!({"store": store}), text);
     Ok(())

@@ -13,10 +13,8 @@ const EXTENSIONS: [&str; 5] = ["rs", "sql", "md", "js", "py"];
 
 fn collect_files(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
-        let (path, name) = (
-            entry.path(),
-            entry.file_name().to_string_lossy().into_owned(),
-        );
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if name.starts_with('.') || ["target", "tests", "node_modules"].contains(&name.as_str()) {
             continue;
         }

@@ -33,7 +33,8 @@ pub async fn nodes(args: &UpArgs) -> Result<()> {
             println!("{}", started_json(&started));
         } else {
             print_started(&started);
-            let (url, name) = (url(&started.spec), &started.spec.name);
+            let url = url(&started.spec);
+            let name = &started.spec.name;
             println!("try: {}    or: dbos sql --name {name}", psql(&url));
         }
         Ok(())
