@@ -210,8 +210,12 @@ pub async fn replace(mut spec: ClusterSpec, node: u16) -> Result<Option<u16>> {
     remove(spec, node).await.map(|()| Some(successor))
 }
 
-/// As the cluster has recorded it, because the node's own files may be lost.
+/// From the node's settings. If they are lost, from the cluster, which records a zone shortly after
+/// the node's start.
 async fn zone_of(spec: &ClusterSpec, node: u16) -> Result<Option<String>> {
+    if let Ok(config) = spec.load_config(node) {
+        return Ok(Some(config.zone).filter(|zone| !zone.is_empty()));
+    }
     let client = db::connect(&spec.urls()).await?;
     let sql = format!("SELECT zone FROM dbos.zones WHERE node_id = {node}");
     let rows = db::text_rows(&client, &sql).await?;

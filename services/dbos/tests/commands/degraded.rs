@@ -9,6 +9,8 @@ const ROWS: &str = "SELECT count(*) FROM u";
 /// A killed cluster, in which these nodes have a changed byte in the middle of their logs.
 fn with_damaged_logs(nodes: &[u16]) -> Site {
     let site = Site::new("--partitions 1 --zone a,b,c");
+    let zones = "SELECT count(zone) FROM dbos.zones";
+    testkit::wait_until("the zones", || site.value("default", zones) == 3);
     site.sql("default", "CREATE TABLE u (v text)");
     for value in ["NEEDLE", "a", "b", "c"] {
         site.sql("default", &format!("INSERT INTO u VALUES ('{value}')"));
