@@ -152,7 +152,7 @@ impl Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transaction::TOO_LONG;
+    use crate::error::Restart;
 
     #[derive(Debug)]
     struct Recorder(AtomicU64);
@@ -173,7 +173,7 @@ mod tests {
         static TIMER: Recorder = Recorder(AtomicU64::new(0));
         let clock = Clock::new(&TIMER).for_retries();
         let error = clock.clone().sleep(5, &mut Budget::new(100)).unwrap_err();
-        assert!(error.is_retry(TOO_LONG));
+        assert!(error.is_restart(Restart::TooLong));
         assert_eq!(clock.now_us(0), 0);
         let mut on_thread = Budget::until(Arc::default());
         clock.clone().sleep(5, &mut on_thread).unwrap();

@@ -8,6 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 
+pub use crate::restart::Restart;
+
 /// The hint for a node whose data is damaged or lost. The node cannot rejoin under its id with an
 /// empty directory, because it would have forgotten its votes and acknowledgements. The new node
 /// comes first, because a cluster refuses to shrink below its number of replicas.
@@ -34,6 +36,7 @@ pub struct Error(Box<Inner>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Inner {
     class: Class,
+    restart: Option<Restart>,
     sqlstate: [u8; 5],
     message: String,
     detail: Option<String>,
@@ -118,6 +121,13 @@ impl Error {
         Self::with_class(Class::Retry, sqlstate, message)
     }
 
+    /// Ends a run that the kernel will repeat.
+    pub fn restart(reason: Restart, message: impl Into<String>) -> Self {
+        let mut error = Self::retry(reason.code(), message);
+        error.0.restart = Some(reason);
+        error
+    }
+
     /// An error of class `Unknown` (SQLSTATE 08007): the effect may or may not be there.
     pub fn unknown(message: impl Into<String>) -> Self {
         Self::with_class(
@@ -175,6 +185,7 @@ impl Error {
         }
         Self(Box::new(Inner {
             class,
+            restart: None,
             sqlstate: code,
             message: message.into(),
             detail: None,
@@ -258,6 +269,21 @@ impl Error {
     /// True for the kernel's own "try again" of this SQLSTATE. A procedure may raise the same one, but not of this class.
     pub fn is_retry(&self, sqlstate: &str) -> bool {
         self.class() == Class::Retry && self.sqlstate() == sqlstate
+    }
+
+    pub fn restart_reason(&self) -> Option<Restart> {
+        self.0.restart
+    }
+
+    pub fn is_restart(&self, reason: Restart) -> bool {
+        self.0.restart == Some(reason)
+    }
+
+    /// The same error with only its class, its SQLSTATE and its message.
+    pub fn bare(&self) -> Self {
+        let mut bare = Self::with_class(self.class(), self.sqlstate(), self.message());
+        bare.0.restart = self.0.restart;
+        bare
     }
 
     pub fn message(&self) -> &str {

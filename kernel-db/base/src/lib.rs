@@ -36,6 +36,7 @@ pub mod locks;
 pub mod meter;
 pub mod notifications;
 pub mod pushdown;
+mod restart;
 pub mod schema_version;
 pub mod scratch;
 pub mod sequence;

@@ -19,8 +19,8 @@ pub mod testing;
 pub use kernel_sql_batch::pushdown;
 pub use kernel_sql_ddl::{backup, schema};
 pub use kernel_sql_engine::{
-    audit, catalog, cluster, exec, explain, fingerprint, functions, plan, prepare, subject,
-    transaction,
+    audit, catalog, cluster, exec, explain, fingerprint, functions, plan, prepare, run, run_cost,
+    subject, transaction,
 };
 pub use kernel_sql_syntax as syntax;
 pub use kernel_sql_system::{provenance, relation_cache, verify};

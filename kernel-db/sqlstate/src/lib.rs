@@ -1,8 +1,8 @@
 //! The SQLSTATEs that the kernel and the services raise or handle, as constants.
 //!
 //! A constant has the name of its condition in PostgreSQL ("Appendix A. PostgreSQL Error Codes"),
-//! which is also its name in a PL/pgSQL handler. A code that only one layer uses for a signal of its
-//! own, such as `TOO_LONG` in `kernel-base`, is defined beside that layer's protocol.
+//! which is also its name in a PL/pgSQL handler. The codes with which nodes tell each other to
+//! repeat a run belong to `Restart` in `kernel-base`.
 //!
 //! Tests write codes as literals, so that they check what a client receives.
 

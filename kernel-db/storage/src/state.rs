@@ -224,7 +224,7 @@ pub struct Reading {
     pub ts: Option<u64>,
     /// A large value may come as its [head](kernel_base::head).
     pub heads: bool,
-    /// A scan of the past fails with `TOO_LONG` rather than pass many later versions.
+    /// A scan of the past fails with `Restart::TooLong` rather than pass many later versions.
     pub is_brief: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Errors on the wire: class, SQLSTATE and all fields arrive as they left.
 
 use super::proto::{self, Failure, Notice as Said};
-use kernel_base::error::{Class, Error, Notice, Subject};
+use kernel_base::error::{Class, Error, Notice, Restart, Subject};
 
 pub fn to_failure(error: &Error) -> Failure {
     Failure {
@@ -52,7 +52,10 @@ pub fn from_failure(failure: Failure) -> Error {
         // A class this version does not know promises nothing.
         _ => Class::Unknown,
     };
-    let mut error = Error::with_class(class, &failure.sqlstate, failure.message);
+    let mut error = match Restart::from_code(&failure.sqlstate) {
+        Some(reason) if class == Class::Retry => Error::restart(reason, failure.message),
+        _ => Error::with_class(class, &failure.sqlstate, failure.message),
+    };
     if let Some(detail) = failure.detail {
         error = error.detail(detail);
     }
@@ -84,6 +87,8 @@ mod tests {
         for error in [
             Error::new("42703", "column x").hint("h").at(7),
             Error::retry("DB002", "not leader").detail("3"),
+            Error::restart(Restart::TooLong, "too long"),
+            Error::new("DB003", "raised by a procedure"),
             Error::unknown("lost"),
             Error::new("23505", "duplicate").about(Subject {
                 table: "t".to_string(),

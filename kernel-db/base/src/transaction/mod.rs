@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use crate::context::Context;
-use crate::error::{Error, Result};
+use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
 pub use store::{
     JournalStore, LockStore, NewKey, RowLock, RowStore, Scan, SequenceStore, Store, StoreKind,
@@ -24,13 +24,6 @@ pub type Slot = u16;
 pub const LEASE_US_MAX: u64 = 10_000_000;
 /// The length of a claim in microseconds.
 pub const CLAIM_US: u64 = 1_000_000;
-
-/// SQLSTATE of "this takes too long for the event loop" (class Retry): the gateway then runs it
-/// itself.
-pub const TOO_LONG: &str = "DB003";
-
-/// SQLSTATE of "this transaction waits for a change of what it has read" (class Retry): the partition parks it.
-pub const WAITS: &str = "DB005";
 
 /// Steps between two looks at the cancel flag.
 const CANCEL_STEPS: u64 = 4096;
@@ -159,7 +152,7 @@ impl Budget {
         )
     }
 
-    /// Uses `n` steps; `TOO_LONG` when none are left, 57014 when cancelled.
+    /// Uses `n` steps; `Restart::TooLong` when none are left, 57014 when cancelled.
     #[inline]
     pub fn step(&mut self, n: u64) -> Result<()> {
         if self.left < n {
@@ -170,7 +163,7 @@ impl Budget {
     }
 
     /// The cancel flag of work that has a thread of its own, and so may block. Work on an event
-    /// loop gets `TOO_LONG`, which makes the gateway run it again on a thread.
+    /// loop gets `Restart::TooLong`, which makes the gateway run it again on a thread.
     pub fn leave_event_loop(&mut self) -> Result<&AtomicBool> {
         if self.cancel.is_none() {
             self.refill(u64::MAX)?;
@@ -197,7 +190,7 @@ impl Budget {
                     "more than {} steps on the partition's event loop",
                     self.limit
                 );
-                Err(Error::retry(TOO_LONG, message).hint(
+                Err(Error::restart(Restart::TooLong, message).hint(
                     "split the work into smaller transactions, or raise run_limit_steps in the node's configuration",
                 ))
             }
@@ -310,8 +303,8 @@ impl Wait {
             return Ok(false);
         }
         self.until_us = Some(until_us);
-        Err(Error::retry(
-            WAITS,
+        Err(Error::restart(
+            Restart::Waits,
             "the transaction waits for a change of what it has read",
         ))
     }

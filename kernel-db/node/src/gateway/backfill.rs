@@ -18,8 +18,7 @@ use super::{Gateway, sorted_index};
 use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
-use kernel_base::error::{Class, Error, Result};
-use kernel_base::transaction::TOO_LONG;
+use kernel_base::error::{Class, Error, Restart, Result};
 use kernel_replication::txn_manager::Claim;
 use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::dropped_index;
@@ -102,7 +101,7 @@ impl Gateway {
                 }
                 Ok(None) => return Ok(()),
                 // One row may have more terms than an event loop may write.
-                Err(error) if error.is_retry(TOO_LONG) && Instant::now() < deadline => {
+                Err(error) if error.is_restart(Restart::TooLong) && Instant::now() < deadline => {
                     needs_thread = true
                 }
                 Err(error) if error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED && rows > 1 => {

@@ -294,7 +294,6 @@ impl Calls {
         };
         let cancel = Arc::downgrade(&call.work.cancel);
         let txn = Rc::new(Txn {
-            stream: None,
             plans: vec![call.work.plan],
             work: call.work.txn,
             session: call.session,

@@ -4,7 +4,6 @@
 //! retries an attempt that had no effect because a leader moved or the schema changed. It never
 //! retries after an unknown outcome. The crate's documentation follows one statement through it.
 
-mod as_of;
 mod backfill;
 mod branches;
 mod connections;
@@ -15,13 +14,11 @@ mod forward;
 mod internal;
 mod late_requests;
 mod long_plans;
+mod no_tables;
 mod order;
-mod past;
-mod past_row;
 mod plans;
-mod reads;
 mod reshape;
-mod short_search;
+mod snapshot;
 mod sorted_index;
 mod standing;
 mod submit;
@@ -51,14 +48,14 @@ pub use connections::{Connections, pids_of};
 pub use counting::StatementCounter;
 pub use internal::InternalSql;
 use kernel_base::context::Context;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::meter::Meter;
-use kernel_base::transaction::TOO_LONG;
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
 use kernel_replication::txn_manager::{Overtime, TxnManager};
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::functions::is_missing_built_in;
+use kernel_sql::transaction::schema_changed;
 use plans::{CachedPlan, PlanCache};
 pub use standing::stand;
 pub use txn::encoded::row_encoder;
@@ -130,7 +127,7 @@ impl Gateway {
     ) -> LocalBoxFuture<'static, Result<pg::Statement>> {
         let connection = self.connection(conn);
         let first = match self.plan_here(&connection, sql, param_oids) {
-            Err(error) if is_unknown_name(&error) || error.is_retry(TOO_LONG) => error,
+            Err(error) if is_unknown_name(&error) || error.is_restart(Restart::TooLong) => error,
             result => {
                 return std::future::ready(result.and_then(|plan| statement(&plan))).boxed_local();
             }
@@ -138,7 +135,7 @@ impl Gateway {
         let (gateway, sql, oids) = (self.own(), Arc::clone(sql), param_oids.to_vec());
         async move {
             let plan = || gateway.plan_for(&connection, &sql, &oids);
-            let planned = if first.is_retry(TOO_LONG) {
+            let planned = if first.is_restart(Restart::TooLong) {
                 plan().await
             } else {
                 Err(first)
@@ -304,7 +301,7 @@ impl Gateway {
         catalog
     }
 
-    /// `TOO_LONG` if the statement needs a thread.
+    /// `Restart::TooLong` if the statement needs a thread.
     fn plan_here(
         &self,
         connection: &Connection,
@@ -312,8 +309,8 @@ impl Gateway {
         oids: &[u32],
     ) -> Result<Arc<CachedPlan>> {
         if text.len() > pg::PARSED_BYTES_MAX {
-            return Err(Error::retry(
-                TOO_LONG,
+            return Err(Error::restart(
+                Restart::TooLong,
                 "the statement is too long for the event loop",
             ));
         }
@@ -328,7 +325,7 @@ impl Gateway {
         oids: &[u32],
     ) -> Result<Arc<CachedPlan>> {
         match self.plan_here(connection, text, oids) {
-            Err(error) if error.is_retry(TOO_LONG) => {}
+            Err(error) if error.is_restart(Restart::TooLong) => {}
             planned => return planned,
         }
         let catalog = self.catalog_of(connection).scoped(&connection.info.scope());
@@ -358,6 +355,23 @@ impl Gateway {
             self.meter(context, &Arc::default()),
         ))
         .await
+    }
+
+    /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
+    /// a version, at least `met`, in which all are valid.
+    async fn check_plans(&self, plans: &[Arc<CachedPlan>], met: u64) -> Result<u64> {
+        let wait = Duration::from_millis(self.config.leader_wait_ms);
+        self.schema.catch_up(met, Instant::now() + wait).await?;
+        let catalog = self.schema.catalog();
+        let is_valid = |plan: &&Arc<CachedPlan>| {
+            plan.catalog.is_same(&catalog)
+                || plan.catalog.routes_like(&catalog)
+                    && plan.prepared.dependencies.hold_in(&catalog)
+        };
+        match plans.iter().find(|plan| !is_valid(plan)) {
+            Some(plan) => Err(schema_changed(plan.catalog.version, catalog.version)),
+            None => Ok(catalog.version),
+        }
     }
 
     /// The plan of the same statement in `catalog`.

@@ -4,8 +4,6 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::num::NonZeroUsize;
-
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use lru::LruCache;
@@ -53,8 +51,6 @@ pub struct CachedPlan {
     /// The same statement in the catalogue in which it last ran, for the clients that keep this plan.
     next: Mutex<Option<Arc<CachedPlan>>>,
     pub(super) charge: Option<Arc<Charge>>,
-    /// See `short_search.rs`.
-    pub(super) is_short_search: Arc<AtomicBool>,
 }
 
 impl CachedPlan {
@@ -71,7 +67,6 @@ impl CachedPlan {
             original: None,
             charge: None,
             next: Mutex::default(),
-            is_short_search: Arc::default(),
         }
     }
 
@@ -105,7 +100,6 @@ impl CachedPlan {
             original,
             charge: self.charge.clone(),
             next: Mutex::default(),
-            is_short_search: Arc::clone(&self.is_short_search),
         })
     }
 

@@ -23,17 +23,17 @@ use super::Gateway;
 use super::plans::{CachedPlan, work_of};
 use super::submit::plan_of;
 use super::target::Target;
-use super::txn::{REPEATED_WITHIN, is_too_long};
+use super::txn::REPEATED_WITHIN;
 use crate::cluster::{Leader, reply_of};
 use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, call, encode_values};
 use kernel_base::context::Context;
-use kernel_base::error::{Class, Error, Result};
+use kernel_base::error::{Class, Error, Restart, Result};
 use kernel_pg_server::{
     Bound, ConnInfo, Registration, StandingCall, StandingStart, cannot_stand, has_rows,
 };
 use kernel_replication::partition::{
-    Input, Request, Standing, Task, Transaction, WAITS, Waited, decode_outcome,
+    Input, Request, Standing, Task, Transaction, Waited, decode_outcome,
 };
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
@@ -201,7 +201,7 @@ impl Call {
             if self.next.get() != before || began.elapsed() >= ESTABLISHED {
                 failing_since = None;
             }
-            if is_too_long(&error) {
+            if error.is_restart(Restart::TooLong) {
                 return cannot_stand("one run takes too long for its partition");
             }
             let is_at_limit = error.sqlstate() == sqlstate::CONFIGURATION_LIMIT_EXCEEDED;
@@ -265,7 +265,7 @@ impl Call {
                     self.deliver(reply);
                     tokio::time::sleep(FORWARDED_READ_PAUSE).await;
                 }
-                Err(error) if error.is_retry(WAITS) => {}
+                Err(error) if error.is_restart(Restart::Waits) => {}
                 Err(error) => return error,
             }
         }

@@ -14,25 +14,20 @@ use tokio::time::Instant;
 use super::forward::Attempt;
 use super::order::Ticket;
 use super::plans::{CachedPlan, work_of};
-use super::reads::EmptyStore;
 use super::reshape::{Described, described, show_columns};
+use super::snapshot::{ReadScope, SnapshotRead};
 use super::target::{Target, is_plain_read, runs_at_gateway};
-use super::txn::{cancelled_by, is_too_long};
+use super::txn::cancelled_by;
 use super::{Gateway, lock_wait, statement_timeout};
-use crate::resources::statement::on_thread;
-use crate::system_tables::cluster_view::ClusterView;
-use kernel_base::error::{Error, Result, caught};
-use kernel_base::scratch::Scratch;
+use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_pg_server::{Access, Bound, ConnInfo, Failed, Lane, Outcome};
-use kernel_replication::partition::{Budget, OUT_OF_TURN, TxnEnv, Unsent, WAITS};
+use kernel_replication::partition::Unsent;
 use kernel_replication::txn_manager::Bounds;
 use kernel_replication::txn_manager::{gone, is_routing};
 use kernel_sql::Value;
-use kernel_sql::exec;
-use kernel_sql::prepare::Prepared;
+use kernel_sql::exec::StatementResult;
 use kernel_sql::settings::Moment;
-use kernel_sql::stream::RowStream;
-use kernel_sql::transaction::{Outcomes, SqlTransaction};
+use kernel_sql::transaction::SqlTransaction;
 
 /// After the statement timeout: for whoever runs it, here or on another node, to say that it has ended without effect.
 const CANCEL_WAIT: Duration = Duration::from_millis(500);
@@ -62,8 +57,6 @@ pub(super) struct Txn {
     pub harmless: Rc<Cell<bool>>,
     /// Of a transaction of one statement.
     pub described: Described,
-    /// For the rows of a query of an earlier time.
-    pub stream: Option<Arc<dyn RowStream>>,
 }
 
 impl Gateway {
@@ -107,7 +100,6 @@ impl Gateway {
         let is_late = session.is_some() && connection.calls.late.admit(self.placement.partitions());
         let began = Instant::now();
         let txn = Rc::new(Txn {
-            stream: None,
             work: work_of(&plans, bound.into_iter().map(|b| b.params), info.context()),
             plans,
             session,
@@ -161,31 +153,18 @@ impl Gateway {
         loop {
             let asked = Instant::now();
             let error = match txn.in_time(self.outcome(attempt)).await {
-                Err(error) if error.is_retry(WAITS) => {
-                    // It waits for a change as long as somebody waits for its answer.
-                    if txn.has_nobody() {
-                        return Err(Error::new(
-                            sqlstate::QUERY_CANCELED,
-                            "canceled while waiting",
-                        ));
-                    }
+                Ok(outcomes) => {
                     ticket.answered();
-                    attempt = self.attempt(&txn, &ticket);
-                    continue;
+                    return txn.with_columns(outcomes);
                 }
-                Err(error) if error.is_retry(OUT_OF_TURN) => {
-                    ticket.answered();
-                    ticket.again().await;
-                    self.begin(&mut txn, &ticket).await?;
-                    attempt = self.attempt(&txn, &ticket);
-                    continue;
-                }
-                Err(error) if is_recoverable(&error) => error,
-                result => {
-                    ticket.answered();
-                    return txn.with_columns(result?);
-                }
+                Err(error) => error,
             };
+            if !is_recoverable(&error) {
+                ticket.answered();
+                self.before_restart(error, &mut txn, &ticket).await?;
+                attempt = self.attempt(&txn, &ticket);
+                continue;
+            }
             if error.is_retry(sqlstate::SCHEMA_CHANGED) || asked.elapsed() > patience {
                 // It was at a leader: the search for the next one begins only now.
                 ticket.answered();
@@ -210,6 +189,30 @@ impl Gateway {
                 Box::pin(self.recover(Rc::make_mut(&mut txn), &error, give_up)).await?;
             }
             attempt = self.attempt(&txn, &ticket);
+        }
+    }
+
+    /// Returns `error` unless it asks for another attempt of the whole transaction.
+    async fn before_restart(&self, error: Error, txn: &mut Rc<Txn>, ticket: &Ticket) -> Result<()> {
+        match error.restart_reason() {
+            Some(Restart::Waits) if txn.has_nobody() => Err(Error::new(
+                sqlstate::QUERY_CANCELED,
+                "canceled while waiting",
+            )),
+            Some(Restart::Waits) => Ok(()),
+            Some(Restart::OutOfTurn) => {
+                ticket.again().await;
+                self.begin(txn, ticket).await
+            }
+            // An attempt handles these itself.
+            Some(
+                Restart::TooLong
+                | Restart::Yielded
+                | Restart::SessionLock
+                | Restart::TableBusy
+                | Restart::SchemaLock,
+            )
+            | None => Err(error),
         }
     }
 
@@ -293,7 +296,7 @@ impl Gateway {
             && let Ok(Target::Group(group)) = self.target(&txn.plans, txn.params(), txn.session)
             && self.reads_columns(&txn.plans, group)
         {
-            return Attempt::Other(self.read(vec![group], txn));
+            return Attempt::Other(self.read_groups(vec![group], txn));
         }
         self.attempt(txn, ticket)
     }
@@ -302,7 +305,10 @@ impl Gateway {
     fn attempt(&self, txn: &Rc<Txn>, ticket: &Ticket) -> Attempt {
         txn.harmless.set(false);
         match txn.access {
-            Access::Past(ts) => return Attempt::Other(self.read_as_of(ts, txn)),
+            Access::Past(ts) => {
+                txn.harmless.set(true);
+                return Attempt::Other(self.read(txn.on_snapshot(ReadScope::SessionTime(ts))));
+            }
             Access::ReadOnly if txn.plans.iter().any(|plan| plan.prepared.writes()) => {
                 return Attempt::Other(std::future::ready(Err(began_to_write())).boxed_local());
             }
@@ -319,10 +325,10 @@ impl Gateway {
                 }
             }
             // Only the cluster can say whether the snapshot exists.
-            Ok(Target::Here) if names_snapshot(&txn.work) => self.read(vec![1], txn),
+            Ok(Target::Here) if names_snapshot(&txn.work) => self.read_groups(vec![1], txn),
             Ok(Target::Here) => {
                 ticket.asks_nobody();
-                self.run_here(txn)
+                self.run_without_tables(txn)
             }
             Ok(Target::Group(group)) if runs_at_gateway(&txn.plans, txn.lock_wait) => {
                 self.run_at_gateway(group, txn)
@@ -334,7 +340,7 @@ impl Gateway {
                     false => return self.attempt_group(group, txn, place),
                 }
             }
-            Ok(Target::Read(groups)) => self.read(groups, txn),
+            Ok(Target::Read(groups)) => self.read_groups(groups, txn),
             Ok(Target::Several(home)) => self.run_at_gateway(home, txn),
             Ok(Target::Dynamic(home)) => self.run_dynamic(home, txn),
             Err(error) => std::future::ready(Err(error)).boxed_local(),
@@ -352,14 +358,24 @@ impl Gateway {
             Either::Right(elsewhere) => elsewhere.await,
         };
         match reply {
-            // Undone there and restarted at the gateway; the same partition keeps its number
-            // (I11).
-            Err(error) if is_too_long(&error) => match is_plain_read(&txn.plans) {
-                true => self.read(vec![group], &txn).await,
-                false => self.run_at_gateway(group, &txn).await,
-            },
+            // The leader has undone it. The same partition stores its response (I11).
+            Err(error) if error.is_restart(Restart::TooLong) => {
+                if is_plain_read(&txn.plans) {
+                    self.read_groups(vec![group], &txn).await
+                } else {
+                    self.run_at_gateway(group, &txn).await
+                }
+            }
             reply => Outcome::of_reply(&reply?),
         }
+    }
+
+    fn read_groups(
+        &self,
+        groups: Vec<u32>,
+        txn: &Txn,
+    ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
+        self.read(txn.on_snapshot(ReadScope::Groups(groups)))
     }
 
     fn is_planned_before(&self, plans: &[Arc<CachedPlan>]) -> bool {
@@ -390,30 +406,6 @@ impl Gateway {
             false => self.current_shape(&plan, &catalog, described),
         }
     }
-
-    /// On the event loop; what takes too long there restarts on a thread, where it may take as
-    /// long as the statement.
-    fn run_here(&self, txn: &Txn) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
-        let mut env = self.cluster.txn_env(Some(txn.context()));
-        match run_nowhere(
-            &txn.work,
-            env.clone(),
-            &self.peers.unsent,
-            &self.status.view,
-            None,
-        ) {
-            Err(error) if is_too_long(&error) => {
-                env.budget = Budget::until(Arc::clone(&txn.cancel))
-                    .with_results(self.config.result_bytes_max);
-                let (work, unsent) = (Arc::clone(&txn.work), Arc::clone(&self.peers.unsent));
-                let view = Arc::clone(&self.status.view);
-                let scratch = Some(crate::disk::scratch::for_reads(&self.config));
-                let run = move || run_nowhere(&work, env, &unsent, &view, scratch);
-                on_thread(self.meter(&txn.context(), &txn.cancel), run).boxed_local()
-            }
-            done => std::future::ready(done).boxed_local(),
-        }
-    }
 }
 
 impl Txn {
@@ -422,6 +414,18 @@ impl Txn {
             show_columns(first, plan, &self.described)?;
         }
         Ok(outcomes)
+    }
+
+    fn on_snapshot(&self, scope: ReadScope) -> SnapshotRead {
+        SnapshotRead {
+            plans: self.plans.clone(),
+            work: Arc::clone(&self.work),
+            context: self.context(),
+            scope,
+            stream: None,
+            cancel: Arc::clone(&self.cancel),
+            deadline: self.deadline,
+        }
     }
 
     pub(super) fn bounds(&self) -> Bounds {
@@ -494,23 +498,6 @@ fn names_snapshot(work: &SqlTransaction) -> bool {
         .any(|(own, params)| matches!(own.read_time(params, 0), Ok(Some(Moment::Snapshot(_)))))
 }
 
-/// Statements that touch no table.
-fn run_nowhere(
-    work: &SqlTransaction,
-    mut env: TxnEnv,
-    unsent: &Arc<Unsent>,
-    view: &ClusterView,
-    scratch: Option<Scratch>,
-) -> Result<Vec<Outcome>> {
-    let mut store = EmptyStore { scratch };
-    in_order(&work.statements, unsent, |prepared, params| {
-        // The time makes no difference, but it must be one.
-        prepared.read_time(params, env.wall_us)?;
-        let catalog = work.catalog.as_ref().unwrap_or(prepared.catalog());
-        prepared.execute_at(&mut store, &mut env, catalog, params, Some(view))
-    })
-}
-
 /// True if another attempt may do, once a leader or the schema is known.
 fn is_recoverable(error: &Error) -> bool {
     error.is_retry(sqlstate::SCHEMA_CHANGED) || is_routing(error)
@@ -532,22 +519,15 @@ pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
         })
 }
 
-/// Runs statements that write nothing; an error carries the outcomes of those before.
-pub(super) fn in_order(
-    statements: &[(Arc<Prepared>, Vec<Value>)],
+/// Runs statements that write nothing, and counts their response as unsent.
+pub(super) fn respond(
     unsent: &Arc<Unsent>,
-    mut run: impl FnMut(&Prepared, &[Value]) -> Result<exec::StatementResult>,
+    run: impl FnOnce() -> Result<Vec<StatementResult>>,
 ) -> Result<Vec<Outcome>> {
-    let mut done = Vec::with_capacity(statements.len());
-    for (prepared, params) in statements {
-        match caught(|| run(prepared, params)) {
-            Ok(outcome) => done.push(outcome),
-            Err(error) => return Err(unsent.told(Outcomes::before(&done, error))),
-        }
-    }
-    let mut done: Vec<Outcome> = done.into_iter().map(Outcome::from).collect();
-    Outcome::hold(&mut done, unsent)?;
-    Ok(done)
+    let results = caught(run).map_err(|error| unsent.told(error))?;
+    let mut outcomes: Vec<Outcome> = results.into_iter().map(Outcome::from).collect();
+    Outcome::hold(&mut outcomes, unsent)?;
+    Ok(outcomes)
 }
 
 /// What the client is told of a transaction that failed.

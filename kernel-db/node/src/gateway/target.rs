@@ -1,7 +1,6 @@
 //! Routing: where the statements of an implicit transaction run.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Gateway;
@@ -60,7 +59,7 @@ impl Gateway {
                 Route::Anywhere => anywhere |= changes,
                 // Nearly all: no list for it.
                 Route::Slot(slot)
-                    if plans.len() == 1 && !(timed || system || is_long_read(plans)) =>
+                    if plans.len() == 1 && !(timed || system || self.is_long_read(plans)) =>
                 {
                     return Ok(Target::Group(self.placement.group_of(slot)));
                 }
@@ -88,7 +87,7 @@ impl Gateway {
             _ if system => Target::Read(groups),
             0 if anywhere => Target::Group(self.cluster.any_group(session)),
             0 => Target::Here,
-            1 if !is_long_read(plans) => Target::Group(groups[0]),
+            1 if !self.is_long_read(plans) => Target::Group(groups[0]),
             _ => Target::Read(groups),
         })
     }
@@ -97,9 +96,19 @@ impl Gateway {
     /// many rows. The limit on rows that only a snapshot has must not make it fail.
     #[inline]
     pub(super) fn reads_columns(&self, plans: &[Arc<CachedPlan>], group: u32) -> bool {
-        matches!(plans, [only] if only.prepared.scan_size.is_large())
+        matches!(plans, [only] if only.prepared.aggregates_many_rows())
             && self.config.read_rows_max >= self.config.run_limit_steps
             && (self.event_loop.role(group)).is_some_and(|role| role.is_leader)
+    }
+
+    /// True if an event loop would give the statement up.
+    #[inline]
+    pub(super) fn is_long(&self, plan: &CachedPlan) -> bool {
+        plan.prepared.is_large || plan.prepared.cost.steps() > self.config.run_limit_steps
+    }
+
+    fn is_long_read(&self, plans: &[Arc<CachedPlan>]) -> bool {
+        is_plain_read(plans) && plans.iter().any(|plan| self.is_long(plan))
     }
 
     /// The partition that remembers a request which runs at the gateway (I11): the same for the
@@ -130,14 +139,6 @@ impl Gateway {
 /// Needs no locks: it may see a snapshot, as reads of several partitions do.
 pub(super) fn is_plain_read(plans: &[Arc<CachedPlan>]) -> bool {
     plans.iter().all(|plan| plan.prepared.is_plain_read)
-}
-
-/// The event loop would give it up after many steps.
-fn is_long_read(plans: &[Arc<CachedPlan>]) -> bool {
-    let long = |plan: &Arc<CachedPlan>| {
-        plan.prepared.is_large || plan.prepared.is_long.load(Ordering::Relaxed)
-    };
-    is_plain_read(plans) && plans.iter().any(long)
 }
 
 /// True if the statements of one partition cannot run at its leader. The leader takes no locks one

@@ -13,9 +13,9 @@ use std::time::Instant;
 use super::accounts::{self, Account};
 use super::{heap, loop_share, memory, processors};
 use kernel_base::context::Context;
-use kernel_base::error::{Error, Result, caught};
+use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_base::meter::{self, Meter};
-use kernel_base::transaction::{Budget, TOO_LONG};
+use kernel_base::transaction::Budget;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::catalog::{Catalog, Role};
 
@@ -74,7 +74,7 @@ pub async fn on_thread<T: Send + 'static>(
 }
 
 /// Charges one run of a gateway's transaction. Its budget tells whether it has a thread. Without
-/// one, it fails with `TOO_LONG` if it `is_large`, or once it parses a long definition.
+/// one, it fails with `Restart::TooLong` if it `is_large`, or once it parses a long definition.
 pub fn charged<T>(
     catalog: Option<&Catalog>,
     context: Option<&Context>,
@@ -216,7 +216,10 @@ impl Drop for OnThreads {
 }
 
 fn too_large() -> Error {
-    Error::retry(TOO_LONG, "the statement is too large for the event loop")
+    Error::restart(
+        Restart::TooLong,
+        "the statement is too large for the event loop",
+    )
 }
 
 /// The meter of a gateway's work on its event loop.
@@ -225,7 +228,7 @@ struct OnLoop {
     is_exceeded: AtomicBool,
 }
 
-/// Runs `plan` here. `TOO_LONG` if it turns out to be large, as on a view with a long definition.
+/// Runs `plan` here. `Restart::TooLong` if it turns out to be large, as on a view with a long definition.
 pub fn on_loop<T>(plan: impl FnOnce() -> Result<T>) -> Result<T> {
     let meter: Arc<dyn Meter> = Arc::new(OnLoop {
         first_balance: heap::balance(),

@@ -2,7 +2,7 @@
 //!
 //! A statement finds out while it runs that it needs the nodes' state, perhaps inside a function or
 //! a view. Its thread then sends a job to the event loop and waits. The event loop itself must not
-//! wait, so there the view fails with `TOO_LONG`, and the gateway moves the statement to a thread.
+//! wait, so there the view fails with `Restart::TooLong`, and the gateway moves the statement to a thread.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -24,9 +24,9 @@ use crate::parts::Parts;
 use kernel_base::branch::Branch;
 use kernel_base::branch::reads::Unstored;
 use kernel_base::branch::registry::Record;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::journal::{Action, Entry, TermIndexes};
-use kernel_base::transaction::{Store, TOO_LONG};
+use kernel_base::transaction::Store;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::cluster::{BLOCKERS, LOCKS, NewBranch, Signal, SystemTables};
@@ -73,7 +73,7 @@ impl ClusterView {
     fn check_thread(&self) -> Result<()> {
         if thread::current().id() == self.event_loop {
             let message = "the nodes' state cannot be read on the event loop";
-            return Err(Error::retry(TOO_LONG, message));
+            return Err(Error::restart(Restart::TooLong, message));
         }
         Ok(())
     }

@@ -87,7 +87,7 @@ impl Reader {
     /// Plans a statement that the client did not write, so an error has no position.
     pub(crate) async fn plan_generated(&mut self, sql: &str) -> Result<Statement> {
         self.plan_query(sql, &[]).await.map_err(|error| {
-            let plain = Error::with_class(error.class(), error.sqlstate(), error.message());
+            let plain = error.bare();
             error.get_hint().into_iter().fold(plain, Error::hint)
         })
     }

@@ -42,14 +42,14 @@ pub use fence::Fence;
 pub use journal::AppliedRows;
 pub use kernel_base::transaction::{
     Budget, LEASE_US_MAX, Lease, LeaseAsk, LeaseLists, RowLock, RowStore, SLOTS, Scan, Slot, Store,
-    TOO_LONG, Transaction, TxnEnv, WAITS, Wait,
+    Transaction, TxnEnv, Wait,
 };
 pub use kernel_base::unsent::{Taken, Unsent};
 pub use locks::too_many_locks;
 pub(crate) use overlay::base::count_search;
 pub use overlay::view::TxnView;
 pub use overlay::{Overlay, OverlayLimits, OverlayStats};
-pub use pipelines::{OUT_OF_TURN, Place};
+pub use pipelines::Place;
 pub use replica::{
     Durability, FollowerStatus, Input, MemberChange, MemoryUse, Now, Output, Replica,
     ReplicaConfig, ReplicaStatus, Request, Role, RoleChange, SessionStatus, Task, Waited,

@@ -1,16 +1,13 @@
 //! The order of what one connection sends without waiting for answers.
 //!
 //! What holds: a request that was sent behind another runs only where, and after, that one has run, in the same leadership. It is
-//! refused otherwise (`OUT_OF_TURN`): the one ahead waits for a lock or for a change, goes on at
+//! refused otherwise (`Restart::OutOfTurn`): the one ahead waits for a lock or for a change, goes on at
 //! the gateway, or met another leader. The gateway then sends it again when that is over. So a
 //! leader may forget any pipeline at any time.
 
 use std::collections::HashMap;
 
-use kernel_base::error::Error;
-
-/// SQLSTATE of "the request ahead of this one has not run here" (class Retry).
-pub const OUT_OF_TURN: &str = "DB007";
+use kernel_base::error::{Error, Restart};
 
 /// Pipelines remembered: 16 bytes each.
 const PIPELINES_MAX: usize = 16_384;
@@ -45,8 +42,8 @@ impl Pipelines {
 }
 
 pub fn out_of_turn() -> Error {
-    Error::retry(
-        OUT_OF_TURN,
+    Error::restart(
+        Restart::OutOfTurn,
         "the previous request of this pipeline has not run on this leader",
     )
     .hint("send this request again after the previous one has completed")

@@ -3,16 +3,13 @@
 //! A snapshot normally waits for every transaction that is prepared below its timestamp (I12). A
 //! large transaction stays prepared for seconds or minutes. A reader may therefore ask the leaders
 //! to pass it. They then name its tables, and the snapshot is exact for all others. A read of a
-//! named table fails with [`TABLE_BUSY`], and the gateway runs the statement again on a snapshot
+//! named table fails with `Restart::TableBusy`, and the gateway runs the statement again on a snapshot
 //! that has waited.
 
 use std::sync::Arc;
 
 use super::messages::{schema_version_key, user_table_of};
-use kernel_base::error::{Error, Result};
-
-/// SQLSTATE (class Retry) of a read of a busy table. No client sees it.
-pub const TABLE_BUSY: &str = "DB012";
+use kernel_base::error::{Error, Restart, Result};
 
 /// What a snapshot does about a large transaction that is prepared below it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +45,7 @@ impl BusyTables {
         };
         if is_busy {
             let message = "a large transaction is committing to the table";
-            return Err(Error::retry(TABLE_BUSY, message));
+            return Err(Error::restart(Restart::TableBusy, message));
         }
         Ok(())
     }

@@ -505,9 +505,6 @@ pub enum Answer {
     Exported(Exported),
 }
 
-/// SQLSTATE (class Retry) of a request with `WaitPolicy::Yield` that would have to wait long.
-pub const YIELDED: &str = "DB010";
-
 /// As `DEADLINE_AHEAD_US_MAX`, of a staged part.
 pub const STAGED_AHEAD_US_MAX: u64 = 3_600_000_000;
 

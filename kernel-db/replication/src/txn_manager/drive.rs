@@ -18,10 +18,10 @@ use super::store::{Rows, TxnStore};
 use super::{Config, Fresh, Overtime, SnapshotScans, TxnManager, gone, shipping};
 use crate::txn::busy::BusyTables;
 use crate::txn::messages::{KeptLeases, Write};
-use kernel_base::error::{Error, Result, caught};
+use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_base::lock_timeout::LockTimeout;
 use kernel_base::scratch::Scratch;
-use kernel_base::transaction::{Budget, Store, TOO_LONG};
+use kernel_base::transaction::{Budget, Store};
 
 /// Runs on the event loop at most; then the statement gets a thread.
 const ROUNDS_INLINE: usize = 8;
@@ -165,7 +165,9 @@ impl<B: Body> Job<B> {
 
 /// True if a run has used up its steps on the event loop.
 pub(super) fn is_too_long<T>(result: &Result<T>) -> bool {
-    result.as_ref().is_err_and(|error| error.is_retry(TOO_LONG))
+    result
+        .as_ref()
+        .is_err_and(|error| error.is_restart(Restart::TooLong))
 }
 
 impl Work {
@@ -275,7 +277,7 @@ impl TxnManager {
             let needs = work.known.take_needs();
             if needs.is_empty() {
                 match result {
-                    Err(error) if error.is_retry(TOO_LONG) => break,
+                    Err(error) if error.is_restart(Restart::TooLong) => break,
                     result => return result,
                 }
             }

@@ -20,10 +20,10 @@ use super::fetch::lock_request;
 use super::holds::Holds;
 use super::known::{Need, Snapshot, View};
 use super::{Body, Bounds, Job, Owned, Recorded, TxnManager};
-use crate::txn::busy::{LargeCommits, TABLE_BUSY};
+use crate::txn::busy::LargeCommits;
 use crate::txn::messages::{Guard, Lock, LockMode, Requester, Span, WaitPolicy, Write};
 use crate::txn::two_phase::Ended;
-use kernel_base::error::Result;
+use kernel_base::error::{Restart, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::notifications::{self, Notification};
 use kernel_base::transaction::RowLock;
@@ -97,7 +97,7 @@ impl Explicit {
             let ran = manager.drive(&mut self.holds, &mut self.work, job, view);
             let error = match ran.await {
                 Ok(output) => return Ok(output),
-                Err(Failure::Body(error)) if error.is_retry(TABLE_BUSY) => {
+                Err(Failure::Body(error)) if error.is_restart(Restart::TableBusy) => {
                     self.holds.large_commits = LargeCommits::Await;
                     continue;
                 }

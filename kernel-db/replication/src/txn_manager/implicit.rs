@@ -21,10 +21,10 @@ use super::holds::Holds;
 use super::known::{Snapshot, View};
 use super::{Body, Job, TxnManager, may_pass};
 use crate::partition::encode_outcome_for;
-use crate::txn::busy::{LargeCommits, TABLE_BUSY};
-use crate::txn::messages::{Guard, LockMode, Requester, YIELDED};
+use crate::txn::busy::LargeCommits;
+use crate::txn::messages::{Guard, LockMode, Requester};
 use crate::txn::two_phase::Ended;
-use kernel_base::error::{Class, Error, Result};
+use kernel_base::error::{Class, Error, Restart, Result};
 use kernel_base::fingerprint::Fingerprint;
 
 /// Failed attempts on a snapshot after which the transaction waits for its read locks.
@@ -84,7 +84,7 @@ enum Failed {
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Self {
-        match may_pass(&error) || error.is_retry(YIELDED) {
+        match may_pass(&error) || error.is_restart(Restart::Yielded) {
             true => Self::Conflict(error),
             false => Self::Final(error),
         }
@@ -114,7 +114,7 @@ impl Strategy {
     }
 
     fn failed(&mut self, error: &Error) {
-        let yielded = error.is_retry(YIELDED);
+        let yielded = error.is_restart(Restart::Yielded);
         self.snapshot_failures += u32::from(self.on_snapshot);
         self.lock_failures += u32::from(!self.on_snapshot && !yielded);
         self.on_snapshot = yielded;
@@ -262,7 +262,7 @@ impl TxnManager {
                     if error.is_retry(sqlstate::SERIALIZATION_FAILURE)
                         && !holds.lost.get()
                         && !work.lost => {}
-                Err(Failure::Body(error)) if error.is_retry(TABLE_BUSY) => {
+                Err(Failure::Body(error)) if error.is_restart(Restart::TableBusy) => {
                     large = LargeCommits::Await
                 }
                 result => return result,

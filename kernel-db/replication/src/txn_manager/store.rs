@@ -14,12 +14,12 @@ use bytes::Bytes;
 use super::buffer::{Buffer, Written};
 use crate::txn::messages::{KeptLeases, Span, WaitPolicy};
 use kernel_base::branch::Branch;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{
-    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind, TOO_LONG,
+    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
 };
 
 pub type Row = (Bytes, Bytes);
@@ -237,8 +237,8 @@ impl<'a> TxnStore<'a> {
     fn check_may_block(&self) -> Result<()> {
         match self.rows.may_block() {
             true => Ok(()),
-            false => Err(Error::retry(
-                TOO_LONG,
+            false => Err(Error::restart(
+                Restart::TooLong,
                 "the statement needs temporary files",
             )),
         }

@@ -18,8 +18,8 @@ use super::rng::Rng;
 use draw::{Active, LISTS, REGISTERS};
 use kept::Kept;
 pub use kept::{RENEWAL_US, lease_told};
-use kernel_base::error::{Class, Error};
-use kernel_replication::partition::{Fence, WAITS, Waited};
+use kernel_base::error::{Class, Error, Restart};
+use kernel_replication::partition::{Fence, Waited};
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn::shipping::ShippedStatement;
@@ -518,7 +518,8 @@ impl Clients {
         let next = self.next_node(self.lanes[lane].nodes[place]);
         match error.sqlstate() {
             // The right node was asked.
-            "40001" | "40P01" | "53300" | WAITS => {}
+            "40001" | "40P01" | "53300" => {}
+            _ if error.is_restart(Restart::Waits) => {}
             _ => self.lanes[lane].nodes[place] = hint.unwrap_or(next),
         }
     }

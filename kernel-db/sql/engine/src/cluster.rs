@@ -10,9 +10,9 @@ use crate::exec::branch::Base;
 use kernel_base::branch::Branch;
 use kernel_base::branch::reads::Unstored;
 use kernel_base::branch::registry::Record;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::journal::{Action, Entry, TermIndexes};
-use kernel_base::transaction::{Store, TOO_LONG};
+use kernel_base::transaction::Store;
 
 /// One row per connection: pid, the database's `Meta::oid`, `Context::role_id`, user, application name, client address,
 /// client port, the starts of the connection, its transaction and its query, the time of the last
@@ -50,7 +50,7 @@ fn no_branches() -> Error {
     Error::unsupported("a branch without a node")
 }
 
-/// The executor's view of the nodes. A call may block. On the event loop it fails with `TOO_LONG`
+/// The executor's view of the nodes. A call may block. On the event loop it fails with `Restart::TooLong`
 /// instead, and the gateway runs the statement again on another thread.
 pub trait SystemTables: Send + Sync {
     /// The rows of a relation of the schema `dbos`, or those of a name above, such as [`LOCKS`].
@@ -134,7 +134,12 @@ impl SystemTables for SinglePartition {
 
 /// A partition's leader has no view of the nodes, so it returns the statement to the gateway.
 pub fn cluster<'a>(ctx: &ExecCtx<'a>) -> Result<&'a dyn SystemTables> {
-    let elsewhere = || Error::retry(TOO_LONG, "the nodes' state cannot be read in a partition");
+    let elsewhere = || {
+        Error::restart(
+            Restart::TooLong,
+            "the nodes' state cannot be read in a partition",
+        )
+    };
     ctx.system.ok_or_else(elsewhere)
 }
 

@@ -23,8 +23,8 @@
 //! 8. The client binds values. [`prepare::Prepared::route`] hashes `$1` to a slot, and the gateway sends
 //!    a [`transaction::SqlTransaction`] to the leader of that slot's partition.
 //! 9. The leader calls `SqlTransaction::run` with a [`kernel_base::transaction::Store`], the engine's
-//!    only view of the rows. `check_version` first compares the plan with the partition's schema
-//!    version.
+//!    only view of the rows. [`run::Run`] compares the plan with the partition's schema version,
+//!    and sets up the executor.
 //! 10. `Prepared::run_code` compiles the plan at its first run (`exec/compiled/`). A plan without a
 //!     compiled form, such as a join, runs in [`exec::run_plan`].
 //! 11. `Update::run` (`exec/compiled/write.rs`) reads the row. `Rewrite::apply` evaluates the
@@ -59,7 +59,8 @@ pub mod plan;
 pub mod plpgsql;
 pub mod prepare;
 pub mod provenance;
-pub mod scan_size;
+pub mod run;
+pub mod run_cost;
 pub mod schema;
 #[doc(hidden)]
 pub mod subject;

@@ -7,24 +7,20 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use sqlparser::ast;
 
 use super::bind::Binder;
 use super::catalog::{Catalog, Dependencies, Flag, Key};
 use super::exec::compiled::{self, Rows};
-use super::exec::encoded::EncodedRows;
-use super::exec::{self, Done, ExecCtx, Notice, StatementResult, SystemTables};
+use super::exec::{self, Done, ExecCtx, StatementResult};
 use super::extensions::{DdlPlan, SchemaChange};
 use super::plan::{Expr, Origin, Plan, Routing, Tables};
 use super::{DataType, Value};
-use crate::scan_size::ScanSize;
+use crate::run_cost::RunCost;
 use crate::settings::Moment;
-use kernel_base::context::SettingChange;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Slot, Store, TxnEnv};
 use kernel_sql_syntax::parser::Syntax;
-use kernel_sql_types::stream::RowStream;
 
 pub use crate::param_scope::{IS_ROW, Name, ParamScope};
 
@@ -114,12 +110,9 @@ pub struct Prepared {
     pub(super) hides_rows: bool,
     /// It reads, and calls nothing that may wait, lease or write: any snapshot will do.
     pub is_plain_read: bool,
-    /// The newest run of it took more steps than an event loop allows: the next one probably does.
-    pub is_long: AtomicBool,
     /// See [`Prepared::mark_large`].
     pub is_large: bool,
-    /// Whether a batch plan would be faster than the event loop.
-    pub scan_size: ScanSize,
+    pub cost: RunCost,
 }
 
 /// An expression ready to be evaluated: procedures' conditions and assignments.
@@ -277,21 +270,6 @@ impl Prepared {
         matches!(self.plan, Plan::Query(_)) && !self.writes && !self.is_dynamic()
     }
 
-    /// Runs a query of an earlier time, with or without `dbos.as_of`, into a stream. The caller
-    /// has checked the plan against the newest schema.
-    pub fn stream_past(
-        &self,
-        mut ctx: ExecCtx<'_>,
-        params: &[Value],
-        stream: &Arc<dyn RowStream>,
-    ) -> Result<StatementResult> {
-        let (rows, planned) = (Arc::clone(stream), None);
-        ctx.stream = Some(Box::new(exec::Stream { rows, planned }));
-        ctx.reads_past = !self.is_timed();
-        let outcome = self.run_plan(&mut ctx, params);
-        with_notices(&mut ctx, outcome)
-    }
-
     /// True if its result is rows.
     pub fn returns_rows(&self) -> bool {
         self.kind == Kind::Select || !self.columns.is_empty()
@@ -318,62 +296,14 @@ impl Prepared {
         &self.catalog
     }
 
-    /// Runs as a statement of its own.
+    /// Runs outside of any connection's transaction and branch.
     pub fn execute(
         &self,
         store: &mut dyn Store,
         env: &mut TxnEnv,
         params: &[Value],
     ) -> Result<StatementResult> {
-        let mut ctx = ExecCtx::new(store, env, &self.catalog, None);
-        self.run_alone(&mut ctx, params)
-    }
-
-    /// Runs over a store that shows the moment of `read_time`, if there is one.
-    pub fn execute_at(
-        &self,
-        store: &mut dyn Store,
-        env: &mut TxnEnv,
-        catalog: &Arc<Catalog>,
-        params: &[Value],
-        system: Option<&dyn SystemTables>,
-    ) -> Result<StatementResult> {
-        let mut ctx = ExecCtx::new(store, env, catalog, system);
-        ctx.batch.expects_many = self.scan_size.is_large();
-        let before = ctx.env.budget.used();
-        let outcome = self.run_plan(&mut ctx, params);
-        self.scan_size.note(self, ctx.env.budget.used() - before);
-        with_notices(&mut ctx, outcome)
-    }
-
-    /// Runs under the setting `dbos.as_of`. `store` and `env` show that time.
-    pub fn execute_in_the_past(
-        &self,
-        store: &mut dyn Store,
-        env: &mut TxnEnv,
-        catalog: &Arc<Catalog>,
-        params: &[Value],
-        system: Option<&dyn SystemTables>,
-    ) -> Result<StatementResult> {
-        let mut ctx = ExecCtx::new(store, env, catalog, system);
-        ctx.reads_past = true;
-        self.run_alone(&mut ctx, params)
-    }
-
-    /// Runs as a statement of a transaction that is under way: its notices are with its outcome, or its error.
-    pub fn run_alone(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
-        let outcome = self.run(ctx, params);
-        with_notices(ctx, outcome)
-    }
-
-    /// As `run_alone`, for an INSERT whose rows are encoded already.
-    pub fn run_encoded(
-        &self,
-        ctx: &mut ExecCtx<'_>,
-        rows: &EncodedRows,
-    ) -> Result<StatementResult> {
-        let outcome = rows.insert(self, ctx).map(Done::into_outcome);
-        with_notices(ctx, outcome)
+        self.run(&mut ExecCtx::new(store, env, &self.catalog, None), params)
     }
 
     /// Runs inside a transaction or procedure that is under way; notices are left in `ctx`.
@@ -398,18 +328,18 @@ impl Prepared {
         self.check_target(ctx).map(|()| outcome)
     }
 
-    /// Runs as the only statement of a transaction, which it ends. Returns the encoded outcome.
-    pub(super) fn run_to_reply(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Bytes> {
-        if self.as_of.is_some() || self.ddl.is_some() || self.variants.is_some() {
-            let outcome = self.run_alone(ctx, params)?;
-            return exec::before_commit(ctx).map(|()| kernel_sql_types::reply::encode(&[outcome]));
-        }
-        let rows = self.run_first::<Rows>(usize::MAX, ctx, params);
-        let (rows, notices) = take_notices(ctx, rows)?;
-        exec::before_commit(ctx).map(|()| exec::reply::encode_one(rows, &notices))
+    /// True if `run_first` gives the result of `run`.
+    #[inline]
+    pub(super) fn can_run_first(&self) -> bool {
+        self.as_of.is_none() && self.ddl.is_none() && self.variants.is_none()
     }
 
-    fn run_plan(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<StatementResult> {
+    /// As `run`, for a query or a write. The store must show the moment of `read_time`.
+    pub(super) fn run_plan(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+    ) -> Result<StatementResult> {
         if self.is_large {
             ctx.env.budget.leave_event_loop()?;
         }
@@ -520,29 +450,6 @@ impl Prepared {
         let name = &table.name;
         let message = format!("cannot change \"{name}\" because an active query is writing it");
         Err(Error::new(sqlstate::OBJECT_IN_USE, message))
-    }
-}
-
-fn with_notices(
-    ctx: &mut ExecCtx<'_>,
-    outcome: Result<StatementResult>,
-) -> Result<StatementResult> {
-    take_notices(ctx, outcome).map(|(outcome, notices)| StatementResult { notices, ..outcome })
-}
-
-/// Ends a statement: its notices and changes of settings leave `ctx`.
-#[inline]
-fn take_notices<T>(ctx: &mut ExecCtx<'_>, result: Result<T>) -> Result<(T, Vec<Notice>)> {
-    let mut notices = std::mem::take(&mut ctx.notices);
-    match exec::capture::finish(result, ctx) {
-        Ok(result) => {
-            if let Some(context) = ctx.env.context.as_mut().filter(|c| !c.changes.is_empty()) {
-                let changes = Arc::make_mut(context).changes.drain(..);
-                notices.extend(changes.map(SettingChange::into_notice));
-            }
-            Ok((result, notices))
-        }
-        Err(error) => Err(error.said(notices)),
     }
 }
 

@@ -8,12 +8,10 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
-use super::Value;
 use super::catalog::{Catalog, Key, META_TABLE_ID, NameScope};
-use super::exec::{ExecCtx, StatementResult, before_commit, branch};
+use super::exec::StatementResult;
 use super::fingerprint::RequestHash;
-use super::prepare::Prepared;
-use crate::scan_size::LARGE_STEPS_MIN;
+use super::run::{BoundPlan, Run};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
@@ -48,7 +46,7 @@ pub fn meta_key(name: &[u8]) -> Bytes {
 /// Statements that run as one transaction in one partition. Its reply decodes with [`Outcomes::decode`].
 #[derive(Clone, Debug)]
 pub struct SqlTransaction {
-    pub statements: Vec<(Arc<Prepared>, Vec<Value>)>,
+    pub statements: Vec<BoundPlan>,
     /// A catalogue in which all plans are valid. None: that of the first plan.
     pub catalog: Option<Arc<Catalog>>,
     /// A schema version in which all plans are valid.
@@ -76,7 +74,7 @@ impl Clone for Runs {
 }
 
 impl SqlTransaction {
-    pub fn new(statements: Vec<(Arc<Prepared>, Vec<Value>)>, label: impl Into<Arc<str>>) -> Self {
+    pub fn new(statements: Vec<BoundPlan>, label: impl Into<Arc<str>>) -> Self {
         let schema_version = statements.first().map_or(0, |(p, _)| p.version);
         Self {
             statements,
@@ -123,21 +121,18 @@ impl SqlTransaction {
 impl Transaction for SqlTransaction {
     fn run(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
         env.context.clone_from(&self.context);
-        let result = self.run_all(store, env);
-        if env.wait.as_ref().is_some_and(|w| w.until_us.is_some())
-            && let Some((first, _)) = self.statements.first()
-        {
+        let Some((first, _)) = self.statements.first() else {
+            return Ok(Outcomes::encode(&[]));
+        };
+        let catalog = self.catalog.as_ref().unwrap_or(&first.catalog);
+        let result = Run::new(store, env, catalog).at_leader(&self.statements, self.schema_version);
+        if env.wait.as_ref().is_some_and(|w| w.until_us.is_some()) {
             first.has_waited.store(true, Ordering::Relaxed);
             self.runs.waited.store(true, Ordering::Relaxed);
         }
         let lease = env.lease.as_ref().and_then(|lease| lease.asked.as_ref());
         if matches!(lease, Some(LeaseAsk::Recalls { .. })) {
             self.runs.waited.store(true, Ordering::Relaxed);
-        }
-        if env.budget.used() > LARGE_STEPS_MIN
-            && let [(only, _)] = &self.statements[..]
-        {
-            only.scan_size.note(only, env.budget.used());
         }
         self.runs.succeeded.store(result.is_ok(), Ordering::Relaxed);
         result
@@ -173,46 +168,10 @@ impl Transaction for SqlTransaction {
     }
 }
 
-impl SqlTransaction {
-    fn run_all(&self, store: &mut dyn Store, env: &mut TxnEnv) -> Result<Bytes> {
-        check_version(store, self.schema_version, |key| {
-            let mut statements = self.statements.iter();
-            statements.any(|(prepared, _)| prepared.dependencies.contains(key))
-        })?;
-        let Some((first, _)) = self.statements.first() else {
-            return Ok(Outcomes::encode(&[]));
-        };
-        let catalog = self.catalog.as_ref().unwrap_or(&first.catalog);
-        branch::within((store, env.partition), env, catalog, |store, env| {
-            self.run_statements(store, env, catalog)
-        })
-    }
-
-    fn run_statements(
-        &self,
-        store: &mut dyn Store,
-        env: &mut TxnEnv,
-        catalog: &Arc<Catalog>,
-    ) -> Result<Bytes> {
-        let mut ctx = ExecCtx::new(store, env, catalog, None);
-        // One alone needs no list.
-        if let [(only, params)] = &self.statements[..] {
-            return only.run_to_reply(&mut ctx, params);
-        }
-        let mut outcomes = Vec::with_capacity(self.statements.len());
-        for (statement, params) in &self.statements {
-            let outcome = statement.run_alone(&mut ctx, params);
-            outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
-        }
-        Outcomes::before_commit(&outcomes, &mut ctx)?;
-        Ok(Outcomes::encode(&outcomes))
-    }
-}
-
 /// DB001 unless the partition's version row shows that no key for which `depends_on` is true has
 /// changed after version `planned`.
 #[inline]
-fn check_version(
+pub(crate) fn check_version(
     store: &mut dyn Store,
     planned: u64,
     depends_on: impl Fn(Key) -> bool,
@@ -240,12 +199,6 @@ impl Outcomes {
 
     pub fn decode(bytes: &Bytes) -> Result<Vec<StatementResult>> {
         kernel_sql_types::reply::decode(bytes)
-    }
-
-    /// Runs the deferred checks of an implicit transaction. A violation fails its last statement.
-    pub fn before_commit(outcomes: &[StatementResult], ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let earlier = &outcomes[..outcomes.len().saturating_sub(1)];
-        before_commit(ctx).map_err(|error| Self::before(earlier, error))
     }
 
     /// `error` of the statement that came after `outcomes`.

@@ -12,6 +12,7 @@ use crate::exec::StatementResult;
 use crate::prepare::Prepared;
 use crate::transaction::{Outcomes, SqlTransaction};
 use kernel_base::context::Context;
+use kernel_base::error::Restart;
 use kernel_base::transaction::{
     Budget, JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, StoreKind, Transaction,
     TxnEnv,
@@ -105,7 +106,7 @@ impl Database {
         let txn = SqlTransaction::new(vec![(Arc::clone(&prepared), params.to_vec())], "test");
         let reply = match self.transact(&txn) {
             // A gateway would run it again, with a view of the nodes.
-            Err(error) if error.is_retry(kernel_base::transaction::TOO_LONG) => {
+            Err(error) if error.is_restart(Restart::TooLong) => {
                 return self.run_dynamic(&prepared, params);
             }
             reply => reply?,

@@ -9,8 +9,9 @@ use super::Database;
 use crate::Value;
 use crate::catalog::Catalog;
 use crate::cluster::SinglePartition;
-use crate::exec::{ExecCtx, StatementResult, before_commit};
+use crate::exec::{StatementResult, before_commit};
 use crate::prepare::Prepared;
+use crate::run::{Input, Progress, Run};
 use crate::schema::{
     Garbage, Refresh, SchemaAccess, SchemaWork, Uncommitted, commit_rows, decode, end_backfill,
 };
@@ -49,23 +50,24 @@ impl Database {
         access.protocol = self.protocol;
         let (mut env, mark) = (self.env(), self.rows.savepoint());
         env.context = self.context.clone().or(env.context);
-        let mut ctx = ExecCtx::new(
-            &mut self.rows,
-            &mut env,
-            prepared.catalog(),
-            Some(&SinglePartition),
-        );
-        ctx.schema_access = Some(&mut access);
-        let outcome = prepared.run_alone(&mut ctx, params);
-        let outcome = outcome.and_then(|done| before_commit(&mut ctx).map(|()| done));
-        let state = ctx.state;
+        let run = Run {
+            system: Some(&SinglePartition),
+            schema_access: Some(&mut access),
+            ..Run::new(&mut self.rows, &mut env, prepared.catalog())
+        };
+        let outcome = run.statement(prepared, Input::Params(params), Progress::default());
+        let outcome = outcome.and_then(|(done, progress)| {
+            Run::new(&mut self.rows, &mut env, prepared.catalog()).enter(|ctx| {
+                ctx.state = progress.state;
+                before_commit(ctx).map(|()| (done, ctx.state.schema.take()))
+            })
+        });
         self.in_system_group(&SchemaWork::ReserveIds(access.ids.start - ids.start))?;
-        if outcome.is_err() {
-            self.rows.rollback_to(mark);
-        } else if let Some(schema) = state.schema {
+        let (done, schema) = outcome.inspect_err(|_| self.rows.rollback_to(mark))?;
+        if let Some(schema) = schema {
             self.commit_schema(&schema)?;
         }
-        outcome
+        Ok(done)
     }
 
     fn commit_schema(&mut self, schema: &Uncommitted) -> Result<()> {

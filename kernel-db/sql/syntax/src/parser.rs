@@ -455,7 +455,7 @@ pub fn without_position(error: Error) -> Error {
     if error.position().is_none() {
         return error;
     }
-    let mut bare = Error::with_class(error.class(), error.sqlstate(), error.message());
+    let mut bare = error.bare();
     if let Some(detail) = error.get_detail() {
         bare = bare.detail(detail);
     }

@@ -20,8 +20,7 @@ use crate::gaps::successor;
 use crate::recent::Past;
 use crate::state::{Ended, KEYS_END, Order, Versioned};
 use kernel_base::branch::table_of;
-use kernel_base::error::{Error, Result};
-use kernel_base::transaction::TOO_LONG;
+use kernel_base::error::{Error, Restart, Result};
 
 /// Rows too new that are looked at under one lock of the recent changes.
 const LOCK_ROWS: usize = 256;
@@ -101,7 +100,7 @@ impl<'r> AsOf<'r> {
 
     /// Counts a version that the read has visited.
     fn pass(&mut self) -> Result<()> {
-        let too_long = || Error::retry(TOO_LONG, "the read passes many later versions");
+        let too_long = || Error::restart(Restart::TooLong, "the read passes many later versions");
         self.versions_left = self.versions_left.checked_sub(1).ok_or_else(too_long)?;
         Ok(())
     }

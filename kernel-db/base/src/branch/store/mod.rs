@@ -76,6 +76,12 @@ impl<'a> BranchStore<'a> {
         Ok(())
     }
 
+    /// The storage id under which the branch keeps its changes of a table, or 0 if it has none.
+    pub fn stored_table(&self, table: u32) -> u32 {
+        let lane = self.modes.of(table).lane(self.branch);
+        lane.map_or(0, |lane| lane.0)
+    }
+
     fn mode(&self, key: &[u8]) -> Mode {
         self.modes.of(table_of(key))
     }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use super::BranchStore;
 use crate::branch::delta::strip_lane;
 use crate::branch::{Branch, Lane, Mode, row_of, successor};
-use crate::error::{Error, Result};
+use crate::error::{Error, Restart, Result};
 use crate::pushdown::{Pushdown, Quota, Replica, Request, Slices};
-use crate::transaction::{Scan, Slot, StoreKind, TOO_LONG};
+use crate::transaction::{Scan, Slot, StoreKind};
 
 /// Pages grow up to this size while tombstones hide their rows.
 const PAGE_ROWS_MAX: usize = 256;
@@ -43,7 +43,10 @@ impl BranchStore<'_> {
         while out.len() < end && rest.0 < rest.1 {
             pages += 1;
             if pages > INLINE_PAGES_MAX && self.trunk.kind() == StoreKind::Overlay {
-                return Err(Error::retry(TOO_LONG, "the scan meets many deleted rows"));
+                return Err(Error::restart(
+                    Restart::TooLong,
+                    "the scan meets many deleted rows",
+                ));
             }
             let (from, to) = (&rest.0[..], &rest.1[..]);
             let covered = self.page(

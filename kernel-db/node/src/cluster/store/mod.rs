@@ -29,10 +29,9 @@ use crate::State;
 use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, call};
 use kernel_base::branch::Branch;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
-use kernel_base::transaction::TOO_LONG;
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
@@ -159,17 +158,19 @@ impl ClusterStore {
         earlier.unwrap_or_else(|| self.placement.group_of(slot))
     }
 
-    /// For an event loop: in `run`, a read fails with `TOO_LONG` if it needs much of the history or a
-    /// temporary file. None if a partition is on another node.
-    pub fn briefly<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> Option<T> {
-        if self.prefetches() {
-            return None;
-        }
+    pub fn has_remote_sources(&self) -> bool {
+        let mut sources = self.sources.values();
+        sources.any(|source| matches!(source, Source::Node(_)))
+    }
+
+    /// For an event loop: in `run`, a read fails with `Restart::TooLong` if it needs much of the
+    /// history or a temporary file. The store must have no remote sources.
+    pub fn briefly<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> T {
         self.is_brief = true;
         let result = run(self);
         self.is_brief = false;
         self.quota.return_to(0);
-        Some(result)
+        result
     }
 
     /// From now on reads what is newest, which is no snapshot.
@@ -371,7 +372,7 @@ impl ClusterStore {
 }
 
 fn needs_thread() -> Error {
-    Error::retry(TOO_LONG, "the read needs a thread")
+    Error::restart(Restart::TooLong, "the read needs a thread")
 }
 
 impl RowStore for ClusterStore {

@@ -5,18 +5,6 @@ use bytes::Bytes;
 use super::ClusterStore;
 use kernel_base::error::Result;
 use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
-use kernel_replication::txn_manager::Source;
-use kernel_storage::StateSnapshot;
-
-impl ClusterStore {
-    /// The timestamp and the replica, if the store reads only one partition, and that on this node.
-    pub fn only_local(&self) -> Option<(u64, &dyn StateSnapshot)> {
-        match self.sources.values().next() {
-            Some(Source::Here(state)) if self.sources.len() == 1 => Some((self.ts, &**state)),
-            _ => None,
-        }
-    }
-}
 
 /// One partition of a `ClusterStore`.
 pub struct OnePartition<'a> {

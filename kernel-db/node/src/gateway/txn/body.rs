@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use crate::resources::statement::charged;
 use crate::system_tables::cluster_view::ClusterView;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::fingerprint::Fingerprint;
-use kernel_base::transaction::{Lease, Transaction, WAITS};
+use kernel_base::transaction::{Lease, Transaction};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
-use kernel_sql::cluster::SystemTables;
-use kernel_sql::exec::{self, ExecCtx, StatementResult};
+use kernel_sql::exec::{self, StatementResult};
+use kernel_sql::run::Run;
 use kernel_sql::transaction::{Backfill, Outcomes, SqlTransaction};
 
 /// What a transaction does.
@@ -68,7 +68,10 @@ impl Body for SqlBody {
         }
         // A request to wait ends the run, whatever an exception handler has made of it.
         match env.wait.is_some_and(|wait| wait.until_us.is_some()) {
-            true => Err(Error::retry(WAITS, "the transaction waits for a change")),
+            true => Err(Error::restart(
+                Restart::Waits,
+                "the transaction waits for a change",
+            )),
             false => result,
         }
     }
@@ -87,22 +90,16 @@ impl SqlBody {
                 }]);
             }
         };
-        let statements = &work.statements;
-        let mut outcomes = Vec::with_capacity(statements.len());
-        let Some((first, _)) = statements.first() else {
-            return Ok(outcomes);
+        let Some((first, _)) = work.statements.first() else {
+            return Ok(Vec::new());
         };
-        let system: Option<&dyn SystemTables> = Some(&*self.system);
         let catalog = work.catalog.as_ref().unwrap_or(first.catalog());
-        exec::branch::within((store, self.partition), env, catalog, |store, env| {
-            let mut ctx = ExecCtx::new(store, env, catalog, system);
-            for (statement, params) in statements {
-                let outcome = statement.run_alone(&mut ctx, params);
-                outcomes.push(outcome.map_err(|error| Outcomes::before(&outcomes, error))?);
-            }
-            Outcomes::before_commit(&outcomes, &mut ctx)?;
-            Ok(outcomes)
-        })
+        let run = Run {
+            partition: Some(self.partition),
+            system: Some(&*self.system),
+            ..Run::new(store, env, catalog)
+        };
+        run.transaction(&work.statements)
     }
 }
 

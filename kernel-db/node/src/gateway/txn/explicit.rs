@@ -17,7 +17,8 @@ use super::stream::Earning;
 use crate::gateway::counting::elapsed_us;
 use crate::gateway::plans::{CachedPlan, work_of};
 use crate::gateway::reshape::{Described, described, show_columns};
-use crate::gateway::submit::{Txn, plan_of};
+use crate::gateway::snapshot::{ReadScope, SnapshotRead};
+use crate::gateway::submit::plan_of;
 use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
@@ -44,6 +45,17 @@ pub(super) struct GatewayTxn {
     /// Of the statements so far, if the connection has a session.
     hash: Cell<RequestHash>,
     has_rows: Cell<bool>,
+}
+
+/// A statement as its client has sent it.
+struct Submitted {
+    plan: Arc<CachedPlan>,
+    params: Arc<[Value]>,
+    /// The rows of an INSERT, in place of its parameters.
+    encoded: Option<Arc<EncodedRows>>,
+    described: Described,
+    stream: Option<Arc<dyn RowStream>>,
+    bounds: Bounds,
 }
 
 impl Gateway {
@@ -78,18 +90,28 @@ impl Gateway {
     /// One statement of an explicit transaction. On an error it has no effect.
     async fn explicit_statement(
         &self,
-        (open, info): (&mut OpenTxn, &Rc<ConnInfo>),
+        open: &mut OpenTxn,
+        info: &ConnInfo,
         mode: TxnMode,
-        (plan, encoded, described): (Arc<CachedPlan>, Option<Arc<EncodedRows>>, Described),
-        (params, stream): (Arc<[Value]>, Option<Arc<dyn RowStream>>),
-        bounds: Bounds,
+        statement: Submitted,
     ) -> Result<Outcome> {
         let reads_past = matches!(info.access.get(), Access::Past(_));
-        if reads_past || plan.prepared.is_timed() && mode.read_only {
-            let past =
-                self.past_statement((&open.env, info), plan, (params.to_vec(), stream), &bounds);
-            return within(&bounds, Box::pin(past)).await;
+        if reads_past || statement.plan.prepared.is_timed() && mode.read_only {
+            let read = self.read(self.past_read(&open.env, info, &statement)?);
+            let mut outcomes = within(&statement.bounds, read)
+                .await
+                .map_err(in_transaction)?;
+            let missing = || Error::internal("a statement without an outcome");
+            return outcomes.pop().ok_or_else(missing);
         }
+        let Submitted {
+            plan,
+            params,
+            encoded,
+            described,
+            stream,
+            bounds,
+        } = statement;
         if mode.read_only {
             refuse_write(&plan.prepared.kind)?;
         }
@@ -154,51 +176,39 @@ impl Gateway {
 
     /// AS OF SYSTEM TIME and `dbos.as_of` name their own snapshot. It has none of the transaction's
     /// writes.
-    async fn past_statement(
+    fn past_read(
         &self,
-        (env, info): (&TxnEnv, &Rc<ConnInfo>),
-        plan: Arc<CachedPlan>,
-        (params, stream): (Vec<Value>, Option<Arc<dyn RowStream>>),
-        bounds: &Bounds,
-    ) -> Result<Outcome> {
-        if plan.prepared.is_timed() && plan.reads_system() {
+        env: &TxnEnv,
+        info: &ConnInfo,
+        statement: &Submitted,
+    ) -> Result<SnapshotRead> {
+        if statement.plan.prepared.is_timed() && statement.plan.reads_system() {
             return Err(Error::unsupported(
                 "AS OF SYSTEM TIME over tables of schema dbos",
             ));
         }
-        let plan = self.current(&plan, &self.schema.catalog())?;
-        let scope = self.scope([(&*plan.prepared, &params[..])], env)?;
-        let stream = stream.filter(|_| plan.prepared.can_stream());
+        let plan = self.current(&statement.plan, &self.schema.catalog())?;
+        let params = statement.params.to_vec();
+        let scope = match info.access.get() {
+            Access::Past(ts) => ReadScope::SessionTime(ts),
+            Access::ReadOnly | Access::ReadWrite => {
+                ReadScope::Groups(self.scope([(&*plan.prepared, &params[..])], env)?.to_vec())
+            }
+        };
+        let stream = statement
+            .stream
+            .clone()
+            .filter(|_| plan.prepared.can_stream());
         let plans = vec![plan];
-        let past = Txn {
+        Ok(SnapshotRead {
             work: work_of(&plans, [params].into_iter(), info.context()),
             plans,
-            session: None,
-            may_repeat: false,
-            cancel: Arc::clone(&bounds.cancel),
-            began: Instant::now(),
-            deadline: bounds.deadline.into(),
-            overtime: bounds.overtime.clone(),
-            info: Rc::clone(info),
-            ordered: false,
-            access: info.access.get(),
-            lock_wait: bounds.lock_wait,
-            harmless: Rc::default(),
-            described: None,
+            context: info.context(),
+            scope,
             stream,
-        };
-        let read = match past.access {
-            Access::Past(ts) => self.read_as_of(ts, &past),
-            Access::ReadOnly | Access::ReadWrite => self.read(scope.to_vec(), &past),
-        };
-        let mut done =
-            read.await
-                .map_err(|error| match error.is_retry(sqlstate::SCHEMA_CHANGED) {
-                    true => schema_changed(),
-                    false => error,
-                })?;
-        done.pop()
-            .ok_or_else(|| Error::internal("a statement without an outcome"))
+            cancel: Arc::clone(&statement.bounds.cancel),
+            deadline: statement.bounds.deadline.into(),
+        })
     }
 
     /// Partitions that statements may touch.
@@ -246,31 +256,30 @@ impl ExplicitTxn for GatewayTxn {
         }
         async move {
             let (plan, encoded) = plan_and_rows(&statement)?;
-            let plan = (plan, encoded, described(&statement));
+            let described = described(&statement);
             let mut state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
             let cancel = Arc::clone(&bounds.cancel);
-            let (counted, params) = (Arc::clone(&plan.0), Arc::from(statement.params));
+            let params = Arc::from(statement.params);
             let stream = stream.map(|stream| {
                 let overtime = bounds.overtime.clone();
                 Arc::new(Earning { stream, overtime }) as _
             });
             let began = Instant::now();
-            let run = gateway.explicit_statement(
-                (&mut state, &connection.info),
-                mode,
-                plan,
-                (Arc::clone(&params), stream),
+            let submitted = Submitted {
+                plan: Arc::clone(&plan),
+                params: Arc::clone(&params),
+                encoded,
+                described,
+                stream,
                 bounds,
-            );
-            let result = run.await;
-            let (latency_us, failed) = (Some(elapsed_us(began)), result.is_err());
-            gateway.counter.count_statement(
-                &connection.info,
-                (&counted, &params),
-                latency_us,
-                failed,
-            );
+            };
+            let info = &connection.info;
+            let result = gateway
+                .explicit_statement(&mut state, info, mode, submitted)
+                .await;
+            let latency_us = Some(elapsed_us(began));
+            (gateway.counter).count_statement(info, (&plan, &params), latency_us, result.is_err());
             // It is over, although its flag lives on in the transaction: a cancel is for the next one.
             cancel.store(true, Ordering::Relaxed);
             *cell.borrow_mut() = (!state.is_broken()).then_some(state);
@@ -371,7 +380,11 @@ fn refuse_write(kind: &Kind) -> Result<()> {
     Err(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
 }
 
-fn schema_changed() -> Error {
+/// A client cannot repeat one statement of its transaction after a schema change.
+fn in_transaction(error: Error) -> Error {
+    if !error.is_retry(sqlstate::SCHEMA_CHANGED) {
+        return error;
+    }
     Error::retry(
         sqlstate::SERIALIZATION_FAILURE,
         "could not serialize access: the schema changed during the transaction",

@@ -17,8 +17,8 @@ use crate::gateway::order::Ticket;
 use crate::gateway::plans::{CachedPlan, system_tables};
 use crate::gateway::submit::Txn;
 use crate::gateway::target::partition_in;
-use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Transaction, WAITS, Wait};
+use kernel_base::error::{Error, Restart, Result};
+use kernel_base::transaction::{Transaction, Wait};
 use kernel_pg_server::Outcome;
 use kernel_replication::partition::{Place, decode_outcome};
 use kernel_replication::txn_manager::{Bounds, Finished, Implicit, Job, SchemaCheck};
@@ -74,7 +74,10 @@ impl Gateway {
             };
             let check = gateway.schema_check(txn.plans.clone(), scope);
             let result = gateway.run_implicit(&implicit, check).await;
-            if result.as_ref().is_err_and(|error| error.is_retry(WAITS)) {
+            if result
+                .as_ref()
+                .is_err_and(|error| error.is_restart(Restart::Waits))
+            {
                 tokio::time::sleep(POLL_EVERY).await;
             }
             result

@@ -21,13 +21,6 @@ pub(super) use session_locks::SessionLocks;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kernel_base::error::Error;
-
-/// It used up its steps on the event loop.
-pub(super) fn is_too_long(error: &Error) -> bool {
-    error.is_retry(kernel_replication::partition::TOO_LONG)
-}
-
 /// Between two looks at a cancel flag.
 const CANCEL_LOOK: Duration = Duration::from_millis(20);
 

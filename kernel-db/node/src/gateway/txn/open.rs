@@ -18,10 +18,10 @@ use super::super::plans::CachedPlan;
 use super::super::target::partition_in;
 use super::branch_ddl;
 use super::session_locks::SessionCalls;
-use super::statement::{Report, Statement, only_group};
+use super::statement::{Report, Statement};
 use crate::cluster::SnapshotHold;
 use crate::system_tables::cluster_view::ClusterView;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{RowLock, TxnEnv};
@@ -34,8 +34,9 @@ use kernel_sql::exec::branch::branch_of;
 use kernel_sql::exec::encoded::EncodedRows;
 use kernel_sql::exec::sequences::{SEQUENCE_SLOT, sequence_key};
 use kernel_sql::exec::{StatementResult, TxnState};
+use kernel_sql::run::Progress;
 use kernel_sql::schema::{
-    Lock, Mode, RESTART, SchemaAccess, Uncommitted, catalog_lock_key, commit_in_branch, commit_rows,
+    Lock, Mode, SchemaAccess, Uncommitted, catalog_lock_key, commit_in_branch, commit_rows,
 };
 use kernel_sql::stream::RowStream;
 
@@ -326,11 +327,13 @@ impl Gateway {
                 system: request.system.clone(),
                 env: open.env.clone(),
                 partition: partition_in(&scope),
-                state: open.state.clone(),
-                answers: request.calls.borrow().answers(),
+                progress: Progress {
+                    state: open.state.clone(),
+                    answers: request.calls.borrow().answers(),
+                },
                 committed: Arc::clone(&committed),
                 dynamic: report.clone().map(|report| (open.access.clone(), report)),
-                group: only_group(&plan, &scope),
+                group: self.only_group(&plan, &scope),
                 stream: request.stream_of(&plan),
                 hold: request.stream_of(&plan).and_then(|_| open.hold.clone()),
             },
@@ -354,10 +357,19 @@ impl Gateway {
         if is_stale {
             return Ok(None);
         }
-        let (outcome, state, answers) = result?;
-        request.calls.borrow_mut().finish(answers);
-        open.state = state;
+        let (outcome, progress) = result?;
+        request.calls.borrow_mut().finish(progress.answers);
+        open.state = progress.state;
         Ok(Some(outcome))
+    }
+
+    /// The one group of `scope`, if the plan is short and reads or writes only tables there.
+    fn only_group(&self, plan: &CachedPlan, scope: &[u32]) -> Option<u32> {
+        let suits = plan.prepared.touches_tables()
+            && !plan.prepared.is_dynamic()
+            && !plan.reads_system()
+            && !self.is_long(plan);
+        scope.first().copied().filter(|_| suits && scope.len() == 1)
     }
 
     async fn renew_if_large(&self, open: &mut OpenTxn, request: &Request) -> Result<()> {
@@ -413,7 +425,7 @@ impl Gateway {
         read: &Dependencies,
         error: Option<&Error>,
     ) -> Result<bool> {
-        let restarts = error.is_some_and(|error| error.is_retry(RESTART));
+        let restarts = error.is_some_and(|error| error.is_restart(Restart::SchemaLock));
         let locks = (restarts || error.is_none()) && !open.access.wanted.is_empty();
         let mut exclusive = Vec::new();
         if locks {

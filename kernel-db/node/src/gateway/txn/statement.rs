@@ -5,7 +5,6 @@
 //! deferred check, notification or advisory lock.
 
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -26,11 +25,10 @@ use kernel_replication::txn::busy::BusyTables;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key, NameScope};
-use kernel_sql::cluster::SystemTables;
 use kernel_sql::exec::advisory::Answers;
-use kernel_sql::exec::branch::within;
 use kernel_sql::exec::encoded::EncodedRows;
-use kernel_sql::exec::{ExecCtx, StatementResult, Stream, TxnCounters, TxnState};
+use kernel_sql::exec::{StatementResult, Stream, TxnCounters};
+use kernel_sql::run::{Input, Progress, Run};
 use kernel_sql::schema::SchemaAccess;
 use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::Outcomes;
@@ -46,8 +44,7 @@ pub(super) struct Statement {
     pub env: TxnEnv,
     /// One that the job may read.
     pub partition: u32,
-    pub state: TxnState,
-    pub answers: Answers,
+    pub progress: Progress,
     /// The committed catalogue.
     pub committed: Arc<Catalog>,
     pub dynamic: Option<(SchemaAccess, Report)>,
@@ -58,61 +55,38 @@ pub(super) struct Statement {
     pub hold: Option<SnapshotHold>,
 }
 
-/// The one group of `scope`, if the plan is short and reads or writes only tables there.
-pub(super) fn only_group(plan: &CachedPlan, scope: &[u32]) -> Option<u32> {
-    let prepared = &plan.prepared;
-    let suits = prepared.touches_tables()
-        && !prepared.is_dynamic()
-        && !prepared.is_large
-        && !plan.reads_system()
-        && !prepared.is_long.load(Ordering::Relaxed);
-    scope.first().copied().filter(|_| suits && scope.len() == 1)
-}
-
 impl Statement {
     fn execute(&self, store: &mut dyn Store, budget: Budget) -> Result<<Self as Body>::Output> {
         let mut env = TxnEnv {
             budget,
             ..self.env.clone()
         };
-        let own = (store, self.partition);
-        within(own, &mut env, &self.plan.catalog, |store, env| {
-            self.execute_over(store, env)
-        })
-    }
-
-    fn execute_over(
-        &self,
-        store: &mut dyn Store,
-        env: &mut TxnEnv,
-    ) -> Result<<Self as Body>::Output> {
         let mut access = self.dynamic.as_ref().map(|(access, _)| access.clone());
-        let system: Option<&dyn SystemTables> = Some(&*self.system);
-        let mut ctx = ExecCtx::new(store, env, &self.plan.catalog, system);
-        (ctx.state, ctx.answers) = (self.state.clone(), self.answers.clone());
-        if let Some(schema) = &mut ctx.state.schema {
-            schema.use_handle(&self.plan.catalog);
-        }
-        ctx.schema_access = access.as_mut();
         let planned = Some(self.committed.version);
-        ctx.stream = (self.stream.clone()).map(|rows| Box::new(Stream { rows, planned }));
-        let mut run = || match &self.encoded {
-            Some(rows) => self.plan.prepared.run_encoded(&mut ctx, rows),
-            None => self.plan.prepared.run_alone(&mut ctx, &self.params),
+        let run = Run {
+            partition: Some(self.partition),
+            system: Some(&*self.system),
+            stream: self.stream.clone().map(|rows| Stream { rows, planned }),
+            schema_access: access.as_mut(),
+            ..Run::new(store, &mut env, &self.plan.catalog)
         };
+        let input = match &self.encoded {
+            Some(rows) => Input::Rows(rows),
+            None => Input::Params(&self.params),
+        };
+        let execute = || run.statement(&self.plan.prepared, input, self.progress.clone());
         let Some((_, report)) = &self.dynamic else {
-            return Ok((run()?, ctx.state, ctx.answers));
+            return execute();
         };
-        let (outcome, read) = Dependencies::record(&self.committed, run);
-        let (state, answers) = (ctx.state, ctx.answers);
+        let (output, read) = Dependencies::record(&self.committed, execute);
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
         *report = (access.unwrap_or_default(), read);
-        Ok((outcome?, state, answers))
+        output
     }
 }
 
 impl Body for Statement {
-    type Output = (StatementResult, TxnState, Answers);
+    type Output = (StatementResult, Progress);
 
     fn writes(&self) -> bool {
         self.plan.prepared.writes()
@@ -152,7 +126,7 @@ impl Body for Statement {
     }
 
     fn encode_body(&self) -> Option<Bytes> {
-        if !self.answers.given.is_empty() {
+        if !self.progress.answers.given.is_empty() {
             return None;
         }
         let encoded = Encoded {
@@ -167,14 +141,14 @@ impl Body for Statement {
             statement_us: self.env.clock.statement_us,
             seed: self.env.seed,
             partition: self.env.partition,
-            counters: self.state.counters()?,
+            counters: self.progress.state.counters()?,
         };
         Some(encoded.encode_to_vec().into())
     }
 
-    fn encode_output(&self, (result, state, _): &Self::Output) -> Option<Bytes> {
+    fn encode_output(&self, (result, progress): &Self::Output) -> Option<Bytes> {
         let encoded = EncodedOutput {
-            counters: state.counters()?,
+            counters: progress.state.counters()?,
             result: Outcomes::encode(std::slice::from_ref(result)),
         };
         Some(encoded.encode_to_vec().into())
@@ -185,7 +159,14 @@ impl Body for Statement {
         let encoded = EncodedOutput::decode(bytes).map_err(|_| malformed())?;
         let result = Outcomes::decode(&encoded.result)?.pop();
         let result = result.ok_or_else(malformed)?;
-        Ok((result, encoded.counters.into(), Answers::default()))
+        Ok((result, progress_of(encoded.counters)))
+    }
+}
+
+fn progress_of(counters: TxnCounters) -> Progress {
+    Progress {
+        state: counters.into(),
+        answers: Answers::default(),
     }
 }
 
@@ -272,8 +253,7 @@ impl Gateway {
             system: Arc::clone(&self.status.view),
             env,
             partition: group - 1,
-            state: encoded.counters.into(),
-            answers: Answers::default(),
+            progress: progress_of(encoded.counters),
             committed,
             dynamic: None,
             group: None,

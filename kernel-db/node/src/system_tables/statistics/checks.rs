@@ -19,6 +19,7 @@ use kernel_sql::Value;
 use kernel_sql::catalog::Object;
 use kernel_sql::prepare::prepare;
 use kernel_sql::quote::quoted_identifier;
+use kernel_sql::run::Run;
 
 const SCHEMA: &str = "dbos_problem";
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -76,16 +77,14 @@ async fn query(status: &ClusterStatus, sql: String, cancel: Arc<AtomicBool>) -> 
     let (catalog, mut env) = (status.schema.catalog(), status.cluster.txn_env(None));
     env.budget = Budget::until(cancel).with_results(status.cluster.config.result_bytes_max);
     let run = move || {
-        prepare(&catalog, &sql, &[])?.execute_at(
-            &mut store,
-            &mut env,
-            &catalog,
-            &[],
-            Some(&*system),
-        )
+        let statement = (Arc::new(prepare(&catalog, &sql, &[])?), Vec::new());
+        let run = Run {
+            system: Some(&*system),
+            ..Run::new(&mut store, &mut env, &catalog)
+        };
+        run.transaction(&[statement])
     };
-    Ok(tokio::task::spawn_blocking(|| caught(run))
-        .await
-        .map_err(|_| gone())??
-        .rows)
+    let results = tokio::task::spawn_blocking(|| caught(run)).await;
+    let results = results.map_err(|_| gone())??;
+    Ok(results.into_iter().flat_map(|result| result.rows).collect())
 }

@@ -10,9 +10,9 @@ use crate::partition::overlay::view::lock_not_available;
 use crate::partition::queues::{Behind, Parked, Turn, Wait, Want};
 use crate::partition::replica::{Now, Output, Request};
 use crate::txn::messages::{
-    Blocker, Interrupt, LockMode, LockTable, Requester, Span, TxnId, WaitPolicy, Waiter, YIELDED,
+    Blocker, Interrupt, LockMode, LockTable, Requester, Span, TxnId, WaitPolicy, Waiter,
 };
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_storage::StateStore;
 
 /// How long a request that should not wait waits for implicit transactions, in microseconds.
@@ -236,8 +236,8 @@ pub(super) fn wait_aside(txn: TxnId, requester: Requester, holder: TxnId) -> Wai
 }
 
 fn yielded() -> Error {
-    Error::retry(
-        YIELDED,
+    Error::restart(
+        Restart::Yielded,
         "a long-running transaction holds a conflicting lock",
     )
 }

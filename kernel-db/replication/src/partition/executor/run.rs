@@ -13,9 +13,9 @@ use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
 #[cfg(feature = "injected-bugs")]
 use crate::partition::waits::Parked;
 use crate::txn::messages::{Requester, Span};
-use kernel_base::error::{Error, Result, caught};
+use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_base::injected_bugs::{InjectedBug, Injection};
-use kernel_base::transaction::{Budget, Line, Store, TOO_LONG, Transaction, TxnEnv, WAITS, Wait};
+use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, Wait};
 use kernel_storage::StateStore;
 
 /// Keys and ranges that one waiting transaction may have read.
@@ -37,7 +37,7 @@ pub(super) enum Stopped {
 fn wait_behind(blocked: Blocked, env: &TxnEnv) -> Result<(Result<Bytes>, bool), Stopped> {
     if env.budget.has_set_lock_timeout() && matches!(blocked, Blocked::By { .. }) {
         // Only the gateway can end the wait, and let the function catch that.
-        let error = Error::retry(TOO_LONG, "the statement must wait at the gateway");
+        let error = Error::restart(Restart::TooLong, "the statement must wait at the gateway");
         return Ok((Err(error), false));
     }
     let pid = env.context.as_ref().map_or(0, |context| context.pid);
@@ -278,7 +278,8 @@ pub(super) fn finish<S: StateStore>(
 }
 
 fn still_waiting() -> Error {
-    Error::retry(WAITS, "nothing has changed yet").hint("send the request again to go on waiting")
+    Error::restart(Restart::Waits, "nothing has changed yet")
+        .hint("send the request again to go on waiting")
 }
 
 fn reads_too_much() -> Error {

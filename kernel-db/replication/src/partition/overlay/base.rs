@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use super::base_cache::{BaseCache, Request};
 use super::{Overlay, table_of};
-use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Scan, TOO_LONG};
+use kernel_base::error::{Error, Restart, Result};
+use kernel_base::transaction::Scan;
 use kernel_storage::{Reading, StateStore};
 
 /// The searches of the history in one run on an event loop.
@@ -18,7 +18,10 @@ pub(crate) const SEARCHES_MAX: u32 = 128;
 pub(crate) fn count_search(searches: &mut u32) -> Result<()> {
     *searches += 1;
     if *searches > SEARCHES_MAX {
-        return Err(Error::retry(TOO_LONG, "the run reads many old rows"));
+        return Err(Error::restart(
+            Restart::TooLong,
+            "the run reads many old rows",
+        ));
     }
     Ok(())
 }

@@ -11,13 +11,11 @@ use super::{Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::branch::Branch;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::head::is_head;
 use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
-use kernel_base::transaction::{
-    JournalStore, LockStore, RowStore, SequenceStore, StoreKind, TOO_LONG,
-};
+use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore, StoreKind};
 use kernel_base::transaction::{Scan, Slot as PartitionSlot};
 use kernel_storage::StateStore;
 
@@ -203,7 +201,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
             return Ok(());
         }
         Err(match self.can_move {
-            true => Error::retry(TOO_LONG, "the writes do not fit into one log entry"),
+            true => Error::restart(Restart::TooLong, "the writes do not fit into one log entry"),
             false => write_set_too_large(max),
         })
     }

@@ -510,9 +510,8 @@ impl<'a> Binder<'a> {
             inlined_call: self.inlined_call,
             hides_rows: self.hides_rows,
             is_plain_read: !writes && !calls,
-            is_long: AtomicBool::new(false),
             is_large: false,
-            scan_size: Default::default(),
+            cost: Default::default(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Advisory locks: locks on keys that have no row.
 //!
 //! A transaction's advisory lock is an ordinary row lock. A session's lock outlives the transaction,
-//! so the executor cannot take it. A call ends the run with [`SESSION_LOCK`], the gateway does what
+//! so the executor cannot take it. A call ends the run with `Restart::SessionLock`, the gateway does what
 //! was asked, and the statement runs again with the answer.
 
 use std::collections::BTreeMap;
@@ -11,12 +11,10 @@ use rpds::RedBlackTreeSetSync;
 
 use super::{ExecCtx, Notice};
 use crate::{Value, codec};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{ADVISORY, LockMode, WaitPolicy};
 use kernel_base::transaction::{RowLock, Slot};
 
-/// SQLSTATE of "the gateway must serve a call on a session's lock" (class Retry).
-pub const SESSION_LOCK: &str = "DB011";
 /// Advisory locks of one transaction, and of one session.
 pub const LOCKS_MAX: usize = 1024;
 
@@ -65,14 +63,14 @@ impl SessionCall {
     pub fn of_error(error: &Error) -> Option<(Self, usize)> {
         let detail = error
             .get_detail()
-            .filter(|_| error.is_retry(SESSION_LOCK))?;
+            .filter(|_| error.is_restart(Restart::SessionLock))?;
         serde_json::from_str(detail).ok()
     }
 
     fn into_error(self, used: usize) -> Error {
         let detail = serde_json::to_string(&(self, used)).unwrap_or_default();
-        Error::retry(
-            SESSION_LOCK,
+        Error::restart(
+            Restart::SessionLock,
             "a session's advisory lock cannot be used here",
         )
         .detail(detail)

@@ -72,6 +72,7 @@ use super::Value;
 use super::catalog::{Catalog, FunctionDef};
 use super::functions::FnCtx;
 use super::plan::{Expr, Plan};
+use super::run::Time;
 use super::schema::SchemaAccess;
 pub use crate::cluster::SystemTables;
 pub use backfill::{dropped_index, run as backfill};
@@ -108,8 +109,7 @@ pub struct ExecCtx<'a> {
     pub notices: Vec<Notice>,
     /// True if the store is a `StoreKind::Overlay`.
     pub(super) is_overlay: bool,
-    /// The statement runs under the setting `dbos.as_of`.
-    pub(super) reads_past: bool,
+    pub(super) time: Time,
     /// Applies the session's time zone and styles to this thread.
     _style: crate::time::style::Scope,
     /// Bytes of the notices of all statements so far.
@@ -159,7 +159,7 @@ impl<'a> ExecCtx<'a> {
         Self {
             _style: crate::time::style::enter_shared(env.context.as_ref()),
             is_overlay: store.kind() == StoreKind::Overlay,
-            reads_past: false,
+            time: Time::Present,
             store,
             env,
             committed: catalog,
@@ -193,6 +193,11 @@ impl<'a> ExecCtx<'a> {
     #[inline]
     pub fn catalog(&self) -> &Arc<Catalog> {
         self.state.catalog(self.committed)
+    }
+
+    /// True if the statement runs under the setting `dbos.as_of`.
+    fn reads_past(&self) -> bool {
+        self.time == Time::OfSession
     }
 
     fn actor(&self) -> crate::catalog::Actor {
@@ -411,7 +416,7 @@ fn run_statement(
             query::run(call, &Frame::new(params), ctx, &mut |_, _| Ok(true))?;
             Ok(Done::new(verb, 0, Vec::new()))
         }
-        Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past => {
+        Plan::Insert(_) | Plan::Update(_) | Plan::Delete(_) if ctx.reads_past() => {
             Err(crate::settings::write_in_the_past("change rows"))
         }
         Plan::Insert(insert) => insert::insert(insert, ctx, params),

@@ -17,7 +17,7 @@ impl ExecCtx<'_> {
     /// 25006 under the setting. `what` completes "cannot ...".
     #[inline]
     pub fn require_present(&self, what: &str) -> Result<()> {
-        match self.reads_past {
+        match self.reads_past() {
             true => Err(write_in_the_past(what)),
             false => Ok(()),
         }
@@ -26,7 +26,7 @@ impl ExecCtx<'_> {
     /// The nodes do not keep their earlier state, so most relations of `dbos` have no past.
     pub(super) fn check_system_relation(&self, table: &Table) -> Result<()> {
         let has_past = table.schema != KERNEL_SCHEMA || HISTORIES.contains(&table.name.as_str());
-        match self.reads_past && !has_past {
+        match self.reads_past() && !has_past {
             true => Err(only_present(&format!("dbos.{}", table.name))),
             false => Ok(()),
         }
@@ -45,7 +45,7 @@ impl ExecCtx<'_> {
             Lookup::Cancel | Lookup::Terminate | Lookup::TerminateWithin => {
                 self.require_side_effects("signal a connection")
             }
-            _ if !self.reads_past => Ok(()),
+            _ if !self.reads_past() => Ok(()),
             Lookup::Notify => Err(write_in_the_past("send a notification")),
             Lookup::SequenceValue | Lookup::SequenceIsCalled => Err(only_present("a sequence")),
             _ if lookup.is_advisory() => Err(write_in_the_past("use advisory locks")),

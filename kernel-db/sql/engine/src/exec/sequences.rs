@@ -12,9 +12,9 @@ use bytes::Bytes;
 use super::{ExecCtx, keys};
 use crate::Value;
 use crate::catalog::Sequence;
-use kernel_base::error::{Error, Result};
+use kernel_base::error::{Error, Restart, Result};
 use kernel_base::sequence::{Drawn, Position, SequenceRow, Series, count_of, session_value};
-use kernel_base::transaction::{Slot, TOO_LONG};
+use kernel_base::transaction::Slot;
 
 /// The slot of all sequences.
 pub const SEQUENCE_SLOT: Slot = 0;
@@ -45,8 +45,8 @@ pub fn sequence_key(id: u32) -> Bytes {
 fn require_reach(all_partitions: bool, ctx: &ExecCtx<'_>) -> Result<()> {
     let elsewhere = ctx.env.partition > 0 || (all_partitions && ctx.env.partitions > 1);
     match ctx.env.wait.is_some() && !ctx.store.kind().takes_locks() && elsewhere {
-        true => Err(Error::retry(
-            TOO_LONG,
+        true => Err(Error::restart(
+            Restart::TooLong,
             "the sequence is in another partition",
         )),
         false => Ok(()),

@@ -3,8 +3,8 @@
 use super::expr::Expr;
 use crate::prepare::Route;
 use crate::{Value, codec};
-use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Slot, TOO_LONG};
+use kernel_base::error::{Error, Restart, Result};
+use kernel_base::transaction::Slot;
 
 /// How one table access or routine call finds its partition.
 #[derive(Debug, Clone)]
@@ -132,7 +132,7 @@ impl Routing {
             };
             match added {
                 // This runs on the event loop: a key that takes long to work out counts as unknown.
-                Err(error) if error.is_retry(TOO_LONG) => return Ok(everywhere),
+                Err(error) if error.is_restart(Restart::TooLong) => return Ok(everywhere),
                 // The run reports bad data, if it reaches the access at all.
                 Err(error) if error.sqlstate().starts_with("22") => return Ok(everywhere),
                 added => added?,

@@ -3,16 +3,13 @@
 //! The executor never waits for these. It lists the locks that it wants, and the gateway takes them
 //! after the run. If the catalogue has changed meanwhile in a way that the run could have noticed,
 //! the gateway undoes the run and repeats it. A run that cannot continue without a lock, or without
-//! more ids, ends with [`RESTART`].
+//! more ids, ends with `Restart::SchemaLock`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::catalog::Key;
-use kernel_base::error::Error;
-
-/// SQLSTATE of "undo this run, provide what it wants, and run it again" (class Retry).
-pub const RESTART: &str = "DB006";
+use kernel_base::error::{Error, Restart};
 
 /// Locks are taken in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,6 +105,9 @@ impl SchemaAccess {
     }
 
     pub fn restart() -> Error {
-        Error::retry(RESTART, "the statement must run again under a schema lock")
+        Error::restart(
+            Restart::SchemaLock,
+            "the statement must run again under a schema lock",
+        )
     }
 }

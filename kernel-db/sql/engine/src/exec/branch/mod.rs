@@ -41,36 +41,42 @@ pub fn require_trunk(env: &TxnEnv, what: &str) -> Result<()> {
     branch_of(env).map_or(Ok(()), |_| Err(refused(what)))
 }
 
-/// Calls `run` with the store of the transaction's branch, or on the trunk with `store` itself.
-/// `partition` is one that `store` can read.
+/// True unless both the connection and the plan are on the trunk.
 #[inline]
-pub fn within<T>(
-    (store, partition): (&mut dyn Store, u32),
-    env: &mut TxnEnv,
-    catalog: &Catalog,
-    run: impl FnOnce(&mut dyn Store, &mut TxnEnv) -> Result<T>,
-) -> Result<T> {
-    let (branch, rules) = match (branch_of(env), &catalog.branch) {
-        (None, None) => return run(store, env),
-        (Some(branch), Some(rules)) => (branch, rules),
-        _ => {
-            return Err(Error::internal(
-                "a plan and its connection differ in their branch",
-            ));
-        }
+pub(crate) fn is_involved(env: &TxnEnv, catalog: &Catalog) -> bool {
+    branch_of(env).is_some() || catalog.branch.is_some()
+}
+
+/// The store through which a run sees its branch. `partition` is one that `trunk` can read.
+pub(crate) fn enter<'a>(
+    trunk: &'a mut dyn Store,
+    partition: u32,
+    env: &TxnEnv,
+    catalog: &'a Catalog,
+) -> Result<BranchStore<'a>> {
+    let Some((branch, rules)) = branch_of(env).zip(catalog.branch.as_ref()) else {
+        let message = "a plan and its connection differ in their branch";
+        return Err(Error::internal(message));
     };
     let log = ReadLog::find(branch).ok_or_else(ended)?;
-    let mut own = BranchStore::new(store, branch, &rules.modes, partition as Slot).with_log(log);
-    let result = run(&mut own, env);
+    Ok(BranchStore::new(trunk, branch, &rules.modes, partition as Slot).with_log(log))
+}
+
+/// Ends a run in a branch. `failure` is the run's error, if it has one.
+pub(crate) fn leave(
+    store: BranchStore<'_>,
+    env: &mut TxnEnv,
+    failure: Option<&Error>,
+) -> Result<()> {
     let asked = env.lease.as_mut().and_then(|lease| lease.asked.as_mut());
     if let Some(LeaseAsk::Claim { table, .. }) = asked {
-        *table = (rules.modes.of(*table).lane(branch)).map_or(0, |lane| lane.0);
+        *table = store.stored_table(*table);
     }
-    match result {
-        // The base of a branch that has ended may be gone.
-        Err(error) if error.sqlstate() != sqlstate::SNAPSHOT_TOO_OLD => Err(error),
-        result => own.finish().and(result),
+    // The base of a branch that has ended may be gone. `finish` then gives the better error.
+    if failure.is_none_or(|error| error.sqlstate() == sqlstate::SNAPSHOT_TOO_OLD) {
+        store.finish()?;
     }
+    Ok(())
 }
 
 /// In a branch, tells the store with which rights the next row is written.

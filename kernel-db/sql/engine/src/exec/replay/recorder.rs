@@ -41,7 +41,7 @@ pub(in crate::exec) fn record(
     args: Vec<Value>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Returned> {
-    let Some(context) = ctx.env.context.clone().filter(|_| !ctx.reads_past) else {
+    let Some(context) = ctx.env.context.clone().filter(|_| !ctx.reads_past()) else {
         return eval::invoke(def, compiled, args, ctx);
     };
     let mut header = header(def, ctx);

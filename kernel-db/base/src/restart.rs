@@ -1,0 +1,53 @@
+//! The reasons for which the kernel abandons a run and repeats it.
+//!
+//! A restart travels as an [`Error`](crate::error::Error) of class `Retry`, so that it unwinds the
+//! executor and undoes the run's writes. A procedure can neither raise nor catch one.
+
+/// Why a run must be repeated. The run has had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    /// The work is too long for an event loop, or it must block. The gateway runs it on a thread.
+    TooLong,
+    /// The transaction waits for a change of what it has read.
+    Waits,
+    /// The request before this one in its pipeline has not run at the leader.
+    OutOfTurn,
+    /// A request with `WaitPolicy::Yield` would have to wait long for a lock.
+    Yielded,
+    /// The gateway must serve a call on a session's advisory lock.
+    SessionLock,
+    /// The snapshot lacks a table, because it has passed a large transaction that writes the table.
+    TableBusy,
+    /// The gateway must provide the schema locks or the ids that a DDL statement has asked for.
+    SchemaLock,
+}
+
+impl Restart {
+    const ALL: [Self; 7] = [
+        Self::TooLong,
+        Self::Waits,
+        Self::OutOfTurn,
+        Self::Yielded,
+        Self::SessionLock,
+        Self::TableBusy,
+        Self::SchemaLock,
+    ];
+
+    /// The SQLSTATE that stands for it in the peer protocol and in the log.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::TooLong => "DB003",
+            Self::Waits => "DB005",
+            Self::OutOfTurn => "DB007",
+            Self::Yielded => "DB010",
+            Self::SessionLock => "DB011",
+            Self::TableBusy => "DB012",
+            Self::SchemaLock => "DB014",
+        }
+    }
+
+    /// The reason behind another node's error of class `Retry`.
+    pub fn from_code(code: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|reason| reason.code() == code)
+    }
+}

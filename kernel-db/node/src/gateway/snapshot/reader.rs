@@ -1,0 +1,194 @@
+//! Runs the statements of a read over an open snapshot.
+//!
+//! The hop to a thread and back takes longer than a short read. Two kinds of statement therefore
+//! try the event loop first, if this node has all their partitions: the lookup of one earlier row,
+//! and a search through GIN indexes. A run that exceeds its steps there, or that needs much of the
+//! history, starts again on a thread.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::open::Snapshot;
+use super::{ReadScope, SnapshotRead};
+use crate::clock::wall_us;
+use crate::cluster::ClusterStore;
+use crate::gateway::plans::CachedPlan;
+use crate::gateway::submit::respond;
+use crate::gateway::target::partition_in;
+use crate::resources::loop_share;
+use crate::system_tables::cluster_view::ClusterView;
+use kernel_base::error::{Error, Restart, Result};
+use kernel_base::transaction::{Budget, TxnEnv};
+use kernel_base::unsent::Unsent;
+use kernel_pg_server::Outcome;
+use kernel_sql::catalog::Catalog;
+use kernel_sql::exec::Stream;
+use kernel_sql::plan::{Plan, QueryBody, Source};
+use kernel_sql::run::{BoundPlan, Run, Time};
+use kernel_sql::run_cost::SHORT_STEPS_MAX;
+
+/// A search that takes longer is not short, however few its steps.
+const SHORT_TIME_MAX: Duration = Duration::from_millis(2);
+
+pub(super) struct Reader {
+    pub snapshot: Snapshot,
+    pub job: ReadJob,
+}
+
+/// What is the same for each run of the statements.
+pub(super) struct ReadJob {
+    pub read: Arc<SnapshotRead>,
+    pub catalog: Arc<Catalog>,
+    pub system: Arc<ClusterView>,
+    pub unsent: Arc<Unsent>,
+    pub result_bytes_max: u64,
+}
+
+pub(super) struct Ran {
+    pub outcomes: Result<Vec<Outcome>>,
+    /// The newest schema version of the partitions, after the last read.
+    pub schema_version: u64,
+}
+
+impl Reader {
+    /// None if the statements need a thread.
+    pub fn run_on_event_loop(&mut self) -> Result<Option<Ran>> {
+        if !self.is_short() {
+            return Ok(None);
+        }
+        let began = Instant::now();
+        let mut env = self.snapshot.env.clone();
+        env.budget = Budget::new(SHORT_STEPS_MAX).with_results(self.job.result_bytes_max);
+        let partition = partition_in(&self.snapshot.groups);
+        let statements = &self.job.read.work.statements;
+        let run = |store: &mut _| self.job.run(store, &mut env, partition, statements);
+        let outcomes = self.snapshot.store.briefly(run);
+        loop_share::charge(self.job.read.context.account(), began);
+        match outcomes {
+            Err(error) if error.is_restart(Restart::TooLong) => Ok(None),
+            outcomes => self.finish(outcomes).map(Some),
+        }
+    }
+
+    pub fn run_on_thread(mut self) -> Result<Ran> {
+        let mut statements = self.job.read.work.statements.clone();
+        let mut retained_until_us = i64::MAX;
+        let goes_back = self.snapshot.is_past && !self.snapshot.groups.is_empty();
+        for (plan, (statement, _)) in self.job.read.plans.iter().zip(&mut statements) {
+            if goes_back
+                && !plan.is_ddl()
+                && let Some((earlier, until_us)) = self.snapshot.go_back(plan)?
+            {
+                self.job.catalog = Arc::clone(earlier.catalog());
+                retained_until_us = until_us;
+                *statement = Arc::new(earlier);
+            }
+        }
+        let cancel = Arc::clone(&self.job.read.cancel);
+        let partition = partition_in(&self.snapshot.groups);
+        let Snapshot { store, env, .. } = &mut self.snapshot;
+        env.budget = Budget::until(cancel).with_results(self.job.result_bytes_max);
+        let outcomes = self.job.run(store, env, partition, &statements);
+        self.finish(check_retained(retained_until_us).and(outcomes))
+    }
+
+    fn finish(&mut self, outcomes: Result<Vec<Outcome>>) -> Result<Ran> {
+        // Dropped rows have no history, so the newest version counts, after the last read.
+        self.snapshot.store.read_newest();
+        let (_, schema_version) = self.snapshot.store.schemas(&self.snapshot.groups)?;
+        Ok(Ran {
+            outcomes,
+            schema_version,
+        })
+    }
+
+    fn is_short(&mut self) -> bool {
+        let [plan] = &self.job.read.plans[..] else {
+            return false;
+        };
+        let suits = plan.prepared.cost.is_short()
+            && self.job.read.stream.is_none()
+            && !self.snapshot.store.has_remote_sources();
+        if self.snapshot.is_past {
+            suits && self.snapshot.has_row_as_planned(plan)
+        } else {
+            suits && is_search(plan)
+        }
+    }
+}
+
+impl ReadJob {
+    fn run(
+        &self,
+        store: &mut ClusterStore,
+        env: &mut TxnEnv,
+        partition: u32,
+        statements: &[BoundPlan],
+    ) -> Result<Vec<Outcome>> {
+        let stream = self.read.stream.clone();
+        let run = Run {
+            partition: Some(partition),
+            system: Some(&*self.system),
+            time: match self.read.scope {
+                ReadScope::Groups(_) => Time::OfStatement,
+                ReadScope::SessionTime(_) => Time::OfSession,
+            },
+            stream: stream.map(|rows| Stream {
+                rows,
+                planned: None,
+            }),
+            ..Run::new(store, env, &self.catalog)
+        };
+        let began = Instant::now();
+        let outcomes = respond(&self.unsent, || run.transaction(statements));
+        if let [plan] = &self.read.plans[..]
+            && began.elapsed() >= SHORT_TIME_MAX
+            && is_search(plan)
+        {
+            plan.prepared.cost.raise(SHORT_STEPS_MAX + 1);
+        }
+        outcomes
+    }
+}
+
+impl Snapshot {
+    /// True if the plan looks up one row, in a table whose definition has not changed since.
+    fn has_row_as_planned(&mut self, plan: &CachedPlan) -> bool {
+        let Some(table) = plan.prepared.plan.point_table() else {
+            return false;
+        };
+        if let Some(then) = &self.then {
+            let earlier = then.table_by_oid(table.meta.oid);
+            return earlier
+                .is_some_and(|old| old.id == table.id && old.meta.version == table.meta.version);
+        }
+        // The run on a thread reports an error of this lookup.
+        let versions = self.store.briefly(|store| store.schemas(&self.groups));
+        versions.is_ok_and(|(oldest, _)| oldest >= plan.catalog.version)
+    }
+}
+
+/// True if the plan searches one table of the trunk through GIN indexes.
+fn is_search(plan: &CachedPlan) -> bool {
+    let Plan::Query(query) = &plan.prepared.plan else {
+        return false;
+    };
+    let QueryBody::Select { steps, .. } = &query.body else {
+        return false;
+    };
+    let [step] = &steps[..] else { return false };
+    matches!(&step.source, Source::Table { access, .. } if access.has_search())
+        && plan.prepared.is_plain_read
+        && !(plan.prepared.is_large || plan.prepared.is_timed() || plan.reads_system())
+        && plan.catalog.branch.is_none()
+}
+
+/// After the last read: the rows that a TRUNCATE took are there until `until_us`.
+fn check_retained(until_us: i64) -> Result<()> {
+    if wall_us() <= until_us {
+        return Ok(());
+    }
+    let message =
+        "snapshot too old: the table was truncated, and its earlier rows are no longer retained";
+    Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message).hint("read at a later time"))
+}

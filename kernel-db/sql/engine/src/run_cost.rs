@@ -1,0 +1,86 @@
+//! Estimates the cost of a statement's next run from its last one.
+//!
+//! A plan does not depend on statistics, so only a run shows how many rows it meets. The gateway
+//! uses the estimate to start the next run where it will probably finish:
+//!
+//! | Estimate | The next run |
+//! |---|---|
+//! | at most [`SHORT_STEPS_MAX`] | may stay on the event loop, even on a snapshot |
+//! | more, in an aggregate of one range of keys | gets a snapshot and a batch plan |
+//! | more than the event loop's limit | starts on a thread |
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::plan::{Access, Plan, QueryBody, Source};
+use crate::prepare::Prepared;
+
+pub const SHORT_STEPS_MAX: u64 = 2048;
+/// A batch plan takes fewer steps than a row plan. An aggregate therefore counts as short again
+/// only below this number, and does not alternate between the two executors.
+const SHORT_BATCH_STEPS_MAX: u64 = 512;
+
+/// The estimate in steps. A short statement never writes it, because all event loops read it.
+#[derive(Debug, Default)]
+pub struct RunCost(AtomicU64);
+
+impl RunCost {
+    #[inline]
+    pub fn steps(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    pub fn is_short(&self) -> bool {
+        self.steps() <= SHORT_STEPS_MAX
+    }
+
+    /// Records that a run costs at least `steps`.
+    pub fn raise(&self, steps: u64) {
+        self.0.fetch_max(steps, Ordering::Relaxed);
+    }
+}
+
+impl Prepared {
+    /// True if a batch plan will probably be faster than the row executor.
+    #[inline]
+    pub fn aggregates_many_rows(&self) -> bool {
+        !self.cost.is_short() && aggregates_a_range(self)
+    }
+
+    /// Records the steps of a run. One that has failed gives only a lower bound.
+    #[inline]
+    pub(crate) fn record_cost(&self, steps: u64, has_finished: bool) {
+        if steps <= SHORT_STEPS_MAX && self.cost.is_short() {
+            return;
+        }
+        if !has_finished {
+            self.cost.raise(steps);
+        } else if steps >= SHORT_BATCH_STEPS_MAX && aggregates_a_range(self) {
+            let steps = steps.max(SHORT_STEPS_MAX + 1);
+            self.cost.0.store(steps, Ordering::Relaxed);
+        } else {
+            self.cost.0.store(steps, Ordering::Relaxed);
+        }
+    }
+}
+
+/// True if a batch plan would read exactly the rows that the row plan reads.
+fn aggregates_a_range(statement: &Prepared) -> bool {
+    let Plan::Query(query) = &statement.plan else {
+        return false;
+    };
+    let QueryBody::Select {
+        steps,
+        grouping: Some(grouping),
+        ..
+    } = &query.body
+    else {
+        return false;
+    };
+    let [step] = &steps[..] else { return false };
+    let mut is_plain = statement.is_plain_read && !grouping.first_rows;
+    query.expressions(&mut |e| is_plain &= !e.has_subquery() && !e.is_volatile());
+    let is_range = matches!(&step.source, Source::Table { access: Access::Range(range), .. }
+        if range.index.is_none() && range.search.is_none());
+    is_plain && is_range && step.each.is_none() && step.captured_table().is_none()
+}
