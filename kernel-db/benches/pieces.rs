@@ -7,7 +7,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use kernel_db::partition::apply::payload::{LogPayload, Op as LogOp, Put, op::Kind};
 use kernel_db::partition::apply::{self, ApplyJob};
-use kernel_db::partition::{Budget, Overlay, OverlayLimits, RowStore, Transaction, TxnEnv};
+use kernel_db::partition::{Budget, Overlay, OverlayLimits, RowWrite, Store, Transaction, TxnEnv};
 use kernel_db::sql::catalog::Catalog;
 use kernel_db::sql::codec::{key, row};
 use kernel_db::sql::prepare::prepare;
@@ -96,7 +96,8 @@ fn overlay(criterion: &mut Criterion) {
     };
     let mut view = overlay.begin();
     for n in 0..10_000 {
-        view.put(overlay_key(n), value.clone()).unwrap();
+        view.write(&overlay_key(n), None, RowWrite::Put(value.clone()))
+            .unwrap();
     }
     view.commit();
     let keys: Vec<Bytes> = (0..10_000).map(overlay_key).collect();
@@ -112,7 +113,8 @@ fn overlay(criterion: &mut Criterion) {
             n += 1;
             let mut view = overlay.begin();
             let key = keys[(n * 7919 % 10_000) as usize].clone();
-            view.put(key, value.clone()).unwrap();
+            view.write(&key, None, RowWrite::Put(value.clone()))
+                .unwrap();
             view.commit();
             close(&mut overlay, n);
         });
@@ -122,8 +124,9 @@ fn overlay(criterion: &mut Criterion) {
             n += 1;
             let key = overlay_key(1_000_000 + n);
             let mut view = overlay.begin();
-            view.put_new(key.clone(), value.clone()).unwrap();
-            view.delete(&key).unwrap();
+            view.write(&key, None, RowWrite::PutNew(value.clone()))
+                .unwrap();
+            view.write(&key, None, RowWrite::Delete).unwrap();
             view.commit();
             close(&mut overlay, n);
         });

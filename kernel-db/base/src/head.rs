@@ -1,7 +1,7 @@
 //! The first bytes of a large row, which a store can return without loading the row.
 //!
 //! A state store keeps a large row in a segment file, and its first [`BYTES`] beside the key. A
-//! statement that needs only leading columns says so with `RowStore::accept_heads`. A read may then
+//! statement that needs only leading columns says so with `StoreMode::AcceptHeads`. A read may then
 //! return a **head** in place of the row: a magic number, the XXH3 of the whole row, and those bytes.
 //! The statement reads again if the head lacks one of its columns.
 //!

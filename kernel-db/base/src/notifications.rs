@@ -105,7 +105,7 @@ pub fn rows_to_append(
 pub fn append(store: &mut dyn Store, notifications: Vec<Notification>) -> Result<()> {
     let head = store.get_to_write(HEAD, Some(SLOT))?;
     for (key, value) in rows_to_append(head.as_deref(), notifications)? {
-        store.put_at(key, value, Some(SLOT))?;
+        store.put(&key, value, Some(SLOT))?;
     }
     Ok(())
 }
@@ -118,7 +118,7 @@ pub fn delete_up_to(store: &mut dyn Store, last: u64, offset: u64) -> Result<Opt
         if let Some(row) = store.get(&key, Some(SLOT))?
             && Notification::decode(row).map_err(|_| damaged())?.position <= last
         {
-            store.delete(&key)?;
+            store.delete(&key, None)?;
         }
     }
     Ok((end < RING && end <= last).then_some(end))
@@ -166,12 +166,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore};
+    use crate::transaction::{RowWrite, Scan, Store};
 
     #[derive(Default)]
     struct Rows(BTreeMap<Bytes, Bytes>);
 
-    impl RowStore for Rows {
+    impl Store for Rows {
         fn get(&mut self, key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
             Ok(self.0.get(key).cloned())
         }
@@ -180,17 +180,14 @@ mod tests {
             Err(Error::internal("the log is read by key"))
         }
 
-        fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-            self.0.insert(key, value);
+        fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
+            let entry = write
+                .into_value()
+                .map(|value| (Bytes::copy_from_slice(key), value));
+            self.0.extend(entry);
             Ok(())
         }
     }
-
-    impl LockStore for Rows {}
-
-    impl SequenceStore for Rows {}
-
-    impl JournalStore for Rows {}
 
     #[test]
     fn the_ring_is_bounded_and_a_reader_notices_what_it_has_missed() {

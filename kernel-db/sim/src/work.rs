@@ -48,7 +48,7 @@ fn load(store: &mut dyn Store, table: u32, row: u64) -> Result<u64> {
 fn save(store: &mut dyn Store, table: u32, row: u64, value: u64, padding: usize) -> Result<()> {
     let mut bytes = value.to_be_bytes().to_vec();
     bytes.resize(8 + padding, 0xab);
-    store.put(key(table, row), bytes.into())
+    store.put(&key(table, row), bytes.into(), None)
 }
 
 impl Work {

@@ -34,6 +34,7 @@ mod numbers;
 mod ordinary;
 mod overload;
 mod past;
+mod paths;
 mod pipeline;
 mod protocol;
 mod provenance;

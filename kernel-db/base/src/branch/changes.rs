@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Branch, Lane, Space, Writer, damaged, row_of, successor, trunk_key};
 use crate::error::Result;
-use crate::transaction::{Scan, Slot, Store};
+use crate::transaction::{Purpose, Scan, Slot, Store};
 
 const FIRST_PAGE_ROWS: usize = 16;
 const PAGE_ROWS_MAX: usize = 2048;
@@ -110,7 +110,11 @@ impl Changes {
 
     /// Locks and fetches the first pages of all partitions together.
     pub fn expect(&self, store: &mut dyn Store) -> Result<()> {
-        store.expect_ranges(&Vec::from_iter(self.ranges.iter().map(Pages::scan)))
+        store.announce(
+            Purpose::Write,
+            &[],
+            &Vec::from_iter(self.ranges.iter().map(Pages::scan)),
+        )
     }
 
     /// Some changes of one partition. None after the last. `store` is the trunk's.
@@ -131,7 +135,7 @@ impl Changes {
             && let Some((key, value)) = self.waiting.next()
         {
             let key = trunk_key(&key);
-            let base = store.get_base(self.branch, &key, slot)?;
+            let base = store.get_for(Purpose::Base(self.branch), &key, slot)?;
             bytes += base.as_ref().map_or(0, Bytes::len);
             let (writer, row) = (Writer::of(&value).ok_or_else(damaged)?, row_of(value));
             changes.push(Change {

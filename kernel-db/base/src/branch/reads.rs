@@ -104,7 +104,7 @@ impl TableReads {
             self.spans.extend(Self::from_bytes(&stored)?.spans);
         }
         self.normalize();
-        store.put_at(key, self.to_bytes(), HOME)
+        store.put(&key, self.to_bytes(), HOME)
     }
 
     pub fn key(branch: Branch, table: u32) -> Bytes {

@@ -17,7 +17,7 @@ use prost::Message as _;
 
 use super::{Branch, Pages, damaged, ended, successor};
 use crate::error::{Error, Result};
-use crate::transaction::{Scan, Slot, Store};
+use crate::transaction::{Purpose, Scan, Slot, Store};
 
 pub const REGISTRY_ID: u32 = 0x7fff_0002;
 /// The slot of all rows but the markers.
@@ -109,7 +109,7 @@ impl Record {
         let (name, ended) = (Self::key(&self.name), Kind::Ended.key_of(branch, &[]));
         let mut keys = vec![(name.clone(), HOME), (ended, HOME)];
         keys.extend(branch.slots().map(|slot| branch.marker(slot)));
-        store.expect(&keys)?;
+        store.announce(Purpose::Write, &keys, &[])?;
         if !store.insert(&name, self.encode_to_vec().into(), HOME)? {
             let message = format!("branch \"{}\" already exists", self.name);
             return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
@@ -126,15 +126,15 @@ impl Record {
     /// Ends the branch at `wall_us`, after [`Branch::fence`].
     pub fn end(&self, wall_us: i64, store: &mut dyn Store) -> Result<()> {
         for (key, slot) in self.branch.slots().map(|slot| self.branch.marker(slot)) {
-            store.delete_at(&key, slot)?;
+            store.delete(&key, slot)?;
         }
-        store.delete_at(&Self::key(&self.name), HOME)?;
+        store.delete(&Self::key(&self.name), HOME)?;
         let ended = Self {
             expires_us: wall_us,
             ..self.clone()
         };
         let key = Kind::Ended.key_of(self.branch, &[]);
-        store.put_at(key, ended.encode_to_vec().into(), HOME)
+        store.put(&key, ended.encode_to_vec().into(), HOME)
     }
 }
 
@@ -166,10 +166,10 @@ impl Branch {
         let range = |(key, slot): (Bytes, _)| Pages::new((key.to_vec(), successor(&key)), slot);
         let ranges = Vec::from_iter(self.slots().map(|slot| range(self.marker(slot))));
         let scans = Vec::from_iter(ranges.iter().map(Pages::scan));
-        store.expect_ranges(&scans)?;
+        store.announce(Purpose::Write, &[], &scans)?;
         for scan in scans {
             let mut found = Vec::new();
-            store.scan_to_write(scan, &mut found)?;
+            store.scan_for(Purpose::Write, scan, &mut found)?;
             self.check_marker(found.first().map(|(_, marker)| &marker[..]))?;
         }
         Ok(())
@@ -178,6 +178,6 @@ impl Branch {
     pub fn write_markers(self, is_full: bool, store: &mut dyn Store) -> Result<()> {
         let value = Bytes::from([&self.id.to_be_bytes()[..], &[is_full.into()]].concat());
         let mut markers = self.slots().map(|slot| self.marker(slot));
-        markers.try_for_each(|(key, slot)| store.put_at(key, value.clone(), slot))
+        markers.try_for_each(|(key, slot)| store.put(&key, value.clone(), slot))
     }
 }

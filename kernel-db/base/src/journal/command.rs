@@ -184,7 +184,7 @@ impl Command {
 
 impl Transaction for Command {
     fn run(&self, store: &mut dyn Store, _: &mut TxnEnv) -> Result<Bytes> {
-        store.put(key(COMMAND, &[]), self.to_bytes())?;
+        store.put(&key(COMMAND, &[]), self.to_bytes(), None)?;
         Ok(Bytes::new())
     }
 

@@ -11,8 +11,10 @@ use crate::context::Context;
 use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
 pub use store::{
-    JournalStore, LockStore, NewKey, RowLock, RowStore, Scan, SequenceStore, Store, StoreKind,
+    Dropped, NewKey, Property, Purpose, RowLock, RowWrite, Scan, SlotKey, Store, StoreKind,
+    StoreMode,
 };
+pub(crate) use store::{no_branches, read_only};
 
 /// Number of slots that partition keys are spread over; partitions own slots.
 pub const SLOTS: u16 = 1024;

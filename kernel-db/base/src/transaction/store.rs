@@ -1,6 +1,8 @@
 //! The store that a transaction runs against: rows, locks, sequences and the journal.
 //!
-//! A store implements the four traits, and the executor calls them through one `dyn Store`.
+//! A store that only reads implements `get` and `scan`. The defaults of the other methods refuse
+//! writes, and assume that no other transaction changes the rows. A store that wraps another one
+//! must decide about every method, so it denies `clippy::missing_trait_methods`.
 
 use bytes::Bytes;
 
@@ -11,7 +13,6 @@ use crate::journal::{self, Entry, PageBuilder};
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
 use crate::sequence::{Position, SequenceRow, Series};
-use crate::shared;
 
 /// A range read.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +74,7 @@ pub enum StoreKind {
     /// needs no request, and slots are ignored.
     Overlay,
     /// A transaction at a gateway. Others run concurrently, so it locks rows before it changes them,
-    /// and takes the numbers of counters with [`SequenceStore::draw`].
+    /// and takes the numbers of counters with [`Store::draw`].
     Transaction,
     /// Rows that no other transaction changes meanwhile, such as those of a snapshot.
     Plain,
@@ -93,239 +94,269 @@ impl StoreKind {
     }
 }
 
-/// All four parts of a store.
-pub trait Store: LockStore + SequenceStore + JournalStore {}
+/// Why rows are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A statement looks at them, as with `get` and `scan`.
+    Look,
+    /// They are about to be written. The read returns the newest rows, which stay the newest until
+    /// the transaction ends.
+    Write,
+    /// As `Look`, but the replay of a recorded call does not repeat the read.
+    Unrecorded,
+    /// The newest row of a counter or a sequence, read without a lock.
+    Counter,
+    /// The base of a branch. The read takes no lock, and sees none of the transaction's writes.
+    Base(Branch),
+}
 
-impl<T: LockStore + SequenceStore + JournalStore> Store for T {}
+/// What becomes of a key.
+#[derive(Clone, Debug)]
+pub enum RowWrite {
+    Put(Bytes),
+    /// The caller knows that the key is absent, so nobody need look for an old version.
+    PutNew(Bytes),
+    Delete,
+}
 
-/// Rows by key, as one transaction sees them, with its own writes. A store that cannot write fails
-/// with 25006.
-pub trait RowStore {
+impl RowWrite {
+    #[inline]
+    pub fn is_new(&self) -> bool {
+        matches!(self, Self::PutNew(_))
+    }
+
+    #[inline]
+    pub fn into_value(self) -> Option<Bytes> {
+        match self {
+            Self::Put(value) | Self::PutNew(value) => Some(value),
+            Self::Delete => None,
+        }
+    }
+}
+
+/// What a range of a dropped or truncated table loses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// Its current rows, without a history.
+    Rows,
+    /// Its place in memory, because only its past will be read. The call waits for the holders of
+    /// locks and leases in the range, as a write would.
+    CachedRows,
+}
+
+/// What an executor can ask a store. The answer may change during a run.
+#[derive(Clone, Copy, Debug)]
+pub enum Property<'a> {
+    /// A statement may replace a row without any read of its key.
+    AllowsBlindWrites,
+    /// A read may be a request to another node, so that `announce` saves round trips.
+    Prefetches,
+    /// The transaction does not see later commits: from REPEATABLE READ on.
+    SeesOneMoment,
+    /// Another transaction may hold a row lock. Otherwise FOR UPDATE has nothing to ask.
+    MayBeLocked,
+    /// A row is read under a lock, and its index entry is not, so the entry may be older.
+    ReadsApart,
+    /// The store reads an earlier time that the statement has chosen.
+    IsPast,
+    /// A long scan of the table with this storage id may use `pushdown`. A transaction's own writes
+    /// are not in the partitions, so a table that it has written may not.
+    MayPushDown(u32),
+    /// The key is among the reads that the transaction's commit will validate.
+    HasRead(&'a [u8], Option<Slot>),
+}
+
+impl Property<'_> {
+    /// The answer of a store that has nothing special to say.
+    #[inline]
+    pub fn default_for(self, kind: StoreKind) -> bool {
+        match self {
+            Self::MayBeLocked => kind.takes_locks(),
+            Self::MayPushDown(_) => !kind.takes_locks(),
+            _ => false,
+        }
+    }
+}
+
+/// What an executor tells a store about its later calls.
+#[derive(Clone, Debug)]
+pub enum StoreMode {
+    /// While this is on, a read may return the [head](crate::head) of a large row in its place.
+    AcceptHeads(bool),
+    /// While this is on, every read locks and returns the newest rows, at any isolation level.
+    ReadNewest(bool),
+    /// In a branch: the rights with which rows are written.
+    WriteAs(Writer),
+    /// The transaction's lock requests and its commit pass these read leases of `holder`.
+    KeepLeases { holder: i64, numbers: Vec<i64> },
+}
+
+/// A key with the slot of its partition. A store of one partition ignores the slot.
+pub type SlotKey = (Bytes, Option<Slot>);
+
+/// Rows by key, as one transaction sees them, with its own writes.
+pub trait Store {
     fn kind(&self) -> StoreKind {
         StoreKind::Plain
     }
+
+    fn has(&self, property: Property<'_>) -> bool {
+        property.default_for(self.kind())
+    }
+
+    fn set(&mut self, _mode: StoreMode) {}
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>>;
+
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()>;
-    /// As `get`, in the base of a branch. It takes no lock, and sees none of the transaction's writes.
-    fn get_base(&mut self, _: Branch, _key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
-        Err(no_branches())
-    }
-    /// As `get_base`, for a range.
-    fn scan_base(&mut self, _: Branch, _: Scan<'_>, _: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        Err(no_branches())
-    }
-    /// In a branch: names the rights with which the next rows are written.
-    fn write_as(&mut self, _writer: Writer) {}
-    /// In a branch: keeps a notification for the merge, which sends them in the order of `order`.
-    fn defer_notification(&mut self, _order: &[u8], _encoded: Bytes) -> Result<()> {
-        Err(no_branches())
-    }
-    /// While this is on, a read may return the [head](crate::head) of a large row in its place.
-    fn accept_heads(&mut self, _accepts: bool) {}
-    /// True if a statement may replace a row by `put_row` without any read of its key.
-    fn allows_blind_writes(&self) -> bool {
-        false
-    }
-    fn put(&mut self, _key: Bytes, _value: Bytes) -> Result<()> {
-        Err(read_only())
-    }
-    /// As `put`, of a key that the caller knows to be absent: nobody need look for an old version.
-    fn put_new(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.put(key, value)
-    }
-    fn delete(&mut self, _key: &[u8]) -> Result<()> {
-        Err(read_only())
-    }
-    /// As `put`, where the slot says which partition the row belongs to. A view of one partition need not know.
-    fn put_at(&mut self, key: Bytes, value: Bytes, _slot: Option<Slot>) -> Result<()> {
-        self.put(key, value)
-    }
-    fn put_new_at(&mut self, key: Bytes, value: Bytes, _slot: Option<Slot>) -> Result<()> {
-        self.put_new(key, value)
-    }
-    /// `put_at`, or `put_new_at` if `is_new`, with a key that the caller keeps.
-    fn put_row(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>, is_new: bool) -> Result<()> {
-        match is_new {
-            true => self.put_new_at(shared::copy(key), row, slot),
-            false => self.put_at(shared::copy(key), row, slot),
+
+    fn get_for(
+        &mut self,
+        purpose: Purpose,
+        key: &[u8],
+        slot: Option<Slot>,
+    ) -> Result<Option<Bytes>> {
+        match purpose {
+            Purpose::Base(_) => Err(no_branches()),
+            _ => self.get(key, slot),
         }
     }
-    /// Writes a row unless its key is taken. False if it is.
-    fn insert(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>) -> Result<bool> {
-        let is_free = self.get_to_write(key, slot)?.is_none();
-        if is_free {
-            self.put_row(key, row, slot, true)?;
+
+    fn scan_for(
+        &mut self,
+        purpose: Purpose,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        match purpose {
+            Purpose::Base(_) => Err(no_branches()),
+            _ => self.scan(scan, out),
         }
-        Ok(is_free)
     }
-    fn delete_at(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<()> {
-        self.delete(key)
-    }
-    /// As `get`, for a read that the replay of a recorded call does not repeat.
-    fn get_unrecorded(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.get(key, slot)
-    }
-    /// As `get`, for a key that is about to be written: its newest row, which stays the newest until this transaction ends.
-    fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.get(key, slot)
-    }
-    /// Says that these keys are about to be asked for by `get_to_write`, so that they can come together.
-    fn expect(&mut self, _keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
+
+    /// Says that these keys and ranges are about to be read, so that they can be fetched together.
+    /// All ranges have the same limit.
+    fn announce(&mut self, _: Purpose, _keys: &[SlotKey], _ranges: &[Scan<'_>]) -> Result<()> {
         Ok(())
     }
-    /// As `expect`, of ranges for `scan_to_write`.
-    fn expect_ranges(&mut self, _ranges: &[Scan<'_>]) -> Result<()> {
-        Ok(())
-    }
-    /// True if a read may be a request to another node, so that `prefetch` saves round trips.
-    fn prefetches(&self) -> bool {
-        false
-    }
-    /// Says that `get` and `scan` are about to ask for these keys and ranges, so that they can be
-    /// fetched together. All ranges have the same limit.
-    fn prefetch(&mut self, _keys: &[(Bytes, Option<Slot>)], _ranges: &[Scan<'_>]) -> Result<()> {
-        Ok(())
-    }
-    /// As `scan`, for a range that is about to be written into.
-    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        self.scan(scan, out)
-    }
-    /// Drops current rows of a range without history: for dropped tables and indexes.
-    fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
-        Err(read_only())
-    }
+
     /// Some if the store reads a snapshot, and can run parts of a query in its partitions.
     fn pushdown(&mut self) -> Option<&mut dyn crate::pushdown::Pushdown> {
         None
     }
-    /// True if a long scan of the table with this storage id may use `pushdown`. A transaction's
-    /// own writes are not in the partitions, so a table that it has written may not.
-    fn may_push_down(&self, _table: u32) -> bool {
-        !self.kind().takes_locks()
-    }
-    /// True while the store reads an earlier time that the statement has chosen.
-    fn is_past(&self) -> bool {
-        false
-    }
-    /// Makes a store that `is_past` read the present. The next call returns to the earlier time.
+
+    /// Makes a store of the past read the present. The next call returns to the earlier time.
     fn switch_time(&mut self) -> Result<()> {
         Ok(())
     }
+
     /// A temporary file for rows that a statement collects. None: they stay in memory.
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         Ok(None)
     }
+
+    /// 25006 in a store that cannot write.
+    fn write(&mut self, _key: &[u8], _: Option<Slot>, _: RowWrite) -> Result<()> {
+        Err(read_only())
+    }
+
+    /// Writes a row unless its key is taken. False if it is.
+    fn insert(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>) -> Result<bool> {
+        let is_free = self.get_for(Purpose::Write, key, slot)?.is_none();
+        if is_free {
+            self.write(key, slot, RowWrite::PutNew(row))?;
+        }
+        Ok(is_free)
+    }
+
+    fn drop_range(&mut self, _from: &[u8], _to: &[u8], dropped: Dropped) -> Result<()> {
+        match dropped {
+            Dropped::Rows => Err(read_only()),
+            Dropped::CachedRows => Ok(()),
+        }
+    }
+
+    /// In a branch: keeps a notification for the merge, which sends them in the order of `order`.
+    fn defer_notification(&mut self, _order: &[u8], _encoded: Bytes) -> Result<()> {
+        Err(no_branches())
+    }
+
     /// A mark in the transaction's writes, to return to with `rollback_to`.
     fn savepoint(&mut self) -> usize {
         0
     }
-    fn rollback_to(&mut self, _savepoint: usize) {}
-}
 
-/// Row locks, and the isolation from other transactions. The defaults suit a store that has no
-/// concurrent writers.
-pub trait LockStore: RowStore {
-    /// The transaction's later lock requests, and its commit, pass these read leases of `holder`.
-    fn keep_leases(&mut self, _holder: i64, _numbers: Vec<i64>) {}
-    /// True if the key is among the reads that the transaction's commit will validate.
-    fn has_read(&self, _key: &[u8], _slot: Option<Slot>) -> bool {
-        false
+    fn rollback_to(&mut self, _savepoint: usize) {}
+
+    /// Says how the rows that are read from now on will be locked. Returns what was said before.
+    fn will_lock(&mut self, _lock: Option<RowLock>) -> Option<RowLock> {
+        None
     }
+
+    /// Locks rows until the transaction ends. False for those that SKIP LOCKED leaves out. A row
+    /// may have changed before its lock was granted. Transactions that run one after another in a
+    /// partition need no locks of their own, but wait for those of others.
+    fn lock_rows(&mut self, rows: &[SlotKey], _: RowLock) -> Result<Vec<bool>> {
+        Ok(vec![true; rows.len()])
+    }
+
+    /// Locks a key that has no row. A read-only transaction may take this lock too.
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let key = (Bytes::copy_from_slice(key), Some(slot));
+        Ok(self.lock_rows(&[key], lock)? == [true])
+    }
+
     /// The newest rows of keys that a foreign key refers to, locked FOR KEY SHARE. A change of their
     /// other columns does not conflict with this transaction.
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        let get = |(key, slot): &(Bytes, Option<Slot>)| {
-            self.lock(key, *slot, LockMode::KeyShare, WaitPolicy::Wait)?;
-            self.get(key, *slot)
-        };
-        rows.iter().map(get).collect()
+    fn get_referenced(&mut self, rows: &[SlotKey]) -> Result<Vec<Option<Bytes>>> {
+        if self.has(Property::MayBeLocked) {
+            let lock = RowLock {
+                mode: LockMode::KeyShare,
+                wait: WaitPolicy::Wait,
+            };
+            self.lock_rows(rows, lock)?;
+        }
+        rows.iter()
+            .map(|(key, slot)| self.get(key, *slot))
+            .collect()
     }
+
     /// True if the caller may write the key first, and pass it to `first_taken` later.
     fn may_check_late(&mut self, _key: &NewKey) -> Result<bool> {
         Ok(false)
     }
-    /// Locks the keys as `get_to_write` and `scan_to_write` do. Returns the position of the first
-    /// one that holds a committed row.
+
+    /// Locks the keys as a read for [`Purpose::Write`] does. Returns the position of the first one
+    /// that holds a committed row.
     fn first_taken(&mut self, _keys: &[NewKey]) -> Result<Option<usize>> {
         Ok(None)
     }
-    /// True if what others commit after this transaction's snapshot is not for it: from REPEATABLE READ on.
-    fn sees_one_moment(&self) -> bool {
-        false
-    }
-    /// False if no row is locked by anybody else now: FOR UPDATE has nothing to ask.
-    fn may_be_locked(&self) -> bool {
-        self.kind().takes_locks()
-    }
-    /// Locks rows that a statement found, before it shows or changes them; false for those that it has to leave out
-    /// (SKIP LOCKED).
-    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
-        let one = |(key, slot): &(Bytes, Option<Slot>)| self.lock(key, *slot, lock.mode, lock.wait);
-        rows.iter().map(one).collect()
-    }
-    /// Says that what is read from now on will be locked so, until it says None. Returns what was said before.
-    fn will_lock(&mut self, _lock: Option<RowLock>) -> Option<RowLock> {
-        None
-    }
-    /// While this is on, every read locks and returns the newest rows, at any isolation level.
-    fn read_newest(&mut self, _is_on: bool) {}
-    /// True if an entry of an index may be older than the row that it leads to: that is read under a lock, the entry is not.
-    fn reads_apart(&self) -> bool {
-        false
-    }
-    /// From now on only the past of a range is read: waits for whoever has locks or leases in it, as a write of all of it would, and its
-    /// rows are the first to go from memory.
-    fn leave_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
-        Ok(())
-    }
-    /// Locks a row until the end of the transaction, as FOR UPDATE and its kin ask. False: it was left out, because another
-    /// transaction holds it (`SkipLocked`). The row may be another one than was read before: read it again after the lock.
-    /// Transactions run one after another in a partition need no lock of their own; they see those of others.
-    fn lock(
-        &mut self,
-        _key: &[u8],
-        _slot: Option<Slot>,
-        _mode: LockMode,
-        _wait: WaitPolicy,
-    ) -> Result<bool> {
-        Ok(true)
-    }
-    /// As `lock`, of a key that has no row. A read-only transaction may take it too.
-    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
-        self.lock(key, Some(slot), lock.mode, lock.wait)
-    }
-}
 
-/// Sequences and the counters of row ids. By default they are ordinary rows of the transaction.
-pub trait SequenceStore: RowStore {
-    /// The next number of the counter under this key. It stays taken, whatever becomes of the transaction.
+    /// The next row id of the counter under this key. It stays taken if the transaction aborts.
     fn draw(&mut self, _key: &[u8], _slot: Slot) -> Result<u64> {
         Err(read_only())
     }
-    /// The next value of the sequence under this key. None if it has reached its limit.
+
+    /// The next value of the sequence under this key. None if it has reached its limit. By default
+    /// a sequence is an ordinary row of the transaction.
     fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
-        let row = SequenceRow::from_bytes(self.counter_row(key, slot)?.as_ref())?;
+        let row = self.get_for(Purpose::Counter, key, Some(slot))?;
+        let row = SequenceRow::from_bytes(row.as_ref())?;
         let run = series.run(row.map_or(series.initial, |row| row.position), 1);
         if let Some(position) = run.position_after(1) {
             let after = SequenceRow::after(row, position).to_bytes();
-            self.put_at(Bytes::copy_from_slice(key), after, Some(slot))?;
+            self.write(key, Some(slot), RowWrite::Put(after))?;
         }
         Ok(run.get(0))
     }
+
     /// Moves the sequence under this key, as `setval` does.
     fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
-        let row = SequenceRow::from_bytes(self.counter_row(key, slot)?.as_ref())?;
-        let after = SequenceRow::after(row, position).to_bytes();
-        self.put_at(Bytes::copy_from_slice(key), after, Some(slot))
+        let row = self.get_for(Purpose::Counter, key, Some(slot))?;
+        let after = SequenceRow::after(SequenceRow::from_bytes(row.as_ref())?, position);
+        self.write(key, Some(slot), RowWrite::Put(after.to_bytes()))
     }
-    /// The newest row of a counter or sequence, read without a lock.
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        self.get(key, Some(slot))
-    }
-}
 
-/// The partitions' journals of provenance events.
-pub trait JournalStore: RowStore {
     /// Adds events of writes to the journal of the slot's partition, as a write of this transaction.
     /// `id` is the transaction's id and a number that ascends within it. A full journal accepts
     /// only essential events.
@@ -339,8 +370,9 @@ pub trait JournalStore: RowStore {
         let mut page = PageBuilder::default();
         page.push(entry);
         let key = journal::inbox_key(id.0, id.1, is_essential);
-        self.put_new_at(key, page.encode(), Some(slot))
+        self.write(&key, Some(slot), RowWrite::PutNew(page.encode()))
     }
+
     /// Adds events of reads to a journal, whatever becomes of the transaction. False if this store
     /// has no journal.
     fn journal_reads(&mut self, _entry: Entry<'_>) -> bool {
@@ -348,11 +380,29 @@ pub trait JournalStore: RowStore {
     }
 }
 
-fn no_branches() -> Error {
+/// Short forms of frequent calls. No store can override them.
+impl dyn Store + '_ {
+    #[inline]
+    pub fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
+        self.get_for(Purpose::Write, key, slot)
+    }
+
+    #[inline]
+    pub fn put(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
+        self.write(key, slot, RowWrite::Put(value))
+    }
+
+    #[inline]
+    pub fn delete(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
+        self.write(key, slot, RowWrite::Delete)
+    }
+}
+
+pub fn no_branches() -> Error {
     Error::internal("this store cannot serve a branch")
 }
 
-fn read_only() -> Error {
+pub fn read_only() -> Error {
     Error::new(
         sqlstate::READ_ONLY_SQL_TRANSACTION,
         "cannot write in a read-only transaction",

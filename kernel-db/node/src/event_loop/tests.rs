@@ -38,7 +38,7 @@ struct Count(&'static [u8]);
 impl Transaction for Count {
     fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
         let old = store.get(self.0, None)?.map_or(0, |v| v[0]);
-        store.put(Bytes::from_static(self.0), vec![old.wrapping_add(1)].into())?;
+        store.put(self.0, vec![old.wrapping_add(1)].into(), None)?;
         Ok(vec![old.wrapping_add(1)].into())
     }
 }

@@ -106,7 +106,7 @@ impl BranchGateways {
             let registered =
                 (trunk.branches).transact((Reach::Registry, deadline()), move |store, _| {
                     branch.hold(0, store)?;
-                    store.put_at(key.clone(), Bytes::new(), HOME)
+                    store.put(&key, Bytes::new(), HOME)
                 });
             let (registered, schema) =
                 tokio::join!(registered, trunk.for_branch(&open.record, deadline()));
@@ -207,7 +207,7 @@ impl BranchGateways {
                 tables
                     .iter()
                     .try_for_each(|reads| reads.clone().store(branch, store))?;
-                store.delete_at(&key, HOME)
+                store.delete(&key, HOME)
             },
         );
         stored.await

@@ -12,9 +12,7 @@ use crate::resources::statement::on_thread;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
-use kernel_base::transaction::{
-    Budget, JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, TxnEnv,
-};
+use kernel_base::transaction::{Budget, Scan, Slot, Store, TxnEnv};
 use kernel_pg_server::Outcome;
 use kernel_sql::exec::StatementResult;
 use kernel_sql::run::{Run, Time};
@@ -26,7 +24,7 @@ struct EmptyStore {
     scratch: Option<Scratch>,
 }
 
-impl RowStore for EmptyStore {
+impl Store for EmptyStore {
     fn get(&mut self, _key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         Ok(None)
     }
@@ -41,12 +39,6 @@ impl RowStore for EmptyStore {
         create().map(Some)
     }
 }
-
-impl LockStore for EmptyStore {}
-
-impl SequenceStore for EmptyStore {}
-
-impl JournalStore for EmptyStore {}
 
 impl Gateway {
     /// Tries the event loop first, and then a thread.

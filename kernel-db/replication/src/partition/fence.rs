@@ -32,7 +32,7 @@ impl Transaction for Fence {
         }
         if known < self.version || self.confirms {
             let version = Bytes::copy_from_slice(&self.version.to_be_bytes());
-            store.put(members_key(), version)?;
+            store.put(&members_key(), version, None)?;
         }
         Ok(Bytes::new())
     }

@@ -10,7 +10,7 @@ use kernel_base::journal::{
     Action, Command, Control, Entry, Mark, Page, PageBuilder, Reader, Rewrite, RewrittenPage,
     StoredShapes, control_key, page_range,
 };
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
+use kernel_base::transaction::{Scan, Slot, Store};
 use kernel_storage::{Op, StateStore};
 
 /// Events of reads wait for the next entry or tick, unless they reach this size.
@@ -48,7 +48,7 @@ pub(crate) struct Journal {
 /// A state store as a `Store` that reads the applied rows.
 pub struct AppliedRows<'a, S>(pub &'a S);
 
-impl<S: StateStore> RowStore for AppliedRows<'_, S> {
+impl<S: StateStore> Store for AppliedRows<'_, S> {
     fn get(&mut self, key: &[u8], _: Option<Slot>) -> Result<Option<Bytes>> {
         Ok(self.0.get(key)?.map(|row| row.value))
     }
@@ -60,12 +60,6 @@ impl<S: StateStore> RowStore for AppliedRows<'_, S> {
         Ok(())
     }
 }
-
-impl<S: StateStore> LockStore for AppliedRows<'_, S> {}
-
-impl<S: StateStore> SequenceStore for AppliedRows<'_, S> {}
-
-impl<S: StateStore> JournalStore for AppliedRows<'_, S> {}
 
 impl Journal {
     /// `store` has applied the whole log (I2).

@@ -41,7 +41,7 @@ mod watches;
 pub use fence::Fence;
 pub use journal::AppliedRows;
 pub use kernel_base::transaction::{
-    Budget, LEASE_US_MAX, Lease, LeaseAsk, LeaseLists, RowLock, RowStore, SLOTS, Scan, Slot, Store,
+    Budget, LEASE_US_MAX, Lease, LeaseAsk, LeaseLists, RowLock, RowWrite, SLOTS, Scan, Slot, Store,
     Transaction, TxnEnv, Wait,
 };
 pub use kernel_base::unsent::{Taken, Unsent};

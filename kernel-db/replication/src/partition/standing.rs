@@ -27,7 +27,7 @@ use super::watches::Watches;
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
-use kernel_base::transaction::{RowStore, Scan, Transaction};
+use kernel_base::transaction::{Scan, Store, Transaction};
 
 /// Standing calls of one partition. It is half of the default `sessions_max`.
 const CALLS_MAX: usize = 2048;
@@ -214,7 +214,7 @@ impl StandingCalls {
     }
 
     /// True if a run would read what the call's last empty run has read.
-    pub fn is_unchanged(&mut self, id: u64, store: &mut impl RowStore) -> bool {
+    pub fn is_unchanged(&mut self, id: u64, store: &mut impl Store) -> bool {
         let Some(call) = self.calls.get_mut(&id).filter(|call| !call.is_stale) else {
             return false;
         };
@@ -310,7 +310,7 @@ impl Call {
 }
 
 /// The rows in `spans`, unless they are many or cannot be read.
-pub(super) fn baseline(spans: &[Span], store: &mut impl RowStore) -> Option<Vec<(Bytes, Bytes)>> {
+pub(super) fn baseline(spans: &[Span], store: &mut impl Store) -> Option<Vec<(Bytes, Bytes)>> {
     if spans.len() > BASELINE_ROWS_MAX {
         return None;
     }

@@ -156,7 +156,7 @@ pub(super) struct Known {
     unlocked: usize,
     /// Some of those have changed: they are read anew by the next scan.
     outdated: bool,
-    /// As `RowStore::accept_heads`.
+    /// As `StoreMode::AcceptHeads`.
     accepts_heads: bool,
     /// As `Body::pushes_down`.
     pushes_down: bool,

@@ -18,8 +18,9 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::pushdown::{Pushdown, Quota, Replica, Request, Slices};
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
+use kernel_base::shared;
 use kernel_base::transaction::{
-    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
+    NewKey, Property, Purpose, RowLock, RowWrite, Scan, Slot, SlotKey, Store, StoreKind, StoreMode,
 };
 
 pub type Row = (Bytes, Bytes);
@@ -47,7 +48,7 @@ pub(super) trait Rows {
     fn scan(&mut self, groups: &[u32], scan: Scan<'_>, intent: Intent) -> Result<Vec<Vec<Row>>>;
     /// Reads the base of a branch. An empty `scan.to` means one key, which the row need not repeat.
     fn base(&mut self, branch: Branch, group: u32, scan: Scan<'_>) -> Result<Vec<Row>>;
-    /// As `RowStore::accept_heads`.
+    /// As `StoreMode::AcceptHeads`.
     fn accept_heads(&mut self, _accepts: bool) {}
     /// These are going to be read with `Intent::Write`.
     fn expect(&mut self, keys: &[(u32, Bytes)]) -> Result<()>;
@@ -62,11 +63,11 @@ pub(super) trait Rows {
     ) -> Result<()> {
         Ok(())
     }
-    /// As `LockStore::sees_one_moment`.
+    /// As `Property::SeesOneMoment`.
     fn are_of_one_moment(&self) -> bool {
         false
     }
-    /// As `LockStore::has_read`.
+    /// As `Property::HasRead`.
     fn has_read(&self, _group: u32, _key: &[u8]) -> bool {
         false
     }
@@ -111,10 +112,10 @@ pub(super) struct TxnStore<'a> {
     /// Partitions that the statements may touch: where a key of unknown slot is looked for.
     pub scope: &'a [u32],
     pub read_only: bool,
-    /// Set by `LockStore::keep_leases`.
+    /// Set by `StoreMode::KeepLeases`.
     pub kept_leases: Option<Box<KeptLeases>>,
     intent: Intent,
-    /// As `LockStore::read_newest`.
+    /// As `StoreMode::ReadNewest`.
     reads_newest: bool,
     /// As `Pushdown::enter_branch`.
     branch: Option<Branch>,
@@ -213,24 +214,51 @@ impl<'a> TxnStore<'a> {
         }
     }
 
-    fn write(
-        &mut self,
-        key: Bytes,
-        slot: Option<Slot>,
-        value: Option<Bytes>,
-        absent: bool,
-    ) -> Result<()> {
-        self.check_writes()?;
-        let Some(slot) = slot else {
-            return Err(Error::internal("a row was written without its slot"));
-        };
-        let group = self.group_of(slot);
-        if self.buffer.is_full() {
-            self.check_may_block()?;
-            self.buffer.spill()?;
+    fn read_base(&mut self, branch: Branch, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
+        let start = out.len();
+        for group in self.groups(scan.slot) {
+            out.extend(self.rows.base(branch, group, scan)?);
         }
-        self.buffer.write(key, group, value, absent);
+        out[start..].sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
+        out.truncate(start.saturating_add(scan.limit));
         Ok(())
+    }
+
+    fn expect(&mut self, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
+        let mut unwritten = Vec::with_capacity(keys.len());
+        for (key, slot) in keys {
+            if let (Some(slot), None) = (slot, self.buffer.get(key)?) {
+                unwritten.push((self.group_of(*slot), key.clone()));
+            }
+        }
+        if !keys.is_empty() {
+            self.rows.expect(&unwritten)?;
+        }
+        let slots = ranges.iter().filter_map(|scan| Some((scan.slot?, *scan)));
+        let ranges: Vec<_> = slots
+            .map(|(slot, scan)| (self.group_of(slot), scan))
+            .collect();
+        let mut pieces = ranges.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.expect_ranges(some))
+    }
+
+    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+        let placed =
+            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
+        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
+        let mut parts = Vec::new();
+        for scan in ranges {
+            parts.extend(
+                self.groups(scan.slot)
+                    .into_iter()
+                    .map(|group| (group, *scan)),
+            );
+        }
+        for some in keys.chunks(RANGES_AT_ONCE) {
+            self.rows.prefetch(some, &[], self.intent)?;
+        }
+        let mut pieces = parts.chunks(RANGES_AT_ONCE);
+        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
     }
 
     /// The event loop does no file work. The error moves the statement to a thread.
@@ -312,7 +340,7 @@ impl Pushdown for TxnStore<'_> {
     }
 }
 
-impl RowStore for TxnStore<'_> {
+impl Store for TxnStore<'_> {
     fn kind(&self) -> StoreKind {
         StoreKind::Transaction
     }
@@ -321,8 +349,27 @@ impl RowStore for TxnStore<'_> {
         (self.intent == Intent::Look && self.rows.scans().is_some()).then_some(self)
     }
 
-    fn may_push_down(&self, table: u32) -> bool {
-        self.rows.reads_snapshot_of(table) && !self.buffer.has_written(table)
+    fn has(&self, property: Property<'_>) -> bool {
+        let waits = |lock: RowLock| lock.wait == WaitPolicy::Wait;
+        match property {
+            // SKIP LOCKED and NOWAIT lock each row when they come to it.
+            Property::Prefetches => {
+                !self.reads_newest && !matches!(self.intent, Intent::Lock(lock) if !waits(lock))
+            }
+            Property::SeesOneMoment => self.rows.are_of_one_moment(),
+            Property::MayBeLocked => true,
+            Property::ReadsApart => {
+                matches!(self.intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
+            }
+            Property::MayPushDown(table) => {
+                self.rows.reads_snapshot_of(table) && !self.buffer.has_written(table)
+            }
+            Property::HasRead(key, slot) => {
+                let mut groups = self.groups(slot).into_iter();
+                groups.any(|group| self.rows.has_read(group, key))
+            }
+            Property::AllowsBlindWrites | Property::IsPast => false,
+        }
     }
 
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
@@ -333,109 +380,118 @@ impl RowStore for TxnStore<'_> {
         self.scan_as(scan, self.intent, out)
     }
 
-    fn get_base(
+    fn set(&mut self, mode: StoreMode) {
+        match mode {
+            StoreMode::AcceptHeads(accepts) => {
+                // A row that is read apart from its index entry is compared with that entry.
+                let accepts = accepts && !self.has(Property::ReadsApart);
+                self.rows.accept_heads(accepts);
+            }
+            StoreMode::ReadNewest(is_on) => {
+                self.reads_newest = is_on;
+                self.intent = if is_on { Intent::Write } else { Intent::Look };
+            }
+            StoreMode::KeepLeases { holder, numbers } => {
+                self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
+            }
+            StoreMode::WriteAs(_) => {}
+        }
+    }
+
+    fn get_for(
         &mut self,
-        branch: Branch,
+        purpose: Purpose,
         key: &[u8],
         slot: Option<Slot>,
     ) -> Result<Option<Bytes>> {
-        let mut found = Vec::new();
-        self.scan_base(branch, Scan::forward(key, &[], 1, slot), &mut found)?;
-        Ok(found.pop().map(|(_, row)| row))
+        match (purpose, slot) {
+            (Purpose::Look | Purpose::Unrecorded, _) => self.get(key, slot),
+            (Purpose::Write, _) => self.get_as(key, slot, Intent::Write),
+            (Purpose::Counter, Some(slot)) => self.rows.counter_row(self.group_of(slot), key),
+            (Purpose::Counter, None) => Err(Error::internal("a counter was read without its slot")),
+            (Purpose::Base(branch), _) => {
+                let mut found = Vec::new();
+                self.read_base(branch, Scan::forward(key, &[], 1, slot), &mut found)?;
+                Ok(found.pop().map(|(_, row)| row))
+            }
+        }
     }
 
-    fn scan_base(&mut self, branch: Branch, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        let start = out.len();
-        for group in self.groups(scan.slot) {
-            out.extend(self.rows.base(branch, group, scan)?);
+    fn scan_for(
+        &mut self,
+        purpose: Purpose,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        match purpose {
+            Purpose::Write => self.scan_as(scan, Intent::Write, out),
+            Purpose::Base(branch) => self.read_base(branch, scan, out),
+            _ => self.scan(scan, out),
         }
-        out[start..].sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
-        out.truncate(start.saturating_add(scan.limit));
+    }
+
+    fn announce(&mut self, purpose: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
+        match purpose {
+            Purpose::Write => self.expect(keys, ranges),
+            _ => self.prefetch(keys, ranges),
+        }
+    }
+
+    fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {
+        self.check_writes()?;
+        let Some(slot) = slot else {
+            return Err(Error::internal("a row was written without its slot"));
+        };
+        if self.buffer.is_full() {
+            self.check_may_block()?;
+            self.buffer.spill()?;
+        }
+        let group = self.group_of(slot);
+        let is_new = write.is_new();
+        self.buffer
+            .write(shared::copy(key), group, write.into_value(), is_new);
         Ok(())
     }
 
-    fn accept_heads(&mut self, accepts: bool) {
-        // A row that is read apart from its index entry is compared with that entry.
-        let accepts = accepts && !self.reads_apart();
-        self.rows.accept_heads(accepts);
-    }
-
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.write(key, None, Some(value), false)
-    }
-
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), None, None, false)
-    }
-
-    fn put_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.write(key, slot, Some(value), false)
-    }
-
-    fn put_new_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.write(key, slot, Some(value), true)
-    }
-
-    fn delete_at(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), slot, None, false)
-    }
-
-    fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.get_as(key, slot, Intent::Write)
-    }
-
-    fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
-        let mut unwritten = Vec::with_capacity(keys.len());
-        for (key, slot) in keys {
-            if let (Some(slot), None) = (slot, self.buffer.get(key)?) {
-                unwritten.push((self.group_of(*slot), key.clone()));
-            }
+    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
+        if self.reads_newest {
+            return None;
         }
-        self.rows.expect(&unwritten)
-    }
-
-    fn expect_ranges(&mut self, ranges: &[Scan<'_>]) -> Result<()> {
-        let slots = ranges.iter().filter_map(|scan| Some((scan.slot?, *scan)));
-        let ranges: Vec<_> = slots
-            .map(|(slot, scan)| (self.group_of(slot), scan))
-            .collect();
-        let mut pieces = ranges.chunks(RANGES_AT_ONCE);
-        pieces.try_for_each(|some| self.rows.expect_ranges(some))
-    }
-
-    fn prefetches(&self) -> bool {
-        // SKIP LOCKED and NOWAIT lock each row when they come to it.
-        !self.reads_newest
-            && !matches!(self.intent, Intent::Lock(lock) if lock.wait != WaitPolicy::Wait)
-    }
-
-    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
-        let placed =
-            |(key, slot): &(Bytes, Option<Slot>)| Some((self.group_of((*slot)?), key.clone()));
-        let keys: Vec<_> = keys.iter().filter_map(placed).collect();
-        let mut parts = Vec::new();
-        for scan in ranges {
-            parts.extend(
-                self.groups(scan.slot)
-                    .into_iter()
-                    .map(|group| (group, *scan)),
-            );
+        let intent = lock.map_or(Intent::Look, Intent::Lock);
+        match std::mem::replace(&mut self.intent, intent) {
+            Intent::Lock(before) => Some(before),
+            _ => None,
         }
-        for some in keys.chunks(RANGES_AT_ONCE) {
-            self.rows.prefetch(some, &[], self.intent)?;
-        }
-        let mut pieces = parts.chunks(RANGES_AT_ONCE);
-        pieces.try_for_each(|some| self.rows.prefetch(&[], some, self.intent))
     }
 
-    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        self.scan_as(scan, Intent::Write, out)
+    fn lock_rows(&mut self, rows: &[SlotKey], lock: RowLock) -> Result<Vec<bool>> {
+        self.lock_found_rows(rows, lock)
     }
 
-    fn delete_range(&mut self, _from: &[u8], _to: &[u8]) -> Result<()> {
-        Err(Error::unsupported(
-            "dropping rows of a table inside a transaction",
-        ))
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let asked = (self.group_of(slot), Bytes::copy_from_slice(key));
+        Ok(self.rows.lock(&[asked], lock)?.first() == Some(&true))
+    }
+
+    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
+        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
+        let fetched = self.prefetch(rows, &[]);
+        self.intent = outer;
+        fetched?;
+        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
+        rows.iter().map(get).collect()
+    }
+
+    fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
+        let is_written = match &new.end {
+            Some(end) => self.buffer.range(&new.key, end, false).next().is_some(),
+            None => self.buffer.get(&new.key)?.is_some(),
+        };
+        Ok(new.slot.is_some() && !is_written)
+    }
+
+    fn first_taken(&mut self, keys: &[NewKey]) -> Result<Option<usize>> {
+        self.lock_new_keys(keys)
     }
 
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
@@ -450,9 +506,7 @@ impl RowStore for TxnStore<'_> {
     fn rollback_to(&mut self, savepoint: usize) {
         self.buffer.rollback_to(savepoint);
     }
-}
 
-impl SequenceStore for TxnStore<'_> {
     fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
         self.check_writes()?;
         self.rows.draw(self.group_of(slot), key)
@@ -467,10 +521,4 @@ impl SequenceStore for TxnStore<'_> {
         self.check_writes()?;
         self.rows.set_position(self.group_of(slot), key, position)
     }
-
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        self.rows.counter_row(self.group_of(slot), key)
-    }
 }
-
-impl JournalStore for TxnStore<'_> {}

@@ -9,7 +9,7 @@ use super::buffer::{Buffer, BufferLimits};
 use super::store::{Intent, Row, Rows, TxnStore};
 use kernel_base::error::Result;
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{RowLock, RowStore, Scan, Slot};
+use kernel_base::transaction::{RowLock, RowWrite, Scan, Slot, Store};
 
 /// Rows of three partitions: key `n` belongs to slot `n`.
 struct Base(BTreeMap<Bytes, Bytes>);
@@ -158,11 +158,11 @@ proptest! {
             match step {
                 Step::Put(k, v) => {
                     let value = Bytes::from(vec![v]);
-                    store.put_at(key(k), value.clone(), Some(k.into())).unwrap();
+                    store.write(&key(k), Some(k.into()), RowWrite::Put(value.clone())).unwrap();
                     model.insert(key(k), value);
                 }
                 Step::Delete(k) => {
-                    store.delete_at(&key(k), Some(k.into())).unwrap();
+                    store.write(&key(k), Some(k.into()), RowWrite::Delete).unwrap();
                     model.remove(&key(k));
                 }
                 Step::Mark => marks.push((store.savepoint(), model.clone())),
@@ -217,15 +217,21 @@ fn a_row_that_is_written_again_and_again_takes_its_room_once() {
     let value = || Bytes::from(vec![0; 900]);
     for _ in 0..100 {
         let mark = store.savepoint();
-        store.put_at(key(1), value(), Some(1)).unwrap();
-        store.put_at(key(1), value(), Some(1)).unwrap();
+        store
+            .write(&key(1), Some(1), RowWrite::Put(value()))
+            .unwrap();
+        store
+            .write(&key(1), Some(1), RowWrite::Put(value()))
+            .unwrap();
         store.buffer.release(mark, 0);
     }
     assert!(store.buffer.memory() < 1_500);
     // Each savepoint needs a value to return to, and those go to scratch files.
     for _ in 0..100 {
         store.savepoint();
-        store.put_at(key(1), value(), Some(1)).unwrap();
+        store
+            .write(&key(1), Some(1), RowWrite::Put(value()))
+            .unwrap();
     }
     assert!(store.buffer.memory() < 10_000);
 }
@@ -235,7 +241,9 @@ fn a_read_only_transaction_writes_and_locks_nothing() {
     let mut rows = Base(BTreeMap::new());
     let mut buffer = buffer(20);
     let mut store = TxnStore::new(&mut buffer, &mut rows, 3, &[1, 2, 3], true);
-    let error = store.put_at(key(1), Bytes::new(), Some(1)).unwrap_err();
+    let error = store
+        .write(&key(1), Some(1), RowWrite::Put(Bytes::new()))
+        .unwrap_err();
     assert_eq!(error.sqlstate(), "25006");
     assert!(buffer.is_empty());
 }

@@ -30,6 +30,7 @@ use bytes::Bytes;
 
 use crate::work::counter_key;
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::RowLock;
 use kernel_replication::partition::{Store, Transaction, TxnEnv, decode_outcome, encode_outcome};
 use kernel_replication::txn::messages::{
     Answer, Blocker, Commit, Forget, Guard, Inspect, Interrupt, KeepAlive, Lock, LockMode, LookUp,
@@ -363,7 +364,7 @@ impl Transaction for Await {
             }
             _ => {
                 let next = value.saturating_sub(1).to_be_bytes();
-                store.put(key, Bytes::copy_from_slice(&next))?;
+                store.put(&key, Bytes::copy_from_slice(&next), None)?;
             }
         }
         Ok(Bytes::copy_from_slice(&value.to_be_bytes()))
@@ -379,14 +380,21 @@ pub struct Take {
 impl Transaction for Take {
     fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
         let key = counter_key(self.counter);
-        if !store.lock(&key, None, LockMode::Update, self.wait)? {
+        if store.lock_rows(
+            &[(key.clone(), None)],
+            RowLock {
+                mode: LockMode::Update,
+                wait: self.wait,
+            },
+        )? != [true]
+        {
             return Ok(Bytes::from_static(&[0xff]));
         }
         let value = store.get(&key, None)?;
         let value = value.and_then(|value| value.first_chunk::<8>().copied());
         let next = value.map_or(0, u64::from_be_bytes) + 1;
         let next = Bytes::copy_from_slice(&next.to_be_bytes());
-        store.put(key, next.clone())?;
+        store.put(&key, next.clone(), None)?;
         Ok(next)
     }
 }

@@ -12,7 +12,7 @@ use super::rng::Rng;
 use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::branch::{Branch, BranchStore, Changes, Modes};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::RowStore;
+use kernel_base::transaction::{Store, StoreMode};
 use kernel_replication::partition::{Budget, Scan, Store};
 use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
@@ -70,7 +70,7 @@ fn rows(table: u32, store: &mut dyn Store) -> Result<BTreeMap<u64, u64>> {
 }
 
 fn put(row: (u32, u64), value: u64, store: &mut dyn Store) -> Result<()> {
-    store.put_at(key(row), encode(&[value]), slot_of(row.1))
+    store.put(&key(row), encode(&[value]), slot_of(row.1))
 }
 
 fn transfer((from, to): (u64, u64), amount: u64, store: &mut dyn Store) -> Result<()> {
@@ -115,7 +115,7 @@ fn check_receipts(store: &mut dyn Store) -> Result<()> {
 
 /// The steps of the SQL layer's merge.
 fn merge(name: &str, store: &mut dyn Store) -> Result<()> {
-    store.read_newest(true);
+    store.set(StoreMode::ReadNewest(true));
     let record = Record::find(name, store)?;
     record.branch.fence(store)?;
     let (mut changes, mut all, mut has_conflict) = (Changes::all(record.branch), Vec::new(), false);
@@ -127,8 +127,8 @@ fn merge(name: &str, store: &mut dyn Store) -> Result<()> {
     }
     if !has_conflict {
         for change in all {
-            store.put_at(
-                change.key,
+            store.put(
+                &change.key,
                 change.row.expect("no row is deleted"),
                 change.slot,
             )?;

@@ -195,7 +195,7 @@ fn load_one(store: &mut dyn Store, row: Row) -> Result<u64> {
 
 pub fn save(store: &mut dyn Store, row: Row, numbers: &[u64]) -> Result<()> {
     lock(store, row)?;
-    store.put_at(key(row), encode(numbers), slot_of(row.1))
+    store.put(&key(row), encode(numbers), slot_of(row.1))
 }
 
 /// As UPDATE does: a transaction at a gateway locks the rows that it has found.

@@ -113,7 +113,7 @@ impl Body for Statement {
                 if store.get_to_write(&key(row), slot_of(row.1))?.is_some() {
                     return Ok(0);
                 }
-                store.put_at(key(row), encode(&[value]), slot_of(row.1))?;
+                store.put(&key(row), encode(&[value]), slot_of(row.1))?;
                 if notifies {
                     notifications::append(store, notification(row.1))?;
                 }

@@ -49,7 +49,7 @@ pub fn update(row: u64, store: &mut dyn Store) -> Result<()> {
     if let Some(old) = store.get(&key((VERSIONED, row)), None)? {
         check(&old, version)?;
     }
-    store.put(key((VERSIONED, row)), encode(&[version]))
+    store.put(&key((VERSIONED, row)), encode(&[version]), None)
 }
 
 /// A statement of a gateway, planned for `version`. Without a row it rewrites the table.
@@ -63,7 +63,11 @@ impl Body for Statement {
 
     fn run(&self, store: &mut dyn Store, _budget: Budget) -> Result<()> {
         if let Some(row) = self.row {
-            return store.put_at(key((VERSIONED, row)), encode(&[self.version]), slot_of(row));
+            return store.put(
+                &key((VERSIONED, row)),
+                encode(&[self.version]),
+                slot_of(row),
+            );
         }
         let all = Scan {
             from: &key((VERSIONED, 0)),
@@ -77,7 +81,7 @@ impl Body for Statement {
         for (key, row) in rows {
             check(&row, self.version)?;
             let slot = slot_of(row_of(&key).1);
-            store.put_at(key, encode(&[self.version + 1]), slot)?;
+            store.put(&key, encode(&[self.version + 1]), slot)?;
         }
         Ok(())
     }

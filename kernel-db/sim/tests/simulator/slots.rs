@@ -76,12 +76,12 @@ impl Layout {
         let old = number(store.get_to_write(&moved, self.slot(row))?);
         let new = (old + 1) % (VALUE_MAX + 1);
         match new {
-            0 => store.delete_at(&moved, self.slot(row))?,
-            _ => store.put_at(moved, encode(&[new]), self.slot(row))?,
+            0 => store.delete(&moved, self.slot(row))?,
+            _ => store.put(&moved, encode(&[new]), self.slot(row))?,
         }
         let sum = number(store.get_to_write(&tallied, slot_of(tally))?);
         let sum = sum.wrapping_add(new).wrapping_sub(old);
-        store.put_at(tallied, encode(&[sum]), slot_of(tally))
+        store.put(&tallied, encode(&[sum]), slot_of(tally))
     }
 
     fn audit(self, store: &mut dyn Store) -> Result<()> {

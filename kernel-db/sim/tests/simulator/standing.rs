@@ -44,9 +44,9 @@ impl Transaction for Work {
             Self::Send(count) => {
                 let last = store.get(&sent, None)?.map_or(0, |row| decode(&row)[0]);
                 for number in last + 1..=last + count {
-                    store.put(key((QUEUE, number)), encode(&[number]))?;
+                    store.put(&key((QUEUE, number)), encode(&[number]), None)?;
                 }
-                store.put(sent, encode(&[last + count]))?;
+                store.put(&sent, encode(&[last + count]), None)?;
                 Ok(Bytes::new())
             }
             Self::Take(empty_runs) => {
@@ -63,7 +63,7 @@ impl Transaction for Work {
                     empty_runs.fetch_add(1, Ordering::Relaxed);
                     return Ok(Bytes::new());
                 };
-                store.delete(&key).map(|()| message)
+                store.delete(&key, None).map(|()| message)
             }
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use kernel_base::error::{Class, Result};
 use kernel_base::pushdown::Replica;
+use kernel_base::transaction::Property;
 use kernel_sql_engine::catalog::Table;
 use kernel_sql_engine::exec::kept::Kept;
 use kernel_sql_engine::exec::steps::RowSink;
@@ -113,7 +114,7 @@ pub fn tables_of(
     if suits {
         query.walk(&mut |query| suits &= add_tables(query, &mut tables));
     }
-    let may_scan = |table: &Arc<Table>| is_forced || ctx.store.may_push_down(table.id);
+    let may_scan = |table: &Arc<Table>| is_forced || ctx.store.has(Property::MayPushDown(table.id));
     if !suits || tables.is_empty() || !tables.iter().all(may_scan) {
         return None;
     }

@@ -12,7 +12,7 @@ use kernel_base::branch::registry::Kind;
 use kernel_base::branch::{Branch, Mode, refused};
 use kernel_base::error::Result;
 use kernel_base::schema_version::{next_row, version_of};
-use kernel_base::transaction::{SLOTS, Scan, Slot, Store, TxnEnv};
+use kernel_base::transaction::{Dropped, SLOTS, Scan, Slot, Store, StoreMode, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, Key, Object, Sequence};
 use kernel_sql_engine::exec::branch::Rules;
 use kernel_sql_engine::exec::keys;
@@ -101,15 +101,16 @@ pub(crate) fn delete_delta(
     {
         return Ok(true);
     }
-    store.accept_heads(true);
+    store.set(StoreMode::AcceptHeads(true));
     for lane in branch.lanes() {
         let ((from, to), mut rows) = (keys::range_of(lane.0, None), Vec::new());
         store.scan(Scan::forward(&from, &to, RANGE_ROWS_MIN, None), &mut rows)?;
         let bytes: usize = rows.iter().map(|(key, _)| key.len()).sum();
         if rows.len() < RANGE_ROWS_MIN && bytes < 256 * RANGE_ROWS_MIN {
-            rows.iter().try_for_each(|(key, _)| store.delete(key))?;
+            rows.iter()
+                .try_for_each(|(key, _)| store.delete(key, None))?;
         } else if may_drop {
-            store.delete_range(&from, &to)?;
+            store.drop_range(&from, &to, Dropped::Rows)?;
         } else {
             return Ok(false);
         }

@@ -8,9 +8,7 @@ use super::Change;
 use super::erase_restored::repeat_erasures;
 use super::schema::{Copies, copy_of, object_key};
 use kernel_base::error::Result;
-use kernel_base::transaction::{
-    JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, Store, TxnEnv,
-};
+use kernel_base::transaction::{RowWrite, Scan, Slot, Store, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, Object, Table, oid};
 use kernel_sql_types::admin::{Erasure, MarkedTable};
 use kernel_sql_types::quote::qualified;
@@ -103,7 +101,7 @@ struct Buffer<'s> {
     writes: BTreeMap<Bytes, Option<Bytes>>,
 }
 
-impl RowStore for Buffer<'_> {
+impl Store for Buffer<'_> {
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
@@ -135,19 +133,9 @@ impl RowStore for Buffer<'_> {
         Ok(())
     }
 
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.writes.insert(key, Some(value));
-        Ok(())
-    }
-
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.writes.insert(Bytes::copy_from_slice(key), None);
+    fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
+        self.writes
+            .insert(Bytes::copy_from_slice(key), write.into_value());
         Ok(())
     }
 }
-
-impl LockStore for Buffer<'_> {}
-
-impl SequenceStore for Buffer<'_> {}
-
-impl JournalStore for Buffer<'_> {}

@@ -28,7 +28,8 @@
 //! 10. `Prepared::run_code` compiles the plan at its first run (`exec/compiled/`). A plan without a
 //!     compiled form, such as a join, runs in [`exec::run_plan`].
 //! 11. `Update::run` (`exec/compiled/write.rs`) reads the row. `Rewrite::apply` evaluates the
-//!     assignment, checks the constraints, and writes the row and its index entries.
+//!     assignment and the constraints. [`exec::writer::RowWriter`] writes the row and its index
+//!     entries.
 //! 12. [`exec::before_commit`] runs the deferred checks, and `encode_one` (`exec/reply.rs`) encodes
 //!     `UPDATE 1`. The leader replicates the writes, and the connection then sends that reply.
 //!

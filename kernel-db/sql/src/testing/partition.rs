@@ -14,7 +14,7 @@ use crate::transaction::{Outcomes, SqlTransaction};
 use kernel_base::context::Context;
 use kernel_base::error::Restart;
 use kernel_base::transaction::{
-    Budget, JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, StoreKind, Transaction,
+    Budget, Dropped, Property, RowWrite, Scan, Slot, Store, StoreKind, StoreMode, Transaction,
     TxnEnv,
 };
 use kernel_base::{Error, Result, head};
@@ -140,7 +140,7 @@ impl Memory {
     }
 }
 
-impl RowStore for Memory {
+impl Store for Memory {
     fn kind(&self) -> StoreKind {
         if self.interprets {
             StoreKind::Plain
@@ -168,34 +168,37 @@ impl RowStore for Memory {
         Ok(())
     }
 
-    fn accept_heads(&mut self, accepts: bool) {
-        self.accepts_heads = accepts;
+    fn set(&mut self, mode: StoreMode) {
+        if let StoreMode::AcceptHeads(accepts) = mode {
+            self.accepts_heads = accepts;
+        }
     }
 
-    fn allows_blind_writes(&self) -> bool {
-        true
+    fn has(&self, property: Property<'_>) -> bool {
+        matches!(property, Property::AllowsBlindWrites) || property.default_for(self.kind())
     }
 
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        let old = self.rows.insert(key.clone(), value);
+    fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
+        let key = Bytes::copy_from_slice(key);
+        let old = match write.into_value() {
+            Some(value) => self.rows.insert(key.clone(), value),
+            None => self.rows.remove(&key),
+        };
         self.undo.push((key, old));
         Ok(())
     }
 
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        if let Some((key, old)) = self.rows.remove_entry(key) {
-            self.undo.push((key, Some(old)));
+    fn drop_range(&mut self, from: &[u8], to: &[u8], dropped: Dropped) -> Result<()> {
+        if dropped == Dropped::CachedRows {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
         let keys: Vec<Bytes> = self
             .rows
             .range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)))
             .map(|(k, _)| k.clone())
             .collect();
-        keys.iter().try_for_each(|key| self.delete(key))
+        keys.iter()
+            .try_for_each(|key| self.write(key, None, RowWrite::Delete))
     }
 
     fn savepoint(&mut self) -> usize {
@@ -212,9 +215,3 @@ impl RowStore for Memory {
         }
     }
 }
-
-impl LockStore for Memory {}
-
-impl SequenceStore for Memory {}
-
-impl JournalStore for Memory {}

@@ -17,7 +17,7 @@ use crate::schema::{
 };
 use crate::transaction::{Backfill, schema_version_key};
 use kernel_base::Result;
-use kernel_base::transaction::{RowStore, Transaction};
+use kernel_base::transaction::{RowWrite, Store, Transaction};
 
 impl Database {
     pub fn in_system_group(&mut self, work: &SchemaWork) -> Result<Bytes> {
@@ -81,12 +81,14 @@ impl Database {
         )?;
         for (key, value) in rows.writes {
             match value {
-                Some(value) => self.system.put(key, value)?,
-                None => self.system.delete(&key)?,
+                Some(value) => self.system.write(&key, None, RowWrite::Put(value))?,
+                None => self.system.write(&key, None, RowWrite::Delete)?,
             }
         }
-        self.system.put(key.clone(), rows.version_row.clone())?;
-        self.rows.put(key, rows.version_row)?;
+        self.system
+            .write(&key, None, RowWrite::Put(rows.version_row.clone()))?;
+        self.rows
+            .write(&key, None, RowWrite::Put(rows.version_row))?;
         self.catalog = Arc::new(self.refreshed(&committed)?.0);
         self.collect_garbage()
     }

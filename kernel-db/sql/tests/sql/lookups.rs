@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use kernel_base::Result;
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
+use kernel_base::transaction::{Property, Purpose, Scan, Slot, SlotKey, Store};
 
 use crate::database::{Database, Memory};
 
@@ -294,7 +294,7 @@ struct Remote<'a> {
     requests: usize,
 }
 
-impl RowStore for Remote<'_> {
+impl Store for Remote<'_> {
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.requests += usize::from(!self.announced.iter().any(|known| known == key));
         self.rows.get(key, slot)
@@ -305,11 +305,11 @@ impl RowStore for Remote<'_> {
         self.rows.scan(scan, out)
     }
 
-    fn prefetches(&self) -> bool {
-        true
+    fn has(&self, property: Property<'_>) -> bool {
+        matches!(property, Property::Prefetches) || property.default_for(self.kind())
     }
 
-    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+    fn announce(&mut self, _: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
         self.requests += 1;
         let ranges = ranges.iter().map(|scan| Bytes::copy_from_slice(scan.from));
         self.announced = keys
@@ -320,12 +320,6 @@ impl RowStore for Remote<'_> {
         Ok(())
     }
 }
-
-impl LockStore for Remote<'_> {}
-
-impl SequenceStore for Remote<'_> {}
-
-impl JournalStore for Remote<'_> {}
 
 /// The round trips of a statement whose rows are all on other nodes.
 pub fn requests(db: &mut Database, sql: &str) -> usize {

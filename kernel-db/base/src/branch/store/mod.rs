@@ -3,7 +3,6 @@
 //! All locks, leases and waits are on the delta's keys, whether or not they have a row. The base
 //! never changes, so it needs none.
 
-mod locks;
 mod rows;
 mod scans;
 
@@ -15,9 +14,7 @@ use bytes::Bytes;
 use super::reads::ReadLog;
 use super::{Branch, Lane, Mode, Modes, Writer, table_of};
 use crate::error::{Error, Result};
-use crate::journal::Entry;
-use crate::sequence::{Position, Series};
-use crate::transaction::{JournalStore, SequenceStore, Slot, Store};
+use crate::transaction::{Purpose, Slot, Store};
 
 /// See the module's documentation.
 pub struct BranchStore<'a> {
@@ -123,7 +120,7 @@ impl<'a> BranchStore<'a> {
         } else if self.reads_present {
             self.on_trunk(|trunk| trunk.get(key, slot))
         } else {
-            self.trunk.get_base(self.branch, key, slot)
+            self.trunk.get_for(Purpose::Base(self.branch), key, slot)
         }
     }
 
@@ -138,34 +135,4 @@ fn full() -> Error {
     let message = "the branch has reached its size limit, or its owner's storage quota";
     Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message)
         .hint("merge it, or delete rows that it has added; `dbos branch list` shows the sizes")
-}
-
-/// All numbers come from the trunk, so that no two branches draw the same one.
-impl SequenceStore for BranchStore<'_> {
-    fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
-        self.trunk.draw(key, slot)
-    }
-
-    fn next_value(&mut self, key: &[u8], slot: Slot, series: Series) -> Result<Option<i64>> {
-        self.trunk.next_value(key, slot, series)
-    }
-
-    fn set_position(&mut self, key: &[u8], slot: Slot, position: Position) -> Result<()> {
-        self.trunk.set_position(key, slot, position)
-    }
-
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        self.trunk.counter_row(key, slot)
-    }
-}
-
-/// A read in a branch discloses real rows. A write has its event when it is merged.
-impl JournalStore for BranchStore<'_> {
-    fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
-        Ok(())
-    }
-
-    fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
-        self.trunk.journal_reads(entry)
-    }
 }

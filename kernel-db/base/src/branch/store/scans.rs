@@ -9,7 +9,7 @@ use crate::branch::delta::strip_lane;
 use crate::branch::{Branch, Lane, Mode, row_of, successor};
 use crate::error::{Error, Restart, Result};
 use crate::pushdown::{Pushdown, Quota, Replica, Request, Slices};
-use crate::transaction::{Scan, Slot, StoreKind};
+use crate::transaction::{Property, Purpose, Scan, Slot, StoreKind};
 
 /// Pages grow up to this size while tombstones hide their rows.
 const PAGE_ROWS_MAX: usize = 256;
@@ -94,7 +94,7 @@ impl BranchStore<'_> {
         };
         if locks {
             self.trunk
-                .scan_to_write(Scan { from, to, ..scan }, &mut own)?;
+                .scan_for(Purpose::Write, Scan { from, to, ..scan }, &mut own)?;
         } else {
             self.trunk.scan(Scan { from, to, ..scan }, &mut own)?;
         }
@@ -105,7 +105,7 @@ impl BranchStore<'_> {
             rows.truncate(rows.partition_point(is_covered));
         }
         out.reserve(base.len().max(own.len()));
-        if self.trunk.reads_apart() {
+        if self.trunk.has(Property::ReadsApart) {
             self.unlocked
                 .extend(base.iter().map(|(key, _)| key.clone()));
         }
@@ -135,7 +135,9 @@ impl BranchStore<'_> {
         match self.mode(scan.from) {
             Mode::Empty => {}
             _ if self.reads_present => self.on_trunk(|trunk| trunk.scan(scan, &mut rows))?,
-            _ => self.trunk.scan_base(self.branch, scan, &mut rows)?,
+            _ => self
+                .trunk
+                .scan_for(Purpose::Base(self.branch), scan, &mut rows)?,
         }
         Ok(rows)
     }

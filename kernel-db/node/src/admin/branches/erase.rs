@@ -13,7 +13,7 @@ use crate::cluster::Reach;
 use kernel_base::branch::registry::{Kind, Record};
 use kernel_base::branch::{Branch, BranchStore, Writer, table_of};
 use kernel_base::error::Result;
-use kernel_base::transaction::{RowStore, Store, TxnEnv};
+use kernel_base::transaction::{RowWrite, Store, StoreMode, TxnEnv};
 use kernel_sql::admin::Erasure;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::exec::branch::{Base, own_objects, repair_delta};
@@ -73,7 +73,7 @@ impl BranchJobs {
         self.snapshots.await_replicas(&groups, deadline).await?;
         let done = branches.transact((Reach::All, deadline), move |store, mut budget| {
             budget.leave_event_loop()?;
-            store.read_newest(true);
+            store.set(StoreMode::ReadNewest(true));
             match branch.fence(store) {
                 Err(error) if error.sqlstate() == sqlstate::UNDEFINED_OBJECT => return Ok(()),
                 fenced => fenced?,
@@ -116,10 +116,10 @@ fn erase(
             .get(&lane.key(&key), slot)?
             .and_then(|value| Writer::of(&value));
         let mut own = BranchStore::new(store, branch, modes, 0);
-        own.write_as(writer.unwrap_or_default());
+        own.set(StoreMode::WriteAs(writer.unwrap_or_default()));
         match value {
-            Some(value) => own.put_at(key, value, slot)?,
-            None => own.delete_at(&key, slot)?,
+            Some(value) => own.write(&key, slot, RowWrite::Put(value))?,
+            None => own.write(&key, slot, RowWrite::Delete)?,
         }
     }
     Ok(())

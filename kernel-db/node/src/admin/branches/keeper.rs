@@ -14,7 +14,7 @@ use crate::cluster::{MAINTENANCE_TIMEOUT, Reach};
 use kernel_base::branch::Branch;
 use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::error::Result;
-use kernel_base::transaction::Store;
+use kernel_base::transaction::{Purpose, Store};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{SchemaWork, decode};
 use kernel_storage::StateSnapshot;
@@ -177,9 +177,11 @@ impl BranchJobs {
 }
 
 fn mark(branch: Branch, is_full: bool, store: &mut dyn Store) -> Result<()> {
-    store.expect(&Vec::from_iter(
-        branch.slots().map(|slot| branch.marker(slot)),
-    ))?;
+    store.announce(
+        Purpose::Write,
+        &Vec::from_iter(branch.slots().map(|slot| branch.marker(slot))),
+        &[],
+    )?;
     branch.hold(0, store)?;
     branch.write_markers(is_full, store)
 }
@@ -197,8 +199,8 @@ fn free_number(branch: Branch, store: &mut dyn Store) -> Result<()> {
     }
     for kind in [Kind::Object, Kind::Reader] {
         for (key, _) in kind.rows_of(branch, store)? {
-            store.delete_at(&key, HOME)?;
+            store.delete(&key, HOME)?;
         }
     }
-    store.delete_at(&key, HOME)
+    store.delete(&key, HOME)
 }

@@ -97,7 +97,7 @@ impl Transaction for WriteTopology {
                 ),
             ));
         }
-        store.put(topology_key(), self.0.to_bytes()?.into())?;
+        store.put(&topology_key(), self.0.to_bytes()?.into(), None)?;
         Ok(Bytes::new())
     }
 

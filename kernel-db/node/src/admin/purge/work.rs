@@ -32,7 +32,7 @@ impl Transaction for PurgeWork {
                 let watermark = row.try_get_u64().unwrap_or(0).max(stamp);
                 let writes = row.try_get_u64().unwrap_or(0) + 1;
                 let row = [watermark.to_be_bytes(), writes.to_be_bytes()].concat();
-                store.put(Bytes::from_static(PURGE_KEY), row.into())?;
+                store.put(PURGE_KEY, row.into(), None)?;
                 encode(&())
             }
         }

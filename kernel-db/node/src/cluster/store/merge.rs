@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{ClusterStore, READ_AHEAD_BYTES, Row, rest, rows_within};
 use kernel_base::error::Result;
-use kernel_base::transaction::{RowStore, Scan};
+use kernel_base::transaction::{Property, Scan, Store};
 
 /// Rows of one partition read at once for a merged range, once its beginning was not enough.
 const READ_AHEAD_ROWS: usize = 4096;
@@ -101,7 +101,7 @@ impl ClusterStore {
 
     /// A local partition first gives little more than its share, because asking again is cheap.
     fn first_rows(&self, limit: usize) -> usize {
-        if self.prefetches() {
+        if self.has(Property::Prefetches) {
             return limit;
         }
         let share = limit.div_ceil(self.sources.len().max(1));
@@ -131,7 +131,7 @@ impl ClusterStore {
             part.exhausted = rows.len() < limit;
             part.edge = rows.last().map(|(key, _)| key.clone());
             part.ahead = rows_within(READ_AHEAD_BYTES, &rows).min(READ_AHEAD_ROWS);
-            if !self.prefetches() {
+            if !self.has(Property::Prefetches) {
                 part.ahead = part.ahead.min(limit * LOCAL_GROWTH);
             }
             part.rows = rows.into();

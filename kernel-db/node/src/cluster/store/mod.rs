@@ -32,7 +32,7 @@ use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore};
+use kernel_base::transaction::{Property, Purpose, SlotKey, Store, StoreMode};
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{Far, Fresh, Source, rest};
@@ -375,28 +375,53 @@ fn needs_thread() -> Error {
     Error::restart(Restart::TooLong, "the read needs a thread")
 }
 
-impl RowStore for ClusterStore {
+impl Store for ClusterStore {
     fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
         (self.ts != u64::MAX && !self.is_brief && !self.reads_moved_rows()).then_some(self)
     }
 
-    fn accept_heads(&mut self, accepts: bool) {
-        self.accepts_heads = accepts;
+    fn set(&mut self, mode: StoreMode) {
+        if let StoreMode::AcceptHeads(accepts) = mode {
+            self.accepts_heads = accepts;
+        }
     }
 
-    fn get_base(&mut self, own: Branch, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.in_base(own, |base| base.get(key, slot))
+    fn get_for(
+        &mut self,
+        purpose: Purpose,
+        key: &[u8],
+        slot: Option<Slot>,
+    ) -> Result<Option<Bytes>> {
+        match purpose {
+            Purpose::Base(branch) => self.in_base(branch, |base| base.get(key, slot)),
+            _ => self.get(key, slot),
+        }
     }
 
-    fn scan_base(&mut self, own: Branch, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
-        self.in_base(own, |base| base.scan(scan, out))
+    fn scan_for(
+        &mut self,
+        purpose: Purpose,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        match purpose {
+            Purpose::Base(branch) => self.in_base(branch, |base| base.scan(scan, out)),
+            _ => self.scan(scan, out),
+        }
     }
 
-    fn is_past(&self) -> bool {
-        (self.present.as_ref()).is_some_and(|present| !present.is_active)
+    fn has(&self, property: Property<'_>) -> bool {
+        match property {
+            Property::IsPast => (self.present.as_ref()).is_some_and(|present| !present.is_active),
+            Property::Prefetches => self.ts != u64::MAX && self.has_remote_sources(),
+            _ => property.default_for(self.kind()),
+        }
     }
 
     fn switch_time(&mut self) -> Result<()> {
+        if self.is_brief {
+            return Err(needs_thread());
+        }
         self.exchange_snapshots()
     }
 
@@ -407,12 +432,10 @@ impl RowStore for ClusterStore {
         self.scratch.as_ref().map(|create| create()).transpose()
     }
 
-    fn prefetches(&self) -> bool {
-        let mut sources = self.sources.values();
-        self.ts != u64::MAX && sources.any(|source| matches!(source, Source::Node(_)))
-    }
-
-    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
+    fn announce(&mut self, purpose: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
+        if purpose == Purpose::Write {
+            return Ok(());
+        }
         let mut scans = Vec::with_capacity(keys.len() + ranges.len());
         for (key, slot) in keys {
             self.refused.check(key)?;
@@ -474,12 +497,6 @@ impl RowStore for ClusterStore {
         }
     }
 }
-
-impl LockStore for ClusterStore {}
-
-impl SequenceStore for ClusterStore {}
-
-impl JournalStore for ClusterStore {}
 
 impl Cluster {
     /// As [`Self::store_for_reads`], for a snapshot that may lack tables.

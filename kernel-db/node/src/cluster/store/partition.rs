@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::ClusterStore;
 use kernel_base::error::Result;
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
+use kernel_base::transaction::{Scan, Slot, Store};
 
 /// One partition of a `ClusterStore`.
 pub struct OnePartition<'a> {
@@ -12,7 +12,7 @@ pub struct OnePartition<'a> {
     pub(super) group: u32,
 }
 
-impl RowStore for OnePartition<'_> {
+impl Store for OnePartition<'_> {
     fn get(&mut self, key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         self.store.point(self.group, key)
     }
@@ -21,9 +21,3 @@ impl RowStore for OnePartition<'_> {
         self.store.range(self.group, scan, out)
     }
 }
-
-impl LockStore for OnePartition<'_> {}
-
-impl SequenceStore for OnePartition<'_> {}
-
-impl JournalStore for OnePartition<'_> {}

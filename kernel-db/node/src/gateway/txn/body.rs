@@ -8,7 +8,7 @@ use crate::resources::statement::charged;
 use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::fingerprint::Fingerprint;
-use kernel_base::transaction::{Lease, Transaction};
+use kernel_base::transaction::{Lease, StoreMode, Transaction};
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
@@ -64,7 +64,8 @@ impl Body for SqlBody {
             },
         );
         if let Some(lists) = env.lease.and_then(|lease| lease.lists) {
-            store.keep_leases(lists.kept.0, lists.kept.1);
+            let (holder, numbers) = lists.kept;
+            store.set(StoreMode::KeepLeases { holder, numbers });
         }
         // A request to wait ends the run, whatever an exception handler has made of it.
         match env.wait.is_some_and(|wait| wait.until_us.is_some()) {

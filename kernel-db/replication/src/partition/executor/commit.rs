@@ -6,7 +6,7 @@ use prost::Message as _;
 use super::Executor;
 use super::queueing::wait_aside;
 use super::work::{Step, cancelled};
-use crate::partition::RowStore;
+use crate::partition::Store;
 use crate::partition::in_doubt::{self, Reminder, Verdict};
 use crate::partition::locks::Conflict;
 use crate::partition::named::{NAMED_BYTES_MIN, Named};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Executor;
 use super::work::Step;
-use crate::partition::RowStore;
+use crate::partition::Store;
 use crate::partition::overlay::view::lock_not_available;
 use crate::partition::replica::Now;
 use crate::txn::messages::{Answer, Counted, Counter, CounterOp, LockMode, Span, TxnId};

@@ -20,7 +20,7 @@ use crate::partition::records::{
 };
 use crate::partition::replica::{Now, ReplicaConfig};
 use crate::partition::runs::Run;
-use crate::partition::{RowStore, Scan};
+use crate::partition::{Scan, Store};
 use crate::txn::messages::{
     Answer, Append, COUNT_PREFIX, Chunk, ChunkWrite, Count, LockMode, Nothing, Settle, Span, Stage,
     Staged, TxnId, Write,

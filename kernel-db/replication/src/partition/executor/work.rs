@@ -13,13 +13,14 @@ use crate::partition::queues::{Parked, Wait};
 use crate::partition::reads::Answer as ReadAnswer;
 use crate::partition::records::copy_cursor_key;
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::{RowStore, Scan};
+use crate::partition::{Scan, Store};
 use crate::txn::messages::{
     Answer, Kept, Lock, LockMode, Locked, LockedRow, Nothing, Read, Requester, Rows, Span, TxnId,
     Undone, WaitPolicy, Withdraw, Work, schema_version_key, table_lock_key,
 };
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
+use kernel_base::transaction::{RowWrite, StoreMode};
 use kernel_storage::StateStore;
 
 /// Rows and bytes of one answer: the event loop is not held longer, and a frame between nodes is
@@ -317,7 +318,7 @@ impl<S: StateStore> Executor<S> {
         }
         let mut rows = Vec::with_capacity(lock.keys.len());
         let mut view = self.overlay.begin();
-        view.accept_heads(lock.accepts_heads);
+        view.set(StoreMode::AcceptHeads(lock.accepts_heads));
         for (key, skipped) in lock.keys.iter().zip(skipped) {
             let value = if skipped { None } else { view.get(key, None)? };
             rows.push(LockedRow { value, skipped });
@@ -409,7 +410,7 @@ impl<S: StateStore> Executor<S> {
 
     fn page(&mut self, read: &Read) -> Result<Page> {
         let mut view = self.overlay.begin();
-        view.accept_heads(read.accepts_heads);
+        view.set(StoreMode::AcceptHeads(read.accepts_heads));
         if read.to.is_empty() {
             let key = Bytes::copy_from_slice(&read.from);
             let row = view.get(&key, None)?;
@@ -534,9 +535,9 @@ impl<S: StateStore> Executor<S> {
                 cursor = Some(value.clone().map(change_log::decode).transpose()?);
             }
             let written = match value {
-                Some(value) if absent => view.put_new(key, value),
-                Some(value) => view.put(key, value),
-                None => view.delete(&key),
+                Some(value) if absent => view.write(&key, None, RowWrite::PutNew(value)),
+                Some(value) => view.write(&key, None, RowWrite::Put(value)),
+                None => view.write(&key, None, RowWrite::Delete),
             };
             if let Err(error) = written {
                 return match view.blocked() {

@@ -157,7 +157,7 @@ mod tests {
 
     use super::*;
     use crate::partition::OverlayLimits;
-    use kernel_base::transaction::{LockStore, RowStore};
+    use kernel_base::transaction::{Dropped, RowWrite, Store};
     use kernel_storage::AppliedEntry;
     use kernel_storage::memory::MemState;
 
@@ -182,7 +182,8 @@ mod tests {
 
     fn put_at(overlay: &mut Overlay<MemState>, index: u64, key: Bytes) {
         let mut view = overlay.begin();
-        view.put(key, Bytes::from(vec![1; 100])).unwrap();
+        view.write(&key, None, RowWrite::Put(Bytes::from(vec![1; 100])))
+            .unwrap();
         view.commit();
         let ops = overlay.close_batch(index);
         let entry = AppliedEntry {
@@ -247,7 +248,7 @@ mod tests {
         }
         let mut view = overlay.begin();
         let (from, to) = (OTHER.to_be_bytes(), (OTHER + 1).to_be_bytes());
-        view.leave_range(&from, &to).unwrap();
+        view.drop_range(&from, &to, Dropped::CachedRows).unwrap();
         view.commit();
         let mut rows = 0;
         while overlay.eviction.is_none() {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use crate::partition::{Overlay, OverlayLimits, RowStore, Scan, Store};
+use crate::partition::{Overlay, OverlayLimits, Scan, Store};
+use kernel_base::transaction::{Dropped, RowWrite};
 use kernel_storage::format::Identity;
 use kernel_storage::memory::MemState;
 use kernel_storage::rocks::{RocksShared, RocksState};
@@ -192,7 +193,9 @@ impl<S: StateStore> Bench<S> {
             match step {
                 TxnStep::Put(number, value) => {
                     let value = Bytes::from(vec![*value % 3; usize::from(*value % 4)]);
-                    if let Err(error) = view.put(key(*number), value.clone()) {
+                    if let Err(error) =
+                        view.write(&key(*number), None, RowWrite::Put(value.clone()))
+                    {
                         assert_eq!(error.sqlstate(), "54000");
                         assert!(error.message().contains("write_set_bytes_max"));
                         return;
@@ -200,7 +203,7 @@ impl<S: StateStore> Bench<S> {
                     rows.insert(key(*number), value);
                 }
                 TxnStep::Delete(number) => {
-                    if view.delete(&key(*number)).is_err() {
+                    if view.write(&key(*number), None, RowWrite::Delete).is_err() {
                         return;
                     }
                     rows.remove(&key(*number));
@@ -219,11 +222,12 @@ impl<S: StateStore> Bench<S> {
                 } => check_scan(&mut view, &rows, (key(*from), key(*to)), *reverse, *limit),
                 TxnStep::DropTable(table) => {
                     let (from, to) = table_range(*table);
-                    view.delete_range(&from, &to).unwrap();
+                    view.drop_range(&from, &to, Dropped::Rows).unwrap();
                     rows.retain(|key, _| key[..] < from[..] || key[..] >= to[..]);
                 }
                 TxnStep::DropPart(from, to) if from / 8 == to / 8 => {
-                    view.delete_range(&key(*from), &key(*to)).unwrap();
+                    view.drop_range(&key(*from), &key(*to), Dropped::Rows)
+                        .unwrap();
                     if from < to {
                         rows.retain(|of, _| *of < key(*from) || *of >= key(*to));
                     }
@@ -356,13 +360,22 @@ fn a_queue_filled_and_emptied_leaves_nothing_behind() {
     let hot = Bytes::from_static(&[0, 0, 1, 1, 7]);
     for number in 0..50_000u64 {
         let mut view = overlay.begin();
-        view.put(message(number), Bytes::from_static(b"hello"))
-            .unwrap();
-        view.put(hot.clone(), Bytes::copy_from_slice(&number.to_be_bytes()))
-            .unwrap();
+        view.write(
+            &message(number),
+            None,
+            RowWrite::Put(Bytes::from_static(b"hello")),
+        )
+        .unwrap();
+        view.write(
+            &hot,
+            None,
+            RowWrite::Put(Bytes::copy_from_slice(&number.to_be_bytes())),
+        )
+        .unwrap();
         view.commit();
         let mut view = overlay.begin();
-        view.delete(&message(number)).unwrap();
+        view.write(&message(number), None, RowWrite::Delete)
+            .unwrap();
         view.commit();
         if number % 10 == 9 {
             let ops = overlay.close_batch(number);
@@ -409,7 +422,12 @@ fn dropped_rows_are_given_back_in_steps_and_come_back_with_an_undo() {
     let row = |number: u32| Bytes::from([&[0, 0, 1, 0, 0, 0][..], &number.to_be_bytes()].concat());
     let mut view = overlay.begin();
     for number in 0..ROWS {
-        view.put(row(number), Bytes::from_static(b"value")).unwrap();
+        view.write(
+            &row(number),
+            None,
+            RowWrite::Put(Bytes::from_static(b"value")),
+        )
+        .unwrap();
     }
     view.commit();
     overlay.close_batch(1);
@@ -418,9 +436,10 @@ fn dropped_rows_are_given_back_in_steps_and_come_back_with_an_undo() {
     let (from, to) = table_range(0);
     for commit in [false, true] {
         let mut view = overlay.begin();
-        view.delete_range(&from, &to).unwrap();
+        view.drop_range(&from, &to, Dropped::Rows).unwrap();
         assert_eq!(view.get(&row(7), None).unwrap(), None);
-        view.put(row(7), Bytes::from_static(b"after")).unwrap();
+        view.write(&row(7), None, RowWrite::Put(Bytes::from_static(b"after")))
+            .unwrap();
         if !commit {
             view.rollback();
             assert_eq!(overlay.stats(), before);
@@ -475,7 +494,12 @@ fn inserting_into_a_table_that_outgrew_its_memory_asks_the_state_store_for_nothi
     for number in 0..2000 {
         let mut view = bench.overlay.begin();
         assert_eq!(view.get(&row(number), None).unwrap(), None);
-        view.put(row(number), Bytes::from_static(b"value")).unwrap();
+        view.write(
+            &row(number),
+            None,
+            RowWrite::Put(Bytes::from_static(b"value")),
+        )
+        .unwrap();
         view.commit();
         let ops = bench.overlay.close_batch(u64::from(number) + 1);
         let [Op::Put { fresh, .. }] = &ops[..] else {

@@ -10,12 +10,13 @@ use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Writt
 use super::{Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
-use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::head::is_head;
 use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, SequenceStore, StoreKind};
+use kernel_base::transaction::{
+    Dropped, Property, Purpose, RowLock, RowWrite, SlotKey, Store, StoreKind, StoreMode,
+};
 use kernel_base::transaction::{Scan, Slot as PartitionSlot};
 use kernel_storage::StateStore;
 
@@ -206,8 +207,33 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         })
     }
 
+    /// Waits for the locks of others. False if SKIP LOCKED leaves the row out.
+    fn lock(&mut self, key: &[u8], mode: LockMode, wait: WaitPolicy) -> Result<bool> {
+        let Some(locks) = self.locks else {
+            return Ok(true);
+        };
+        self.check_blocked()?;
+        let Some(txn) = locks.write_conflict(key, mode, self.kept) else {
+            return Ok(true);
+        };
+        let span = span_of(key);
+        let passing = |c: &Conflict| c.prepared || c.is_read_lock();
+        let brief = self.patient && locks.conflicts(None, &span, mode).iter().all(passing);
+        match wait {
+            WaitPolicy::Wait | WaitPolicy::Yield => self.block_by(txn, span, mode),
+            _ if brief => self.block(Blocked::By {
+                txn,
+                span,
+                mode,
+                brief,
+            }),
+            WaitPolicy::SkipLocked => Ok(false),
+            WaitPolicy::NoWait => Err(lock_not_available()),
+        }
+    }
+
     /// False if `presence` cancels the write.
-    fn write(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
+    fn write_row(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
         if journal::is_journal_key(key) {
             return self.write_journal(key, value.unwrap_or_default());
         }
@@ -268,7 +294,7 @@ impl<S: StateStore> Drop for TxnView<'_, S> {
     }
 }
 
-impl<S: StateStore> RowStore for TxnView<'_, S> {
+impl<S: StateStore> Store for TxnView<'_, S> {
     fn kind(&self) -> StoreKind {
         StoreKind::Overlay
     }
@@ -282,26 +308,6 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
             return Ok(Some(row.clone()));
         }
         self.overlay.row(key, self.accepts_heads)
-    }
-
-    fn get_base(
-        &mut self,
-        branch: Branch,
-        key: &[u8],
-        _: Option<PartitionSlot>,
-    ) -> Result<Option<Bytes>> {
-        (self.overlay).base_row(key, (branch.stamp, self.accepts_heads), &mut self.searches)
-    }
-
-    fn scan_base(
-        &mut self,
-        branch: Branch,
-        scan: Scan<'_>,
-        out: &mut Vec<(Bytes, Bytes)>,
-    ) -> Result<()> {
-        let reading = (branch.stamp, self.accepts_heads);
-        out.extend(self.overlay.base_rows(scan, reading, &mut self.searches)?);
-        Ok(())
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
@@ -327,65 +333,90 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         self.check_span(span, false)
     }
 
-    fn accept_heads(&mut self, accepts: bool) {
-        self.accepts_heads = accepts;
-    }
-
-    fn allows_blind_writes(&self) -> bool {
-        self.reads.is_none()
-    }
-
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.put_row(&key, value, None, false)
-    }
-
-    fn put_new(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.put_row(&key, value, None, true)
-    }
-
-    fn put_row(
+    fn get_for(
         &mut self,
+        purpose: Purpose,
         key: &[u8],
-        row: Bytes,
         _: Option<PartitionSlot>,
-        is_new: bool,
+    ) -> Result<Option<Bytes>> {
+        let Purpose::Base(branch) = purpose else {
+            return self.get(key, None);
+        };
+        (self.overlay).base_row(key, (branch.stamp, self.accepts_heads), &mut self.searches)
+    }
+
+    fn scan_for(
+        &mut self,
+        purpose: Purpose,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
     ) -> Result<()> {
-        let presence = if is_new {
+        let Purpose::Base(branch) = purpose else {
+            return self.scan(scan, out);
+        };
+        let reading = (branch.stamp, self.accepts_heads);
+        out.extend(self.overlay.base_rows(scan, reading, &mut self.searches)?);
+        Ok(())
+    }
+
+    fn has(&self, property: Property<'_>) -> bool {
+        match property {
+            Property::MayBeLocked => self.locks.is_some(),
+            Property::AllowsBlindWrites => self.reads.is_none(),
+            _ => property.default_for(StoreKind::Overlay),
+        }
+    }
+
+    fn set(&mut self, mode: StoreMode) {
+        if let StoreMode::AcceptHeads(accepts) = mode {
+            self.accepts_heads = accepts;
+        }
+    }
+
+    fn write(&mut self, key: &[u8], _: Option<PartitionSlot>, write: RowWrite) -> Result<()> {
+        let presence = if write.is_new() {
             Presence::Absent
         } else {
             Presence::Unknown
         };
-        self.write(key, Some(row), presence).map(drop)
+        self.write_row(key, write.into_value(), presence).map(drop)
     }
 
     fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
         // Without locks to check or reads to note, the write's own lookup finds a resident row.
         let is_plain = self.locks.is_none() && self.reads.is_none();
         if is_plain && self.overlay.table(table_of(key)?)?.is_absent(key) {
-            return self.write(key, Some(row), Presence::AbsentUnlessResident);
+            return self.write_row(key, Some(row), Presence::AbsentUnlessResident);
         }
         match self.get(key, None)? {
             Some(_) => Ok(false),
-            None => self.write(key, Some(row), Presence::Absent),
+            None => self.write_row(key, Some(row), Presence::Absent),
         }
     }
 
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.write(key, None, Presence::Unknown).map(drop)
-    }
-
-    fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
+    fn drop_range(&mut self, from: &[u8], to: &[u8], dropped: Dropped) -> Result<()> {
         if from >= to {
             return Ok(());
         }
         let id = one_table(from, to)?;
         let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
-        if self.overlay.stamped.keys().any(|key| span.contains(key)) {
+        if dropped == Dropped::Rows && self.overlay.stamped.keys().any(|key| span.contains(key)) {
             return self.block(Blocked::Batch);
         }
         self.check_span(span, true)?;
-        self.recent = None;
-        self.overlay.drop_range(id, from, to)
+        if dropped == Dropped::Rows {
+            self.recent = None;
+            return self.overlay.drop_range(id, from, to);
+        }
+        if let Some(table) = self.overlay.tables.get_mut(&id) {
+            table.evicted_upto = LEFT;
+        }
+        Ok(())
+    }
+
+    fn lock_rows(&mut self, rows: &[SlotKey], lock: RowLock) -> Result<Vec<bool>> {
+        let lock_row = |(key, _): &SlotKey| self.lock(key, lock.mode, lock.wait);
+        rows.iter().map(lock_row).collect()
     }
 
     fn savepoint(&mut self) -> usize {
@@ -397,57 +428,7 @@ impl<S: StateStore> RowStore for TxnView<'_, S> {
         self.recent = None;
         self.overlay.undo_to(savepoint);
     }
-}
 
-impl<S: StateStore> LockStore for TxnView<'_, S> {
-    fn may_be_locked(&self) -> bool {
-        self.locks.is_some()
-    }
-
-    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
-        let id = one_table(from, to)?;
-        let span = Span::range(Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
-        self.check_span(span, true)?;
-        if let Some(table) = self.overlay.tables.get_mut(&id) {
-            table.evicted_upto = LEFT;
-        }
-        Ok(())
-    }
-
-    fn lock(
-        &mut self,
-        key: &[u8],
-        _slot: Option<PartitionSlot>,
-        mode: LockMode,
-        wait: WaitPolicy,
-    ) -> Result<bool> {
-        let Some(locks) = self.locks else {
-            return Ok(true);
-        };
-        self.check_blocked()?;
-        let Some(txn) = locks.write_conflict(key, mode, self.kept) else {
-            return Ok(true);
-        };
-        let span = span_of(key);
-        let passing = |c: &Conflict| c.prepared || c.is_read_lock();
-        let brief = self.patient && locks.conflicts(None, &span, mode).iter().all(passing);
-        match wait {
-            WaitPolicy::Wait | WaitPolicy::Yield => self.block_by(txn, span, mode),
-            _ if brief => self.block(Blocked::By {
-                txn,
-                span,
-                mode,
-                brief,
-            }),
-            WaitPolicy::SkipLocked => Ok(false),
-            WaitPolicy::NoWait => Err(lock_not_available()),
-        }
-    }
-}
-
-impl<S: StateStore> SequenceStore for TxnView<'_, S> {}
-
-impl<S: StateStore> JournalStore for TxnView<'_, S> {
     fn journal_writes(
         &mut self,
         entry: Entry<'_>,

@@ -94,7 +94,7 @@ impl Transaction for Add {
     fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
         let key = Bytes::from_static(b"\0\0\0\x63\0\0n");
         let next = store.get(&key, None)?.map_or(1, |value| value[0] + 1);
-        store.put(key, vec![next].into())?;
+        store.put(&key, vec![next].into(), None)?;
         assert!(!self.panics, "this is part of the test");
         Ok(vec![next].into())
     }
@@ -162,7 +162,7 @@ impl Transaction for SmallRows {
     fn run(&self, store: &mut dyn Store, _env: &mut TxnEnv) -> Result<Bytes> {
         for number in 0..1000_u16 {
             let key = [&b"\0\0\0\x63\0\0"[..], &[self.0], &number.to_be_bytes()].concat();
-            store.put(key.into(), Bytes::from_static(b"v"))?;
+            store.put(&key, Bytes::from_static(b"v"), None)?;
         }
         Ok(Bytes::new())
     }

@@ -1,35 +1,13 @@
 //! The locks of a transaction at the gateway.
 
-use bytes::Bytes;
-
 use super::{Intent, RANGES_AT_ONCE, TxnStore};
-use crate::txn::messages::{KeptLeases, LockMode, WaitPolicy};
+use crate::txn::messages::LockMode;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{LockStore, NewKey, RowLock, RowStore, Slot};
+use kernel_base::transaction::{NewKey, RowLock, SlotKey};
 
-impl LockStore for TxnStore<'_> {
-    fn keep_leases(&mut self, holder: i64, numbers: Vec<i64>) {
-        self.kept_leases = Some(Box::new(KeptLeases { holder, numbers }));
-    }
-
-    fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
-        let outer = std::mem::replace(&mut self.intent, Intent::Reference);
-        let fetched = self.prefetch(rows, &[]);
-        self.intent = outer;
-        fetched?;
-        let get = |(key, slot): &(Bytes, Option<Slot>)| self.get_as(key, *slot, Intent::Reference);
-        rows.iter().map(get).collect()
-    }
-
-    fn may_check_late(&mut self, new: &NewKey) -> Result<bool> {
-        let is_written = match &new.end {
-            Some(end) => self.buffer.range(&new.key, end, false).next().is_some(),
-            None => self.buffer.get(&new.key)?.is_some(),
-        };
-        Ok(new.slot.is_some() && !is_written)
-    }
-
-    fn first_taken(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
+impl TxnStore<'_> {
+    /// See `Store::first_taken`.
+    pub(super) fn lock_new_keys(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
         let group_of = |new: &NewKey| self.group_of(new.slot.unwrap_or_default());
         let groups: Vec<u32> = new_keys.iter().map(group_of).collect();
         let (mut keys, mut ranges) = (Vec::new(), Vec::new());
@@ -59,16 +37,8 @@ impl LockStore for TxnStore<'_> {
         Ok(None)
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.rows.are_of_one_moment()
-    }
-
-    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
-        let mut groups = self.groups(slot).into_iter();
-        groups.any(|group| self.rows.has_read(group, key))
-    }
-
-    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
+    /// See `Store::lock_rows`.
+    pub(super) fn lock_found_rows(&mut self, rows: &[SlotKey], lock: RowLock) -> Result<Vec<bool>> {
         // FOR UPDATE and the like are writes as far as READ ONLY is concerned.
         if self.read_only && !rows.is_empty() {
             return Err(Error::new(
@@ -109,42 +79,5 @@ impl LockStore for TxnStore<'_> {
             }
         }
         Ok(taken)
-    }
-
-    fn lock(
-        &mut self,
-        key: &[u8],
-        slot: Option<Slot>,
-        mode: LockMode,
-        wait: WaitPolicy,
-    ) -> Result<bool> {
-        let row = (Bytes::copy_from_slice(key), slot);
-        let taken = self.lock_rows(&[row], RowLock { mode, wait })?;
-        Ok(taken.first() == Some(&true))
-    }
-
-    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
-        let asked = (self.group_of(slot), Bytes::copy_from_slice(key));
-        Ok(self.rows.lock(&[asked], lock)?.first() == Some(&true))
-    }
-
-    fn read_newest(&mut self, is_on: bool) {
-        self.reads_newest = is_on;
-        self.intent = if is_on { Intent::Write } else { Intent::Look };
-    }
-
-    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
-        if self.reads_newest {
-            return None;
-        }
-        let intent = lock.map_or(Intent::Look, Intent::Lock);
-        match std::mem::replace(&mut self.intent, intent) {
-            Intent::Lock(before) => Some(before),
-            _ => None,
-        }
-    }
-
-    fn reads_apart(&self) -> bool {
-        matches!(self.intent, Intent::Lock(lock) if lock.wait == WaitPolicy::SkipLocked)
     }
 }

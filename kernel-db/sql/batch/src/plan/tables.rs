@@ -16,6 +16,7 @@ use crate::evaluate::{passing, places_of};
 use crate::pushdown::{columns_of, is_constant_access};
 use crate::statistics::{Statistics, is_small};
 use crate::threads::Surroundings;
+use kernel_base::transaction::Property;
 
 /// Of a function, a system table or a subquery that the row executor runs.
 const ROWS_GUESS: f64 = 1000.0;
@@ -139,7 +140,7 @@ impl Planner<'_, '_> {
     }
 
     fn scan<'q>(&mut self, step: &'q Step, table: &'q Table, base: usize) -> Ordered<'q> {
-        let may_push_down = self.ctx.store.may_push_down(table.id);
+        let may_push_down = self.ctx.store.has(Property::MayPushDown(table.id));
         let has_pushdown = may_push_down && self.ctx.store.pushdown().is_some();
         let guard = step.guard().map(|guard| self.guard(guard, base));
         let scan = Scan {

@@ -6,6 +6,7 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 use kernel_base::error::Result;
 use kernel_base::pushdown::{Pace, Slice, Slices};
+use kernel_base::transaction::Property;
 use kernel_sql_columns::Column;
 use kernel_sql_engine::exec::query::{Sink, projected};
 use kernel_sql_engine::exec::source::Consumer;
@@ -30,7 +31,7 @@ const LONG_SLICE_ROWS: u64 = 16 << 10;
 /// Functions read short ranges under one key again and again, and a fragment would not pay.
 pub fn is_enabled(steps: &[Step], range: &RangeAccess, ctx: &ExecCtx<'_>) -> bool {
     (range.equal.is_empty() || ctx.depth() == 0)
-        && plan::tables_allow(steps, &|table| ctx.store.may_push_down(table))
+        && plan::tables_allow(steps, &|table| ctx.store.has(Property::MayPushDown(table)))
 }
 
 fn holds(condition: Option<&Expr>, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {

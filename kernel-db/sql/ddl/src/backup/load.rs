@@ -71,10 +71,10 @@ impl Transaction for Load {
                 "the restore has ended meanwhile",
             ));
         }
-        store.put(restored_key(), Bytes::new())?;
+        store.put(&restored_key(), Bytes::new(), None)?;
         for record in Records(records) {
             let Record { key, value, .. } = record?;
-            store.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))?;
+            store.put(key, Bytes::copy_from_slice(value), None)?;
         }
         Ok(Bytes::new())
     }

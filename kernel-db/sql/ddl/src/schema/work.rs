@@ -10,7 +10,7 @@ use super::fetch::{REMOVALS_KEPT, page};
 use super::rows::{GARBAGE, Garbage, OBJECT, REMOVED, row_key};
 use kernel_base::error::{Error, Result};
 use kernel_base::schema_version::{FIRST_VERSION, version_of};
-use kernel_base::transaction::{Scan, Store, Transaction, TxnEnv};
+use kernel_base::transaction::{Dropped, Scan, Store, Transaction, TxnEnv};
 use kernel_sql_engine::catalog::{Catalog, FIRST_TABLE_ID};
 use kernel_sql_engine::exec::keys;
 use kernel_sql_engine::transaction::{
@@ -119,7 +119,7 @@ impl Transaction for SchemaWork {
                     let (from, to) = keys::range_of(garbage.table, garbage.index);
                     match (garbage.due_us, garbage.index) {
                         (0, _) => purge(store, garbage)?,
-                        (_, None) => store.leave_range(&from, &to)?,
+                        (_, None) => store.drop_range(&from, &to, Dropped::CachedRows)?,
                         // The cache evicts by table, and this one is still in use.
                         (_, Some(_)) => {}
                     }
@@ -176,7 +176,11 @@ fn reserve_ids(store: &mut dyn Store, count: u32) -> Result<Range<u32>> {
             "the cluster has used up its object ids",
         ));
     }
-    store.put(next_id_key(), Bytes::copy_from_slice(&end.to_be_bytes()))?;
+    store.put(
+        &next_id_key(),
+        Bytes::copy_from_slice(&end.to_be_bytes()),
+        None,
+    )?;
     Ok(start..end)
 }
 
@@ -187,20 +191,24 @@ fn migrate(store: &mut dyn Store) -> Result<()> {
         return Ok(());
     };
     let catalog = Catalog::from_bytes(&stored)?;
-    store.delete(&legacy_catalog_key())?;
+    store.delete(&legacy_catalog_key(), None)?;
     let objects = catalog.objects();
     for object in objects.filter(|object| object.meta().version > FIRST_VERSION) {
         let key = row_key(OBJECT, object.meta().version, object.oid());
-        store.put(key, object.to_bytes()?.into())?;
+        store.put(&key, object.to_bytes()?.into(), None)?;
     }
     let dropped = catalog.dropped.iter();
     let dropped = dropped.map(|dropped| Garbage::now(dropped.table, dropped.index));
     for garbage in dropped.chain(catalog.emptied().map(Garbage::later)) {
-        store.put(garbage.key(), Bytes::new())?;
+        store.put(&garbage.key(), Bytes::new(), None)?;
     }
     let (next_id, version) = (catalog.next_id.to_be_bytes(), catalog.version.to_be_bytes());
-    store.put(next_id_key(), Bytes::copy_from_slice(&next_id))?;
-    store.put(schema_version_key(), Bytes::copy_from_slice(&version))
+    store.put(&next_id_key(), Bytes::copy_from_slice(&next_id), None)?;
+    store.put(
+        &schema_version_key(),
+        Bytes::copy_from_slice(&version),
+        None,
+    )
 }
 
 fn due_garbage(store: &mut dyn Store, wall_us: i64) -> Result<Vec<Garbage>> {
@@ -230,8 +238,8 @@ fn make_due(store: &mut dyn Store, all: &[Garbage], due_us: u64) -> Result<()> {
         if store.get(&garbage.key(), None)?.is_none() {
             continue;
         }
-        store.delete(&garbage.key())?;
-        store.put(Garbage { due_us, ..*garbage }.key(), Bytes::new())?;
+        store.delete(&garbage.key(), None)?;
+        store.put(&Garbage { due_us, ..*garbage }.key(), Bytes::new(), None)?;
     }
     Ok(())
 }
@@ -248,7 +256,8 @@ fn empty(
     }
     let (start, to) = keys::range_of(garbage.table, garbage.index);
     let rows = rows_between(store, from.max(&start[..]), &to, EMPTIED_AT_ONCE)?;
-    rows.iter().try_for_each(|(key, _)| store.delete(key))?;
+    rows.iter()
+        .try_for_each(|(key, _)| store.delete(key, None))?;
     let last = rows.get(EMPTIED_AT_ONCE - 1);
     Ok(last.map(|(key, _)| key.to_vec()))
 }
@@ -265,27 +274,28 @@ fn has_garbage(store: &mut dyn Store) -> Result<bool> {
 
 fn purge(store: &mut dyn Store, garbage: &Garbage) -> Result<()> {
     if garbage.index.is_none() {
-        store.delete(&keys::counter_key(garbage.table))?;
-        store.delete(&kernel_sql_engine::exec::sequences::sequence_key(
-            garbage.table,
-        ))?;
+        store.delete(&keys::counter_key(garbage.table), None)?;
+        store.delete(
+            &kernel_sql_engine::exec::sequences::sequence_key(garbage.table),
+            None,
+        )?;
     }
     // A range tombstone slows down later reads, so an empty range gets none.
     let (from, to) = keys::range_of(garbage.table, garbage.index);
     match rows_between(store, &from, &to, 1)?.is_empty() {
         true => Ok(()),
-        false => store.delete_range(&from, &to),
+        false => store.drop_range(&from, &to, Dropped::Rows),
     }
 }
 
 fn forget(store: &mut dyn Store, purged: &[Garbage]) -> Result<()> {
     for garbage in purged {
-        store.delete(&garbage.key())?;
+        store.delete(&garbage.key(), None)?;
     }
     let oldest = stored_version(store)?.saturating_sub(REMOVALS_KEPT).max(1);
     let (from, to) = (row_key(REMOVED, 0, 0), row_key(REMOVED, oldest, 0));
     for (key, _) in rows_between(store, &from, &to, GARBAGE_MAX)? {
-        store.delete(&key)?;
+        store.delete(&key, None)?;
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use crate::explain::{Actuals, Explain, Measured, Operator, Refresh};
 use crate::extensions::batches;
 use crate::plan::{Plan, QueryBody, Source};
 use kernel_base::error::Result;
+use kernel_base::transaction::Property;
 
 pub(super) fn run(explain: &Explain, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     refresh_statistics(explain, ctx)?;
@@ -35,7 +36,7 @@ pub(super) fn run(explain: &Explain, ctx: &mut ExecCtx<'_>, params: &[Value]) ->
         batches()?.expected_plans(query, &Frame::new(params), ctx, &mut expected);
     }
     let rows = explain.rows(measured.as_ref(), &expected, &|table| {
-        ctx.store.may_push_down(table)
+        ctx.store.has(Property::MayPushDown(table))
     })?;
     Ok(Done::new(EXPLAIN, rows.len() as u64, rows))
 }

@@ -19,7 +19,7 @@ pub fn next_counter(id: u32, ctx: &mut ExecCtx<'_>) -> Result<u64> {
     }
     let next = count_of(ctx.store.get_to_write(&key, slot)?.as_ref())? + 1;
     let value = Bytes::copy_from_slice(&next.to_be_bytes());
-    ctx.store.put_at(key, value, slot)?;
+    ctx.store.put(&key, value, slot)?;
     Ok(next)
 }
 

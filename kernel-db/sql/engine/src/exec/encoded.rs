@@ -10,16 +10,15 @@ use std::mem::replace;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kernel_base::branch::Command;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Budget, Slot};
+use kernel_base::transaction::{Budget, SlotKey};
 
-use super::entries::{self, Entry};
+use super::entries::Entry;
 use super::eval::eval;
 use super::insert::new_row_id;
-use super::write::{check_length, check_row, check_type, generate};
-use super::{Done, ExecCtx, Frame, NoStore, capture, cost, detached_env, foreign_keys, keys};
+use super::writer::{RowWriter, check_length, check_row, check_type, generate};
+use super::{Done, ExecCtx, Frame, NoStore, detached_env, keys};
 use crate::cast::{self, CastContext};
 use crate::functions::Volatility;
 use crate::plan::{Expr, InsertSource, Plan, RowRules};
@@ -40,7 +39,7 @@ pub struct RowEncoder {
 pub struct EncodedRows {
     insert: Arc<Prepared>,
     /// Without a primary key there are no keys yet, and the rows lack their last field, the row id.
-    keys: Vec<(Bytes, Option<Slot>)>,
+    keys: Vec<SlotKey>,
     rows: Vec<Bytes>,
     entries: Vec<Entry>,
 }
@@ -110,8 +109,7 @@ impl RowEncoder {
         let table = &rules.table;
         let id_comes_last = table.stored_fields.is_empty() && table.all_indexes().next().is_none();
         let suits = !insert.inserts_with_triggers()
-            && !table.is_view
-            && rules.policies.is_none()
+            && !RowWriter::new(rules).needs().transaction
             && (id_comes_last || !table.hidden_row_id)
             && (rules.expressions().chain(values)).all(needs_no_transaction);
         let insert = Arc::clone(insert);
@@ -133,7 +131,7 @@ impl RowEncoder {
             }
             params.clear();
             generate(rules, &mut row, ctx)?;
-            check_row(rules, &row, &Frame::new(&[]), ctx)?;
+            check_row(rules, &row, ctx)?;
             for (column, value) in table.columns.iter().zip(&row) {
                 check_type(column, value)?;
             }
@@ -196,44 +194,23 @@ impl EncodedRows {
     }
 
     fn write(&self, rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        ctx.store.expect(&self.keys)?;
-        entries::expect_entries(&self.entries, ctx)?;
-        let is_watched = !rules.parents.is_empty() || rules.table.capture.is_some();
-        for (at, row) in self.rows.iter().enumerate() {
-            ctx.steps(1 + cost::of_row(row.len()))?;
-            let (key, row, slot) = match self.keys.get(at) {
-                Some((key, slot)) if ctx.store.get_to_write(key, *slot)?.is_some() => {
-                    return Err(duplicate());
-                }
-                Some((key, slot)) => (key.clone(), row.clone(), *slot),
-                None => with_row_id(rules, row, ctx)?,
-            };
-            let values = is_watched.then(|| rules.decode(&row)).transpose()?;
-            super::storage_quota::add_row(rules, row.len(), ctx)?;
-            crate::exec::branch::sign(rules, Command::Insert, ctx);
-            ctx.store.put_new_at(key, row, slot)?;
-            if let Some(values) = values {
-                foreign_keys::note(rules, None, Some(&values), ctx);
-                capture::write(&rules.table, None, Some(&values), ctx)?;
-            }
-        }
-        for entry in &self.entries {
-            ctx.step()?;
-            if entry.rival(ctx.store)?.is_some() {
-                return Err(duplicate());
-            }
-            entry.put_new(ctx)?;
+        let writer = RowWriter::new(rules);
+        let are_free = if rules.table.hidden_row_id {
+            let numbered = self.rows.iter().map(|row| with_row_id(rules, row, ctx));
+            let (keys, rows): (Vec<_>, Vec<_>) = numbered.collect::<Result<_>>()?;
+            writer.insert_encoded(&keys, &rows, &self.entries, ctx)?
+        } else {
+            writer.insert_encoded(&self.keys, &self.rows, &self.entries, ctx)?
+        };
+        if !are_free {
+            return Err(duplicate());
         }
         Ok(())
     }
 }
 
-/// Gives a row of a table without a primary key its id. Returns its key, the row and its slot.
-fn with_row_id(
-    rules: &RowRules,
-    fields: &[u8],
-    ctx: &mut ExecCtx<'_>,
-) -> Result<(Bytes, Bytes, Option<Slot>)> {
+/// Gives a row of a table without a primary key its id. Returns its key and the row.
+fn with_row_id(rules: &RowRules, fields: &[u8], ctx: &mut ExecCtx<'_>) -> Result<(SlotKey, Bytes)> {
     let id = [new_row_id(&rules.table, ctx)?];
     let mut key = keys::start(rules.table.id, 0);
     codec::key::encode_value(&mut key, &id[0], false);
@@ -242,7 +219,7 @@ fn with_row_id(
     codec::row::encode_into(&mut row, &id)?;
     check_length(&rules.table, row.len())?;
     let slot = keys::slot_of_key(&rules.table, &key);
-    Ok((Bytes::copy_from_slice(&key), row.into(), slot))
+    Ok(((Bytes::copy_from_slice(&key), slot), row.into()))
 }
 
 fn duplicate() -> Error {

@@ -16,7 +16,7 @@ use crate::codec::{self, key};
 use crate::functions::inverted::Class;
 use crate::plan::RowRules;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Scan, Slot, Store};
+use kernel_base::transaction::{Property, Purpose, RowWrite, Scan, Slot, Store};
 
 /// The bytes of a value whose terms take one step.
 const TERM_BYTES_PER_STEP: usize = 8;
@@ -160,13 +160,13 @@ impl Entry {
 
     pub fn put(self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let value = self.value(ctx)?;
-        ctx.put(&self.key, value, self.slot)
+        ctx.write(&self.key, self.slot, RowWrite::Put(value))
     }
 
     /// Writes the entry of a new row. It ends with the row's primary key, so it is new too.
     pub fn put_new(&self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let value = self.value(ctx)?;
-        ctx.put_new(&self.key, value, self.slot)
+        ctx.write(&self.key, self.slot, RowWrite::PutNew(value))
     }
 
     /// The stored entry that has the same values, if they must be unique. Other transactions that
@@ -177,7 +177,7 @@ impl Entry {
         }
         let (mut found, mut end) = (Pooled::new(), Pooled::copy_of(self.prefix()));
         keys::move_to_end(&mut end);
-        store.scan_to_write(self.rivals(&end), &mut found)?;
+        store.scan_for(Purpose::Write, self.rivals(&end), &mut found)?;
         Ok(found.pop())
     }
 
@@ -238,16 +238,18 @@ pub(super) fn check_rival_unread(
     }
     let (table, row) = (&rules.table, rules.decode(rival)?);
     let (key, slot) = (keys::row_key(table, &row), keys::slot_of(table, &row));
-    let mut has_read = ctx.store.has_read(&key, slot);
+    let mut has_read = ctx.store.has(Property::HasRead(&key, slot));
     for index in table.all_indexes() {
         if index.has_terms {
             let all = Entry::all(rules, index, &row, ctx)?;
-            has_read |= all.iter().any(|own| ctx.store.has_read(&own.key, own.slot));
+            has_read |= all
+                .iter()
+                .any(|own| ctx.store.has(Property::HasRead(&own.key, own.slot)));
         } else if let Some(entry) = Entry::compute(rules, index, &row, ctx)? {
-            has_read |= ctx.store.has_read(&entry.key, entry.slot);
+            has_read |= ctx.store.has(Property::HasRead(&entry.key, entry.slot));
         }
     }
-    if !has_read || ctx.store.get_unrecorded(&key, slot)?.as_ref() == Some(rival) {
+    if !has_read || ctx.store.get_for(Purpose::Unrecorded, &key, slot)?.as_ref() == Some(rival) {
         return Ok(());
     }
     let message = "could not serialize access due to read/write dependencies among transactions";
@@ -278,7 +280,7 @@ pub(super) fn expect_entries(entries: &[Entry], ctx: &mut ExecCtx<'_>) -> Result
     let exclusive = entries.iter().filter(|entry| entry.exclusive);
     let ends: Vec<_> = exclusive.map(|e| (keys::end_of(e.prefix()), e)).collect();
     let scans: Vec<_> = ends.iter().map(|(end, e)| e.rivals(end)).collect();
-    ctx.store.expect_ranges(&scans)
+    ctx.store.announce(Purpose::Write, &[], &scans)
 }
 
 /// The values of `row` in an index, for an error message.
@@ -349,7 +351,9 @@ pub(super) fn replace(
         {
             let row_key = keys::row_key_of_entry(rules.table.id, &key, &value)?;
             let slot = keys::slot_of_key(&rules.table, &row_key);
-            if ctx.store.has_read(&key, after.slot) || ctx.store.has_read(&row_key, slot) {
+            if ctx.store.has(Property::HasRead(&key, after.slot))
+                || ctx.store.has(Property::HasRead(&row_key, slot))
+            {
                 let rival = ctx.store.get_to_write(&row_key, slot)?;
                 rival.map_or(Ok(()), |rival| check_rival_unread(rules, &rival, ctx))?;
             }
@@ -360,7 +364,7 @@ pub(super) fn replace(
         }
     }
     if let Some(before) = before {
-        ctx.delete(&before.key, before.slot)?;
+        ctx.write(&before.key, before.slot, RowWrite::Delete)?;
     }
     after.map_or(Ok(()), |after| after.put(ctx))
 }
@@ -377,7 +381,7 @@ pub(super) fn exchange(
         |row: Option<_>| row.map_or(Ok(Vec::new()), |row| Entry::all(rules, index, row, ctx));
     let (before, after) = (all(old)?, all(new)?);
     for gone in before.iter().filter(|entry| !entry.is_among(&after)) {
-        ctx.delete(&gone.key, gone.slot)?;
+        ctx.write(&gone.key, gone.slot, RowWrite::Delete)?;
     }
     let mut added = after.into_iter().filter(|entry| !entry.is_among(&before));
     added.try_for_each(|entry| entry.put(ctx))

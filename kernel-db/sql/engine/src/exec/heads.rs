@@ -11,6 +11,7 @@ use crate::codec::row::length_of_fields;
 use crate::plan::{Source, Step};
 use kernel_base::error::Result;
 use kernel_base::head;
+use kernel_base::transaction::StoreMode;
 
 /// How many leading fields of a stored row are needed. None for all.
 pub(super) type Fields = Option<usize>;
@@ -36,9 +37,9 @@ pub(super) fn accepting<T>(
     if fields.is_none() {
         return read(ctx);
     }
-    ctx.store.accept_heads(true);
+    ctx.store.set(StoreMode::AcceptHeads(true));
     let result = read(ctx);
-    ctx.store.accept_heads(false);
+    ctx.store.set(StoreMode::AcceptHeads(false));
     result
 }
 

@@ -14,17 +14,15 @@ use super::late_checks::LateChecks;
 use super::policies::{self, Checked};
 use super::spool::Spool;
 use super::truth::truth;
-use super::write::{
-    assigned, check_row, conflict_of, duplicate, generate, lock_of, put_row, replace_row,
-    update_lock,
-};
-use super::{Done, ExecCtx, Frame, entries, foreign_keys, keys, query, triggers};
+use super::write::{assigned, lock_of, update_lock};
+use super::writer::{KeyState, RowWriter, conflict_of, duplicate, generate};
+use super::{Done, ExecCtx, Frame, entries, keys, query, triggers};
 use crate::Value;
 use crate::catalog::Table;
 use crate::codec;
 use crate::plan::{Assignment, ConflictAction, ConflictTarget, Expr, Insert, InsertSource};
 use kernel_base::error::{Class, Error, Result};
-use kernel_base::transaction::SLOTS;
+use kernel_base::transaction::{Property, Purpose, SLOTS};
 
 pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
     let frame = Frame::new(params);
@@ -33,7 +31,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         && !is_one
         && insert.conflict.is_none()
         && ctx.store.kind().takes_locks();
-    let mut writer = Writer {
+    let mut insertion = Insertion {
         insert,
         frame: &frame,
         fields: insert.conflicting_fields(),
@@ -42,14 +40,14 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         returned: Vec::new(),
         count: 0,
     };
-    let written = write_rows(&mut writer, ctx);
+    let written = write_rows(&mut insertion, ctx);
     // A duplicate key comes before an error in a later row.
-    if let Some(checks) = &mut writer.late_checks
+    if let Some(checks) = &mut insertion.late_checks
         && written.as_ref().err().is_none_or(is_about_a_row)
     {
         checks.run(&insert.rules, ctx)?;
     }
-    written.map(|()| Done::new("INSERT 0", writer.count, writer.returned))
+    written.map(|()| Done::new("INSERT 0", insertion.count, insertion.returned))
 }
 
 /// False for an error that stops the whole run, such as a cancel or a lost leader.
@@ -57,8 +55,8 @@ fn is_about_a_row(error: &Error) -> bool {
     error.class() == Class::Request && error.sqlstate() != sqlstate::QUERY_CANCELED
 }
 
-fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let (insert, frame) = (writer.insert, writer.frame);
+fn write_rows(insertion: &mut Insertion<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let (insert, frame) = (insertion.insert, insertion.frame);
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
     let in_order = insert.rules.in_order;
     let together = insert.subqueries || ctx.store.kind().takes_locks() && !in_order;
@@ -67,20 +65,20 @@ fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
             let made: Result<Vec<_>> = rows.iter().map(|e| eval_all(e, frame, ctx)).collect();
             let made = made?;
             triggers::begin_statement(&insert.rules, ctx)?;
-            writer.put_all(made, ctx)?;
+            insertion.put_all(made, ctx)?;
         }
         InsertSource::Values(rows) => {
             triggers::begin_statement(&insert.rules, ctx)?;
             for exprs in rows {
                 let row = eval_all(exprs, frame, ctx)?;
-                writer.put_one(row, ctx)?;
+                insertion.put_one(row, ctx)?;
             }
         }
         InsertSource::Query { query, columns } if in_order => {
             triggers::begin_statement(&insert.rules, ctx)?;
             query::run(query, frame, ctx, &mut |ctx, row| {
                 let row = eval_all(columns, &frame.with_row(&row), ctx)?;
-                writer.put_one(row, ctx).map(|()| true)
+                insertion.put_one(row, ctx).map(|()| true)
             })?;
         }
         InsertSource::Query { query, columns } => {
@@ -97,16 +95,16 @@ fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
                     if together {
                         made.push(row);
                     } else {
-                        writer.put_one(row, ctx)?;
+                        insertion.put_one(row, ctx)?;
                     }
                 }
                 // Subqueries are evaluated for all rows before the first is written.
                 if !insert.subqueries {
-                    writer.put_all(std::mem::take(&mut made), ctx)?;
+                    insertion.put_all(std::mem::take(&mut made), ctx)?;
                 }
             }
             if !made.is_empty() {
-                writer.put_all(made, ctx)?;
+                insertion.put_all(made, ctx)?;
             }
         }
     }
@@ -114,7 +112,7 @@ fn write_rows(writer: &mut Writer<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
 }
 
 /// An INSERT under way.
-struct Writer<'a> {
+struct Insertion<'a> {
     insert: &'a Insert,
     frame: &'a Frame<'a>,
     /// What ON CONFLICT needs of an existing row.
@@ -136,7 +134,7 @@ struct Early {
     returned: Option<Vec<Value>>,
 }
 
-impl Writer<'_> {
+impl Insertion<'_> {
     #[inline]
     fn put_one(&mut self, mut row: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
@@ -165,7 +163,9 @@ impl Writer<'_> {
         // A hidden row id is not known yet, and nobody else's.
         if ctx.store.kind().takes_locks() && !table.hidden_row_id {
             let keys: Vec<_> = rows.iter().map(|row| lock_of(table, row)).collect();
-            heads::accepting(self.fields, ctx, |ctx| ctx.store.expect(&keys))?;
+            heads::accepting(self.fields, ctx, |ctx| {
+                ctx.store.announce(Purpose::Write, &keys, &[])
+            })?;
         }
         entries::expect_rivals(rules, table.indexes.iter(), &rows, ctx)?;
         let early: Result<Vec<_>> = rows.iter().map(|row| self.early(row, ctx)).collect();
@@ -229,8 +229,7 @@ impl Writer<'_> {
         {
             *last = new_row_id(table, ctx)?;
         }
-        policies::check(rules, Checked::Inserted, &row, ctx)?;
-        check_row(rules, &row, self.frame, ctx)?;
+        RowWriter::new(rules).check_new(&row, ctx)?;
         let key = keys::pooled_row_key(table, &row);
         let conflict = self.insert.conflict.as_ref();
         let is_deferred = match &mut self.late_checks {
@@ -249,10 +248,7 @@ impl Writer<'_> {
                 {
                     updated.insert(key.to_vec());
                 }
-                put_row(rules, &row, &key, ctx)?;
-                foreign_keys::note(rules, None, Some(&row), ctx);
-                super::capture::write(table, None, Some(&row), ctx)?;
-                triggers::after_row(rules, None, Some(&row), ctx)?;
+                RowWriter::new(rules).insert(&row, &key, KeyState::Free, ctx)?;
                 (row, early.filter(|e| e.in_the_way.is_none()))
             }
             Some((existing, target)) => match self.resolve(&existing, target, row, early, ctx)? {
@@ -307,7 +303,9 @@ impl Writer<'_> {
         let rules = &self.insert.rules;
         let mut old = Vec::with_capacity(2 * rules.types.len());
         codec::row::decode_into(&*rules.table.arranged(bytes)?, &rules.types, &mut old)?;
-        if ctx.store.kind().takes_locks() || rules.changes_key && ctx.store.may_be_locked() {
+        if ctx.store.kind().takes_locks()
+            || rules.changes_key && ctx.store.has(Property::MayBeLocked)
+        {
             ctx.store
                 .lock_rows(&[lock_of(&rules.table, &old)], update_lock(rules))?;
         }
@@ -317,7 +315,7 @@ impl Writer<'_> {
     /// DO NOTHING about a row that the transaction's snapshot does not have would tell of a later moment, without a trace that others could
     /// be checked against.
     fn must_be_seen(&self, existing: &Bytes, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        if !ctx.store.sees_one_moment() {
+        if !ctx.store.has(Property::SeesOneMoment) {
             return Ok(());
         }
         let rules = &self.insert.rules;
@@ -403,7 +401,7 @@ impl Writer<'_> {
         if let Some(updated) = &mut self.updated {
             updated.insert(keys::row_key(table, &new));
         }
-        replace_row(rules, old, &new, self.frame, ctx)?;
+        RowWriter::new(rules).update(old, &new, ctx)?;
         Ok(Some((new, early)))
     }
 }

@@ -10,7 +10,7 @@ use crate::Value;
 use crate::catalog::{COUNTER_TABLE_ID, Index, Table};
 use crate::codec::{self, key};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot};
+use kernel_base::transaction::{Scan, Slot, Store};
 
 pub const PREFIX: usize = 6;
 /// Room for most keys.
@@ -176,7 +176,7 @@ pub fn counter_key(id: u32) -> Bytes {
 /// For expressions that read nothing.
 pub struct NoStore;
 
-impl RowStore for NoStore {
+impl Store for NoStore {
     fn get(&mut self, _key: &[u8], _slot: Option<Slot>) -> Result<Option<Bytes>> {
         Err(Error::internal("a partition key was computed from rows"))
     }
@@ -185,9 +185,3 @@ impl RowStore for NoStore {
         Err(Error::internal("a partition key was computed from rows"))
     }
 }
-
-impl LockStore for NoStore {}
-
-impl SequenceStore for NoStore {}
-
-impl JournalStore for NoStore {}

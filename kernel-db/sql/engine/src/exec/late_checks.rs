@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use super::entries::{self, Entry};
-use super::write::{conflict_of, duplicate};
+use super::writer::{conflict_of, duplicate};
 use super::{ExecCtx, keys};
 use crate::plan::RowRules;
 use crate::{Value, codec};

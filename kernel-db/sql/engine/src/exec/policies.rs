@@ -12,6 +12,7 @@ use crate::catalog::denied;
 use crate::plan::{Expr, PolicyCheck, RowRules};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
+use kernel_base::transaction::Property;
 
 fn holds(condition: &Expr, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<bool> {
     Ok(truth(condition, &Frame::new(&[]).with_row(row), ctx)? == Some(true))
@@ -30,7 +31,7 @@ pub(super) fn is_visible(
     }
     // A policy may look up rights in other tables. A right that was revoked since must not open the
     // past, and one that was granted since may be for a new object with the same key.
-    if ctx.store.is_past() && guard.reads_tables() {
+    if ctx.store.has(Property::IsPast) && guard.reads_tables() {
         return holds_now(guard, &row, ctx);
     }
     Ok(true)

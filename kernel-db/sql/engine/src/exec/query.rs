@@ -17,6 +17,7 @@ use crate::explain::Operator;
 use crate::extensions::batches;
 use crate::plan::{Query, QueryBody, SetKind, SortKey, WindowCall};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Property;
 
 /// Free stack for one level of subqueries, with its joins and expressions.
 const LEVEL_STACK_BYTES: usize = 512 << 10;
@@ -89,7 +90,7 @@ fn run_own(
     };
     if !query.locks.is_empty() {
         ctx.require_present("lock rows")?;
-        if ctx.store.may_be_locked() {
+        if ctx.store.has(Property::MayBeLocked) {
             return row_locks::body(query, frame, ctx, &mut last);
         }
     }

@@ -11,6 +11,7 @@ use super::eval::eval_all;
 use super::scan::rows_within;
 use super::truth::truth;
 use super::violations::{self, UniqueKey};
+use super::writer::{self, RowWriter};
 use super::{ExecCtx, Frame, cost, keys, query, write};
 use crate::catalog::{Index, Table};
 use crate::plan::{Expr, Plan, RowRules};
@@ -135,7 +136,7 @@ pub fn copy_rows(
         if table.hidden_row_id {
             new.push(row_id(number));
         }
-        write::generate(rules, &mut new, ctx)?;
+        writer::generate(rules, &mut new, ctx)?;
         Ok(new)
     };
     let mut copied = 0;
@@ -143,7 +144,7 @@ pub fn copy_rows(
         let new = convert(ctx, row, copied)?;
         copied += 1;
         validate(rules, &new, ctx)?;
-        write::put_row(rules, &new, &keys::pooled_row_key(table, &new), ctx)
+        RowWriter::new(rules).copy(&new, ctx)
     })?;
     if !table.hidden_row_id && count_rows(table, ctx)? != copied {
         // A row has overwritten another. The statement fails, so the search may destroy the copy.
@@ -151,7 +152,7 @@ pub fn copy_rows(
             let new = convert(ctx, row, 0)?;
             let (key, slot) = write::lock_of(table, &new);
             match ctx.store.get(&key, slot)? {
-                Some(_) => ctx.store.delete_at(&key, slot),
+                Some(_) => ctx.store.delete(&key, slot),
                 None => Err(UniqueKey::primary(table, &new).is_duplicated()),
             }
         })?;
@@ -186,8 +187,7 @@ pub fn store_query(
             }
             row.push(row_id(count));
             count += 1;
-            write::put_row(rules, &row, &keys::pooled_row_key(&rules.table, &row), ctx)
-                .map(|()| true)
+            RowWriter::new(rules).copy(&row, ctx).map(|()| true)
         })
     })?;
     for index in &rules.table.indexes {
@@ -199,7 +199,7 @@ pub fn store_query(
 /// Deletes all rows. Unlike a new storage id, this leaves older snapshots valid.
 pub fn remove_rows(rules: &RowRules, ctx: &mut ExecCtx<'_>) -> Result<()> {
     each_row(&rules.table, ctx, &mut |ctx, row| {
-        write::remove_row(rules, row, ctx)
+        RowWriter::new(rules).delete(row, ctx)
     })
 }
 

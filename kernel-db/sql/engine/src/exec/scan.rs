@@ -15,7 +15,7 @@ use crate::plan::{Access, KeyPart, RangeAccess};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_base::shared;
-use kernel_base::transaction::{Scan, Slot};
+use kernel_base::transaction::{Property, Purpose, Scan, Slot};
 
 /// Rows fetched at once: few at first, fewer still if the reader may stop early. Often the first row is the one.
 const CHUNKS: [usize; 5] = [1, 4, 16, 64, 256];
@@ -119,7 +119,8 @@ impl Prefetch {
             limit: CHUNKS[FIRST_CHUNK],
             slot: *slot,
         });
-        ctx.store.prefetch(&self.keys, &ranges.collect::<Vec<_>>())
+        ctx.store
+            .announce(Purpose::Look, &self.keys, &ranges.collect::<Vec<_>>())
     }
 }
 
@@ -131,7 +132,7 @@ fn prefetch_rows(table: &Table, entries: &[(Bytes, Bytes)], ctx: &mut ExecCtx<'_
         let slot = keys::slot_of_key(table, &row_key);
         rows.push((shared::copy(&row_key), slot));
     }
-    ctx.store.prefetch(&rows, &[])
+    ctx.store.announce(Purpose::Look, &rows, &[])
 }
 
 /// Where a key part's value lies for its column's type.
@@ -281,7 +282,10 @@ fn range_rows(
         if range.by_stamp {
             chunks.order_by_stamp(&mut found, ctx)?;
         }
-        if range.index.is_some() && !range.stops_early && found.len() > 1 && ctx.store.prefetches()
+        if range.index.is_some()
+            && !range.stops_early
+            && found.len() > 1
+            && ctx.store.has(Property::Prefetches)
         {
             heads::accepting(fields, ctx, |ctx| prefetch_rows(table, &found, ctx))?;
         }
@@ -386,7 +390,7 @@ fn leads_to(
     row: &Bytes,
     ctx: &ExecCtx<'_>,
 ) -> Result<bool> {
-    let Some(index) = index.filter(|_| ctx.store.reads_apart()) else {
+    let Some(index) = index.filter(|_| ctx.store.has(Property::ReadsApart)) else {
         return Ok(true);
     };
     let index = &table.indexes[index];

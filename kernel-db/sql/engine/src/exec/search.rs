@@ -18,7 +18,7 @@ use crate::functions::inverted::{Entries, FIRST_READ, Filter, Progress, Search};
 use crate::plan::RangeAccess;
 use crate::plan::search::{Shape, Test};
 use kernel_base::error::Result;
-use kernel_base::transaction::{Scan, Slot};
+use kernel_base::transaction::{Property, Purpose, Scan, Slot};
 
 /// The candidates that may be sorted: for each turn of the range, and at most.
 const SORTED_PER_TURN: usize = 512;
@@ -42,13 +42,15 @@ impl Entries for Reader<'_, '_> {
     }
 
     fn prefetch(&mut self, ranges: &[(&[u8], &[u8])]) -> Result<()> {
-        if !self.0.store.prefetches() {
+        if !self.0.store.has(Property::Prefetches) {
             return Ok(());
         }
         let scans = ranges
             .iter()
             .map(|(from, to)| Scan::forward(from, to, FIRST_READ, self.1));
-        self.0.store.prefetch(&[], &Vec::from_iter(scans))
+        self.0
+            .store
+            .announce(Purpose::Look, &[], &Vec::from_iter(scans))
     }
 }
 
@@ -75,7 +77,7 @@ impl Shortcut {
         self.turns += 1;
         // A range with known columns is often short. Under SKIP LOCKED, sorting would lock rows.
         let waits = self.turns == 1 && !range.equal.is_empty()
-            || index.is_some() && ctx.store.reads_apart();
+            || index.is_some() && ctx.store.has(Property::ReadsApart);
         let Some(planned) = range.search.as_ref().filter(|_| !waits) else {
             return Ok(None);
         };
@@ -198,8 +200,10 @@ fn visit_rows(
             some.iter()
                 .map(|key| (key.clone(), keys::slot_of_key(table, key))),
         );
-        if some.len() > 1 && ctx.store.prefetches() {
-            heads::accepting(fields, ctx, |ctx| ctx.store.prefetch(&some, &[]))?;
+        if some.len() > 1 && ctx.store.has(Property::Prefetches) {
+            heads::accepting(fields, ctx, |ctx| {
+                ctx.store.announce(Purpose::Look, &some, &[])
+            })?;
         }
         for (key, slot) in &some {
             if let Some(row) = heads::row(fields, ctx, |ctx| ctx.read(key, *slot))? {

@@ -14,7 +14,7 @@ use crate::Value;
 use crate::catalog::Sequence;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::sequence::{Drawn, Position, SequenceRow, Series, count_of, session_value};
-use kernel_base::transaction::Slot;
+use kernel_base::transaction::{Purpose, Slot};
 
 /// The slot of all sequences.
 pub const SEQUENCE_SLOT: Slot = 0;
@@ -62,7 +62,9 @@ fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
         let (key, layout) = (keys::counter_key(sequence.id), ctx.committed.layout());
         let partitions = layout.map_or(ctx.env.partitions, |layout| layout.first);
         for partition in 0..partitions {
-            let row = ctx.store.counter_row(&key, partition as Slot)?;
+            let row = ctx
+                .store
+                .get_for(Purpose::Counter, &key, Some(partition as Slot))?;
             let last = count_of(row.as_ref())?.checked_sub(1);
             let step = |n| i128::from(n) * i128::from(partitions) + i128::from(partition);
             steps = steps.max(last.map(step));
@@ -80,7 +82,11 @@ fn initial(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
 /// PostgreSQL's `last_value` and `is_called`.
 pub fn position(sequence: &Sequence, ctx: &mut ExecCtx<'_>) -> Result<Position> {
     require_reach(false, ctx)?;
-    let row = (ctx.store).counter_row(&sequence_key(sequence.id), SEQUENCE_SLOT)?;
+    let row = (ctx.store).get_for(
+        Purpose::Counter,
+        &sequence_key(sequence.id),
+        Some(SEQUENCE_SLOT),
+    )?;
     match SequenceRow::from_bytes(row.as_ref())? {
         Some(row) => Ok(row.position),
         None => initial(sequence, ctx),

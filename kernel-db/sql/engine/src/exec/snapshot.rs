@@ -14,7 +14,7 @@ use rpds::RedBlackTreeMapSync;
 use super::{ExecCtx, triggers};
 use crate::plan::Tables;
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Scan, Slot};
+use kernel_base::transaction::{Purpose, RowWrite, Scan, Slot};
 
 type Row = (Bytes, Bytes);
 
@@ -133,21 +133,14 @@ impl<'c> ExecCtx<'c> {
         Ok(&mut own.tables)
     }
 
-    /// `RowStore::put_row` for rows and index entries.
+    /// `Store::write` for rows and index entries.
     #[inline]
-    pub(super) fn put(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.before_write(key, slot, false)?;
-        self.store.put_row(key, value, slot, false)
+    pub(super) fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {
+        self.before_write(key, slot, write.is_new())?;
+        self.store.write(key, slot, write)
     }
 
-    /// As `put`, of a key that is known to be absent.
-    #[inline]
-    pub(super) fn put_new(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.before_write(key, slot, true)?;
-        self.store.put_row(key, value, slot, true)
-    }
-
-    /// `RowStore::insert` for rows.
+    /// `Store::insert` for rows.
     #[inline]
     pub(super) fn insert(&mut self, key: &[u8], value: Bytes, slot: Option<Slot>) -> Result<bool> {
         let is_free = self.store.insert(key, value, slot)?;
@@ -155,13 +148,6 @@ impl<'c> ExecCtx<'c> {
             self.before_write(key, slot, true)?;
         }
         Ok(is_free)
-    }
-
-    /// `RowStore::delete_at` for rows and index entries.
-    #[inline]
-    pub(super) fn delete(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
-        self.before_write(key, slot, false)?;
-        self.store.delete_at(key, slot)
     }
 
     /// `is_new`: the key is known to be absent.
@@ -183,7 +169,7 @@ impl<'c> ExecCtx<'c> {
             let found = if depth > 0 {
                 self.store.get(key, slot)
             } else {
-                self.store.get_unrecorded(key, slot)
+                self.store.get_for(Purpose::Unrecorded, key, slot)
             };
             self.store.will_lock(intent);
             before = found?;
@@ -217,7 +203,7 @@ impl<'c> ExecCtx<'c> {
         written.is_some_and(|written| !written.is_own)
     }
 
-    /// `RowStore::get` in the statement's snapshot.
+    /// `Store::get` in the statement's snapshot.
     #[inline]
     pub(super) fn read(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
         match self.snapshot().and_then(|own| own.written.get(key)) {
@@ -226,7 +212,7 @@ impl<'c> ExecCtx<'c> {
         }
     }
 
-    /// `RowStore::scan` into an empty `out`, in the statement's snapshot.
+    /// `Store::scan` into an empty `out`, in the statement's snapshot.
     #[inline]
     pub(super) fn read_range(&mut self, scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
         if self.has_earlier_writes() {

@@ -13,6 +13,7 @@ use crate::extensions::batches;
 use crate::plan::{Access, Each, Expr, Query, Source, Step};
 use crate::{Value, array};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Property;
 
 /// Keys of a list that are requested from the partitions together.
 const KEYS_AT_ONCE: usize = 256;
@@ -146,7 +147,7 @@ pub(super) fn lookups(
     };
     for batch in values.chunks(KEYS_AT_ONCE) {
         ctx.check_trial()?;
-        if batch.len() > 1 && !step.stops_early && ctx.store.prefetches() {
+        if batch.len() > 1 && !step.stops_early && ctx.store.has(Property::Prefetches) {
             let mut wanted = scan::Prefetch::default();
             for value in batch {
                 place(&mut row, value);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
+use kernel_base::transaction::Purpose;
 use kernel_sql_types::stream::{BATCH_BYTES, RowStream};
 
 use super::{Done, ExecCtx, Frame, capture, query, row_bytes};
@@ -39,7 +40,9 @@ pub(super) fn run(
         if bytes >= BATCH_BYTES {
             ctx.env.budget.leave_event_loop()?;
             if let Some(planned) = stream.planned.take() {
-                let row = ctx.store.get_unrecorded(&schema_version_key(), None)?;
+                let row = ctx
+                    .store
+                    .get_for(Purpose::Unrecorded, &schema_version_key(), None)?;
                 let version = version_of(row.as_deref());
                 if version > planned {
                     return Err(schema_changed(planned, version));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::snapshot::Snapshot;
 use super::transition::{Firing, Transition};
-use super::{ExecCtx, eval, keys, row_bytes, write};
+use super::{ExecCtx, eval, keys, row_bytes, write, writer};
 use crate::Value;
 use crate::catalog::{FunctionDef, Returned, Table, TriggerEvent};
 use crate::plan::{BoundTrigger, RowRules};
@@ -173,7 +173,7 @@ pub(super) fn generate_early(
     if rules.has_before_row_trigger() {
         return Ok(());
     }
-    write::generate(rules, row, ctx)
+    writer::generate(rules, row, ctx)
 }
 
 /// Runs the BEFORE triggers of one row, which may change `new`. False: the row is to be skipped.
@@ -215,7 +215,9 @@ fn run_before_row(
         && !rules.generated.is_empty()
         && rules.has_before_row_trigger()
     {
-        change_row(rules, new, ctx, |row, ctx| write::generate(rules, row, ctx))?;
+        change_row(rules, new, ctx, |row, ctx| {
+            writer::generate(rules, row, ctx)
+        })?;
     }
     if let (Some(old), Some(new)) = (old, new) {
         lock_if_key_changes(rules, old, new, ctx)?;

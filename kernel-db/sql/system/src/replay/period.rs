@@ -15,12 +15,12 @@ use crate::provenance::snapshot;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::journal::damaged;
 use kernel_base::schema_version::version_of;
-use kernel_base::transaction::{RowStore, Slot, TxnEnv, Wait};
+use kernel_base::transaction::{Slot, Store, TxnEnv, Wait};
 use kernel_sql_engine::catalog::{Catalog, FunctionDef, Object, Table};
 use kernel_sql_engine::cluster::cluster;
 use kernel_sql_engine::exec::entries::Entry;
 use kernel_sql_engine::exec::replay::call::{self, Call, encode_result, shown_result};
-use kernel_sql_engine::exec::{ExecCtx, before_commit, eval, keys, row_bytes, write};
+use kernel_sql_engine::exec::{ExecCtx, before_commit, eval, keys, row_bytes, writer::RowWriter};
 use kernel_sql_engine::plan::{Plan, RowRules};
 use kernel_sql_engine::prepare::{self, Kind, ParamScope, Prepared, SessionCommand};
 use kernel_sql_engine::provenance::{Decoder, Event, EventKind, Origin, Shape};
@@ -213,7 +213,7 @@ impl World<'_> {
                 Kind::Empty | Kind::Session(SessionCommand::Begin | SessionCommand::Commit) => {
                     Ok(())
                 }
-                Kind::Session(_) => Err(Error::unsupported("a session command in a sandbox")),
+                Kind::Session(_) => Err(Error::unsupported("a session command in a replay")),
                 _ => prepared.run(&mut ctx, &[]).map(drop),
             }
         };
@@ -348,7 +348,7 @@ fn outside(error: Error) -> Error {
     match error.class() {
         Class::Retry => Error::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("not in a sandbox: {}", error.message()),
+            format!("not in a replay: {}", error.message()),
         ),
         _ => error,
     }
@@ -371,18 +371,18 @@ fn replace(
         let old = codec::row::decode(&*table.arranged(&stored)?, &table.types())?;
         for index in table.all_indexes() {
             for entry in Entry::all(rules, index, &old, ctx)? {
-                ctx.store.delete(&entry.key)?;
+                ctx.store.delete(&entry.key, None)?;
             }
         }
-        ctx.store.delete(&key)?;
+        ctx.store.delete(&key, None)?;
         row = (values.into_iter().zip(old))
             .map(|(new, old)| new.unwrap_or(old))
             .collect();
     }
-    match is_put {
-        true => write::put_row(rules, &row, &key, ctx),
-        false => Ok(()),
+    if is_put {
+        RowWriter::new(rules).copy(&row, ctx)?;
     }
+    Ok(())
 }
 
 fn different_rows([unchanged, changed]: &mut [World<'_>; 2]) -> Result<Vec<Vec<Value>>> {

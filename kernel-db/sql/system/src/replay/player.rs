@@ -7,11 +7,8 @@ use bytes::Bytes;
 
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::Entry;
-use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::sequence::{Position, Series};
-use kernel_base::transaction::{
-    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, StoreKind,
-};
+use kernel_base::transaction::{Property, RowLock, RowWrite, Scan, Slot, Store, StoreKind};
 use kernel_sql_engine::exec::replay::call::{self, Call, take_shared};
 use kernel_sql_engine::exec::replay::recorder::{check_of, first_key};
 use kernel_sql_types::codec::value::{take_count, take_len};
@@ -75,7 +72,7 @@ impl<'a> Player<'a> {
     }
 }
 
-impl RowStore for Player<'_> {
+impl Store for Player<'_> {
     fn kind(&self) -> StoreKind {
         if self.call.has(call::IS_OVERLAY) {
             StoreKind::Overlay
@@ -103,28 +100,24 @@ impl RowStore for Player<'_> {
         self.answer(key, |_, rest| take_flag(rest))
     }
 
-    fn prefetches(&self) -> bool {
-        self.flag()
+    fn has(&self, property: Property<'_>) -> bool {
+        match property {
+            Property::Prefetches
+            | Property::SeesOneMoment
+            | Property::MayBeLocked
+            | Property::ReadsApart => self.flag(),
+            _ => property.default_for(self.kind()),
+        }
     }
 
-    fn put(&mut self, _: Bytes, _: Bytes) -> Result<()> {
+    fn write(&mut self, _: &[u8], _: Option<Slot>, _: RowWrite) -> Result<()> {
         Ok(())
     }
 
-    fn delete(&mut self, _: &[u8]) -> Result<()> {
-        Ok(())
-    }
-}
-
-impl LockStore for Player<'_> {
     fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
         self.answer(first_key(rows), |tape, rest| {
             rows.iter().map(|_| take_row(tape, rest)).collect()
         })
-    }
-
-    fn lock(&mut self, key: &[u8], _: Option<Slot>, _: LockMode, _: WaitPolicy) -> Result<bool> {
-        self.answer(key, |_, rest| take_flag(rest))
     }
 
     fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], _: RowLock) -> Result<Vec<bool>> {
@@ -133,20 +126,6 @@ impl LockStore for Player<'_> {
         })
     }
 
-    fn sees_one_moment(&self) -> bool {
-        self.flag()
-    }
-
-    fn may_be_locked(&self) -> bool {
-        self.flag()
-    }
-
-    fn reads_apart(&self) -> bool {
-        self.flag()
-    }
-}
-
-impl SequenceStore for Player<'_> {
     fn draw(&mut self, key: &[u8], _: Slot) -> Result<u64> {
         self.answer(key, |_, rest| take_len(rest))
     }
@@ -160,9 +139,7 @@ impl SequenceStore for Player<'_> {
     fn set_position(&mut self, _: &[u8], _: Slot, _: Position) -> Result<()> {
         Ok(())
     }
-}
 
-impl JournalStore for Player<'_> {
     fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
         Ok(())
     }

@@ -9,9 +9,7 @@ use bytes::Bytes;
 use kernel_base::error::{Error, Result};
 use kernel_base::journal::{Entry, damaged};
 use kernel_base::sequence::{Position, SequenceRow, Series, count_of};
-use kernel_base::transaction::{
-    JournalStore, LockStore, RowStore, Scan, SequenceStore, Slot, Store, StoreKind,
-};
+use kernel_base::transaction::{Purpose, RowWrite, Scan, Slot, Store, StoreKind};
 use kernel_sql_engine::exec::replay::call::take_shared;
 use kernel_sql_types::codec::value::take_len;
 
@@ -87,21 +85,12 @@ impl<'a> Sandbox<'a> {
         self.checked(result)
     }
 
-    fn write(&mut self, key: Bytes, row: Option<Bytes>) -> Result<()> {
-        self.bytes += WRITE_BYTES + key.len() + row.as_ref().map_or(0, Bytes::len);
-        let most = self.base.bytes_max;
-        if self.bytes as u64 > most {
-            let message = format!("the replayed period writes more than {most} bytes");
-            let hint = "shorten the period, or raise result_bytes_max in the node's configuration";
-            return self.checked(Err(Error::limit_exceeded(message).hint(hint)));
+    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
+        if let Some(row) = self.counters.get(&(key.to_vec(), slot)) {
+            return Ok(Some(row.clone()));
         }
-        // The caller's bytes may be a part of a larger buffer.
-        let (key, row) = (
-            Bytes::from(key.to_vec()),
-            row.map(|row| row.to_vec().into()),
-        );
-        self.undo.push((key.clone(), self.written.insert(key, row)));
-        Ok(())
+        let row = self.base.present.borrow_mut().get(key, Some(slot));
+        self.checked(row)
     }
 
     fn recorded(&mut self, key: &[u8]) -> Option<u64> {
@@ -109,7 +98,7 @@ impl<'a> Sandbox<'a> {
     }
 }
 
-impl RowStore for Sandbox<'_> {
+impl Store for Sandbox<'_> {
     /// The executor then treats it as the store of a gateway, which reaches all partitions.
     fn kind(&self) -> StoreKind {
         StoreKind::Transaction
@@ -160,12 +149,33 @@ impl RowStore for Sandbox<'_> {
         Ok(())
     }
 
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.write(key, Some(value))
+    fn get_for(
+        &mut self,
+        purpose: Purpose,
+        key: &[u8],
+        slot: Option<Slot>,
+    ) -> Result<Option<Bytes>> {
+        match purpose {
+            Purpose::Counter => self.counter_row(key, slot.unwrap_or(0)),
+            Purpose::Base(_) => self.checked(Err(Error::unsupported("replaying a branch's merge"))),
+            _ => self.get(key, slot),
+        }
     }
 
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.write(Bytes::copy_from_slice(key), None)
+    fn write(&mut self, key: &[u8], _: Option<Slot>, write: RowWrite) -> Result<()> {
+        let row = write.into_value();
+        self.bytes += WRITE_BYTES + key.len() + row.as_ref().map_or(0, Bytes::len);
+        let most = self.base.bytes_max;
+        if self.bytes as u64 > most {
+            let message = format!("the replayed period writes more than {most} bytes");
+            let hint = "shorten the period, or raise result_bytes_max in the node's configuration";
+            return self.checked(Err(Error::limit_exceeded(message).hint(hint)));
+        }
+        // The caller's bytes may be a part of a larger buffer.
+        let key = Bytes::copy_from_slice(key);
+        let row = row.map(|row| row.to_vec().into());
+        self.undo.push((key.clone(), self.written.insert(key, row)));
+        Ok(())
     }
 
     fn savepoint(&mut self) -> usize {
@@ -179,18 +189,6 @@ impl RowStore for Sandbox<'_> {
                 None => self.written.remove(&key),
             };
         }
-    }
-}
-
-impl LockStore for Sandbox<'_> {}
-
-impl SequenceStore for Sandbox<'_> {
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        if let Some(row) = self.counters.get(&(key.to_vec(), slot)) {
-            return Ok(Some(row.clone()));
-        }
-        let row = self.base.present.borrow_mut().get(key, Some(slot));
-        self.checked(row)
     }
 
     fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
@@ -220,9 +218,7 @@ impl SequenceStore for Sandbox<'_> {
         self.counters.insert((key.to_vec(), slot), row);
         Ok(())
     }
-}
 
-impl JournalStore for Sandbox<'_> {
     fn journal_writes(&mut self, _: Entry<'_>, _: (u64, u64), _: Slot, _: bool) -> Result<()> {
         Ok(())
     }

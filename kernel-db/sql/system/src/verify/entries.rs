@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::report::hex;
 use super::{Check, is_data_error, report};
 use kernel_base::error::Result;
-use kernel_base::transaction::Slot;
+use kernel_base::transaction::{Purpose, Slot};
 use kernel_sql_engine::catalog::Index;
 use kernel_sql_engine::exec::entries::Entry;
 use kernel_sql_engine::exec::keys;
@@ -41,7 +41,7 @@ impl Check<'_, '_> {
         self.report.entries += batch.len() as u64;
         let rows = (batch.iter()).filter_map(|(key, value)| self.row_key(key, value));
         let rows: Vec<_> = rows.collect();
-        self.ctx.store.prefetch(&rows, &[])?;
+        self.ctx.store.announce(Purpose::Look, &rows, &[])?;
         let stray = |key: &[u8], what: &str| {
             let detail = format!("The entry {} {what}.", hex(key));
             report::problem(ProblemKind::StrayEntry, &index.name, &detail)

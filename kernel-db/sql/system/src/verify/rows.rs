@@ -6,7 +6,7 @@ use super::entries::Target;
 use super::report::hex;
 use super::{Check, is_data_error, report};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::Scan;
+use kernel_base::transaction::{Purpose, Scan};
 use kernel_sql_engine::catalog::Index;
 use kernel_sql_engine::exec::entries::{Entry, unique_key};
 use kernel_sql_engine::exec::keys;
@@ -110,7 +110,7 @@ impl Check<'_, '_> {
                 points.push((Bytes::copy_from_slice(&entry.key), entry.slot));
             }
         }
-        self.ctx.store.prefetch(&points, &ranges)?;
+        self.ctx.store.announce(Purpose::Look, &points, &ranges)?;
         for (row, end, entry) in &expected {
             let mut equal = Vec::new();
             if entry.exclusive {

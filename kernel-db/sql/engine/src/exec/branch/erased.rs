@@ -16,7 +16,7 @@ use kernel_base::branch::reads::TableReads;
 use kernel_base::branch::registry::HOME;
 use kernel_base::branch::{Branch, BranchStore, Changes, Lane, Pages, Space, row_of, trunk_key};
 use kernel_base::error::Result;
-use kernel_base::transaction::{Store, TxnEnv};
+use kernel_base::transaction::{Purpose, Store, TxnEnv};
 
 /// `catalog` is the branch's, and `store` a transaction on the trunk that has fenced the branch.
 pub fn repair_delta(
@@ -51,8 +51,8 @@ pub fn repair_delta(
             .table_by_id(id)
             .is_none_or(|table| table.personal.is_some())
         {
-            store.put_at(
-                TableReads::key(branch, id),
+            store.put(
+                &TableReads::key(branch, id),
                 TableReads::whole(id).to_bytes(),
                 HOME,
             )?;
@@ -78,9 +78,10 @@ fn delete_unused(
                 for (place, value) in page {
                     let key = trunk_key(&place);
                     if !is_stored(&key)
-                        || row_of(value).is_none() && store.get_base(branch, &key, slot)?.is_none()
+                        || row_of(value).is_none()
+                            && store.get_for(Purpose::Base(branch), &key, slot)?.is_none()
                     {
-                        store.delete_at(&place, slot)?;
+                        store.delete(&place, slot)?;
                     }
                 }
             }

@@ -14,9 +14,9 @@ mod rules;
 
 use std::sync::Arc;
 
-use super::{ExecCtx, capture, write};
+use super::writer::{self, RowWriter};
+use super::{ExecCtx, capture};
 use crate::catalog::{Actor, Catalog, NameScope, Table, denied};
-use crate::plan::RowRules;
 use crate::{Value, bind, json};
 pub use catalogue::{Base, OwnObjects, is_temporary, own_objects};
 pub use diff::{Diff, changed_tables};
@@ -79,23 +79,6 @@ pub(crate) fn leave(
     Ok(())
 }
 
-/// In a branch, tells the store with which rights the next row is written.
-#[inline]
-pub(super) fn sign(rules: &RowRules, command: Command, ctx: &mut ExecCtx<'_>) {
-    if ctx.committed.branch.is_some() {
-        let is_truncated = rules.writer.command == Command::Truncate;
-        let command = if is_truncated {
-            Command::Truncate
-        } else {
-            command
-        };
-        ctx.store.write_as(Writer {
-            command,
-            ..rules.writer
-        });
-    }
-}
-
 /// TRUNCATE in a branch deletes the rows one by one, so that the branch can still be merged.
 pub fn delete_all(table: &Arc<Table>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     let catalog = Arc::clone(ctx.catalog());
@@ -107,7 +90,7 @@ pub fn delete_all(table: &Arc<Table>, ctx: &mut ExecCtx<'_>) -> Result<()> {
     };
     acting(&catalog.as_owner_of(table), ctx, |ctx| {
         super::rebuild::each_row(table, ctx, &mut |ctx, row| {
-            write::remove_row(&rules, row, ctx)
+            RowWriter::new(&rules).delete(row, ctx)
         })
     })
 }
@@ -200,7 +183,7 @@ fn is_same_row(
     let types = table.types();
     let again = |stored| {
         let row = crate::codec::row::decode(&*table.arranged(stored)?, &types)?;
-        write::row_value(table, &row)
+        writer::row_value(table, &row)
     };
     Ok(again(left)? == again(right)?)
 }

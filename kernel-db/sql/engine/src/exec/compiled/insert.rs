@@ -1,22 +1,21 @@
 //! Compiled INSERT, with ON CONFLICT. DO UPDATE is compiled only for a single row.
 
+use bytes::Bytes;
+
 use super::rewrite::Rewrite;
 use super::scalar::{self, Scalar, all_hold};
 use super::select::{Select, general_rows};
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
 use crate::exec::heads::Fields;
-use crate::exec::policies::{self, Checked};
-use crate::exec::write::{
-    check_row, conflict_of, duplicate, generate, insert_row, lock_row, put_row, row_value,
-    update_lock,
-};
-use crate::exec::{ExecCtx, Frame, capture, cost, foreign_keys, keys};
-use crate::plan::{self, ConflictAction, ConflictTarget, InsertSource};
+use crate::exec::write::{lock_row, update_lock};
+use crate::exec::writer::{KeyState, RowWriter, conflict_of, duplicate, generate};
+use crate::exec::{ExecCtx, Frame, keys};
+use crate::plan::{self, ConflictAction, ConflictTarget, InsertSource, RowRules};
 use crate::{DataType, Value, codec};
-use kernel_base::branch::Command;
 use kernel_base::error::Result;
 use kernel_base::head::LARGE_BYTES_MIN;
+use kernel_base::transaction::Property;
 
 /// A longer list usually runs once, so compiling it would cost more than it saves.
 const VALUES_ROWS_MAX: usize = 64;
@@ -101,8 +100,7 @@ impl Insert {
             row.clear();
             scalar::extend(&mut row, values, &frame.with_row(input), ctx)?;
             generate(&plan.rules, &mut row, ctx)?;
-            policies::check(&plan.rules, Checked::Inserted, &row, ctx)?;
-            check_row(&plan.rules, &row, frame, ctx)?;
+            RowWriter::new(&plan.rules).check_new(&row, ctx)?;
             if !self.write(plan, &mut row, frame, ctx)? {
                 return Ok(());
             }
@@ -131,48 +129,59 @@ impl Insert {
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<bool> {
-        let (rules, conflict) = (&plan.rules, plan.conflict.as_ref());
+        let rules = &plan.rules;
+        let conflict = plan.conflict.as_ref();
         let key = keys::pooled_row_key(&rules.table, row);
         // For a small row the lookup pays: it spares apply its own, and finds the end of a series.
-        if self.replaces_rows
+        let state = if self.replaces_rows
             && codec::row::length_max(row) >= LARGE_BYTES_MIN
-            && ctx.store.allows_blind_writes()
+            && ctx.store.has(Property::AllowsBlindWrites)
         {
-            let value = row_value(&rules.table, row)?;
-            ctx.steps(1 + cost::of_row(value.len()))?;
-            crate::exec::disk_space::admit_insert(&rules.table, value.len(), ctx)?;
-            crate::exec::branch::sign(rules, Command::Insert, ctx);
-            return ctx.put(&key, value, None).map(|()| true);
-        }
-        if self.is_fused {
-            if !insert_row(rules, row, &key, ctx)? {
-                return Err(duplicate(rules, ConflictTarget::PrimaryKey, row, ctx));
-            }
+            KeyState::Irrelevant
+        } else if self.is_fused {
+            KeyState::Unchecked
         } else if let Some((stored, target)) =
             conflict_of(rules, row, &key, conflict, self.fields, ctx)?
         {
             if !conflict.is_some_and(|conflict| conflict.handles(target)) {
                 return Err(duplicate(rules, target, row, ctx));
             }
-            let Some(upsert) = &self.upsert else {
-                return Ok(false);
+            return match &self.upsert {
+                Some(upsert) => upsert.run(rules, &stored, row, frame, ctx),
+                None => Ok(false),
             };
-            let stored = rules.table.arranged(&stored)?;
-            let mut both = Pooled::new();
-            codec::row::decode_wanted(&stored, &upsert.wanted, &mut both)?;
-            lock_row(&rules.table, &both, update_lock(rules), ctx)?;
-            both.append(row);
-            if !all_hold(&upsert.filter, &frame.with_row(&both), ctx)? {
-                return Ok(false);
-            }
-            (upsert.rewrite).apply(rules, &stored, &mut both, frame, ctx)?;
-            *row = both;
-            return Ok(true);
         } else {
-            put_row(rules, row, &key, ctx)?;
+            KeyState::Free
+        };
+        if !RowWriter::new(rules).insert(row, &key, state, ctx)? {
+            return Err(duplicate(rules, ConflictTarget::PrimaryKey, row, ctx));
         }
-        foreign_keys::note(rules, None, Some(row), ctx);
-        capture::write(&rules.table, None, Some(row), ctx)?;
+        Ok(true)
+    }
+}
+
+impl Upsert {
+    /// Updates the row `stored`, unless the filter leaves it out. `row` is the proposed row, and
+    /// afterwards begins with the written one.
+    #[inline]
+    fn run(
+        &self,
+        rules: &RowRules,
+        stored: &Bytes,
+        row: &mut Pooled<Value>,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<bool> {
+        let stored = rules.table.arranged(stored)?;
+        let mut both = Pooled::new();
+        codec::row::decode_wanted(&stored, &self.wanted, &mut both)?;
+        lock_row(&rules.table, &both, update_lock(rules), ctx)?;
+        both.append(row);
+        if !all_hold(&self.filter, &frame.with_row(&both), ctx)? {
+            return Ok(false);
+        }
+        self.rewrite.apply(rules, &stored, &mut both, frame, ctx)?;
+        *row = both;
         Ok(true)
     }
 }

@@ -9,11 +9,13 @@ use super::scalar::{self, Scalar};
 use super::{Compiler, take};
 use crate::catalog::Index;
 use crate::exec::arena::Pooled;
-use crate::exec::write::{check_row, check_type, generate, row_value, stored_row};
-use crate::exec::{ExecCtx, Frame, capture, cost, entries, foreign_keys, keys};
+use crate::exec::writer::{
+    Patch, RowWriter, check_row, check_type, generate, row_value, stored_row,
+};
+use crate::exec::{ExecCtx, Frame};
 use crate::plan::{Assignment, Expr, RowRules};
 use crate::{DataType, Value, codec};
-use kernel_base::branch::Command;
+
 use kernel_base::error::{Error, Result};
 
 /// The columns of a table that a statement has to decode.
@@ -23,13 +25,12 @@ pub(super) struct Wanted<'r> {
 }
 
 impl<'r> Wanted<'r> {
-    /// The primary key. Foreign keys and provenance events need whole rows.
+    /// The primary key, or all columns if the rules need whole rows.
     pub fn new(rules: &'r RowRules) -> Self {
         let types = vec![None; rules.types.len()];
         let mut wanted = Self { rules, types };
         (rules.table.primary_key.iter()).for_each(|column| wanted.column(*column));
-        if !rules.parents.is_empty() || !rules.children.is_empty() || rules.table.capture.is_some()
-        {
+        if RowWriter::new(rules).needs().whole_rows {
             wanted.all();
         }
         wanted
@@ -110,13 +111,12 @@ impl Compiler {
             }
             indexes.push(may_change);
         }
-        let has_links = !rules.parents.is_empty() || !rules.children.is_empty();
         Some(Rewrite {
             columns,
             values: self.scalars(values),
             changed,
             checks: self.scalars(checks),
-            keeps_old: has_links || table.capture.is_some() || indexes.contains(&true),
+            keeps_old: RowWriter::new(rules).needs().whole_rows || indexes.contains(&true),
             indexes,
         })
     }
@@ -142,24 +142,21 @@ impl Rewrite {
         }
         generate(rules, row, ctx)?;
         if !self.is_valid(rules, row, frame, ctx)? {
-            return Err(self.violation(rules, stored, row, frame, ctx));
+            return Err(self.violation(rules, stored, row, ctx));
         }
-        if let Some(old) = &old {
-            foreign_keys::note(rules, Some(old), Some(row), ctx);
-            capture::write(table, Some(old), Some(row), ctx)?;
-            for (index, _) in (table.all_indexes().zip(&self.indexes)).filter(|(_, may)| **may) {
-                entries::replace(rules, index, (old, row), ctx)?;
-            }
-        }
-        ctx.step()?;
-        let value = match table.stored_fields.is_empty() {
-            true => self.patched(rules, stored, row)?,
-            false => row_value(table, row)?,
+        let value = if table.stored_fields.is_empty() {
+            self.patched(rules, stored, row)?
+        } else {
+            row_value(table, row)?
         };
-        ctx.steps(cost::of_row(value.len()))?;
-        crate::exec::disk_space::admit_update(|| (stored.len() as u64, value.len() as u64), ctx)?;
-        crate::exec::branch::sign(rules, Command::Update, ctx);
-        ctx.put(&keys::pooled_row_key(table, row), value, None)
+        let patch = Patch {
+            old: old.as_ref().map(|old| &old[..]),
+            new: row,
+            indexes: &self.indexes,
+            old_size: stored.len(),
+            value,
+        };
+        RowWriter::new(rules).patch(patch, ctx)
     }
 
     /// NOT NULL and CHECK.
@@ -190,12 +187,11 @@ impl Rewrite {
         rules: &RowRules,
         stored: &Bytes,
         row: &[Value],
-        frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Error {
         let checked = codec::row::decode(stored, &rules.types).and_then(|mut whole| {
             (self.changed.iter()).for_each(|column| whole[*column] = row[*column].clone());
-            check_row(rules, &whole, frame, ctx)
+            check_row(rules, &whole, ctx)
         });
         let unstable = || {
             Error::new(

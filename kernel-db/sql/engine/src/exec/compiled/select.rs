@@ -12,6 +12,7 @@ use crate::exec::{ExecCtx, Frame, capture, limit, query, row_bytes, rows_call, s
 use crate::plan::{Access, Expr, JoinKind, Query, QueryBody, RowsCall, RowsFunction, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::Result;
+use kernel_base::transaction::Property;
 
 pub(super) struct Select {
     /// Conditions that read no row.
@@ -148,7 +149,7 @@ pub(super) fn general_rows(
 impl Select {
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
-        ctx.is_overlay && !(self.locks_rows && ctx.store.may_be_locked())
+        ctx.is_overlay && !(self.locks_rows && ctx.store.has(Property::MayBeLocked))
     }
 
     pub fn run(

@@ -10,7 +10,8 @@ use super::select::direct;
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
 use crate::exec::heads::{self, Fields};
-use crate::exec::write::{WRITE_LOCK, lock_row, remove_row, update_lock};
+use crate::exec::write::{WRITE_LOCK, lock_row, update_lock};
+use crate::exec::writer::RowWriter;
 use crate::exec::{ExecCtx, Frame, capture, scan};
 use crate::plan::{self, Expr, RowRules, Step};
 use crate::{DataType, Value, codec};
@@ -58,22 +59,16 @@ impl Compiler {
         Some(Delete { search })
     }
 
-    /// Begins a write. None if it has triggers, subqueries that must not see its own rows,
-    /// functions that must see them, or policies other than simple checks of an inserted row.
+    /// Begins a write. None if its rules, or subqueries that must not see its own rows, need the
+    /// general executor.
     pub(super) fn wanted<'r>(
         &mut self,
         rules: &'r RowRules,
         subqueries: bool,
     ) -> Option<Wanted<'r>> {
         rules.expressions().for_each(|expr| self.note(expr));
-        let has_simple_policies = rules.policies.as_ref().is_none_or(|own| {
-            own.updated.is_empty()
-                && own.conflicting.is_empty()
-                && (own.inserted.iter()).all(|check| !check.condition.has_subquery())
-        });
-        let is_plain =
-            !subqueries && !rules.in_order && rules.triggers.is_empty() && has_simple_policies;
-        (is_plain && rules.payer.is_none()).then(|| Wanted::new(rules))
+        let needs = RowWriter::new(rules).needs();
+        (!subqueries && !needs.general_executor).then(|| Wanted::new(rules))
     }
 
     fn search(
@@ -166,7 +161,7 @@ impl Delete {
         let found = self.search.run(&plan.steps, WRITE_LOCK, frame, ctx)?;
         let mut rows = Rows::new("DELETE");
         for row in found.values.chunks_exact(self.search.wanted.len()) {
-            remove_row(&plan.rules, row, ctx)?;
+            RowWriter::new(&plan.rules).delete(row, ctx)?;
             self.search.written(&mut rows, &frame.with_row(row), ctx)?;
         }
         Ok(rows)

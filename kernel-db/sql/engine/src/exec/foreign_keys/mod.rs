@@ -22,7 +22,8 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use super::eval::eval;
-use super::write::{self, WRITE_LOCK};
+use super::write::WRITE_LOCK;
+use super::writer::{self, RowWriter};
 use super::{ExecCtx, Frame, keys, triggers, violations};
 use crate::cast::{self, CastContext};
 use crate::catalog::ReferentialAction;
@@ -30,6 +31,7 @@ use crate::plan::{Link, RowRules, Side};
 use crate::{Value, bind, codec, text};
 pub use deferred::{Deferred, check_deferred, set_constraints};
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Property;
 pub use orphans::orphans;
 use probe::Wanted;
 
@@ -225,7 +227,7 @@ impl Firing {
         };
         let slot = |key: &[u8]| keys::slot_of_key(table, key);
         let locks: Vec<_> = found.iter().map(|(_, k)| (k.clone(), slot(k))).collect();
-        if ctx.store.may_be_locked() {
+        if ctx.store.has(Property::MayBeLocked) {
             // Above READ COMMITTED this fails for a row that is newer than the snapshot.
             ctx.store.lock_rows(&locks, WRITE_LOCK)?;
         }
@@ -243,7 +245,7 @@ impl Firing {
             let old = rules.decode(&stored)?;
             if deletes {
                 if triggers::before_row(rules, Some(&old), None, ctx)? {
-                    write::remove_row(rules, &old, ctx)?;
+                    RowWriter::new(rules).delete(&old, ctx)?;
                 }
                 continue;
             }
@@ -262,9 +264,9 @@ impl Firing {
                     _ => Value::Null,
                 };
             }
-            write::generate(rules, &mut new, ctx)?;
+            writer::generate(rules, &mut new, ctx)?;
             if triggers::before_row(rules, Some(&old), Some(&mut new), ctx)? {
-                write::replace_row(rules, &old, &new, &frame, ctx)?;
+                RowWriter::new(rules).update(&old, &new, ctx)?;
             }
         }
         Ok(())
@@ -302,7 +304,7 @@ impl Checks {
                 if !probe::has_child(link, key, ctx)? {
                     continue;
                 }
-                let was_there = ctx.store.sees_one_moment()
+                let was_there = ctx.store.has(Property::SeesOneMoment)
                     && !key.iter().any(Value::is_null)
                     && probe::first_row(&link.parent, key, false, ctx)?.is_some();
                 return Err(match was_there {

@@ -12,7 +12,7 @@ use crate::codec;
 use crate::plan::{Link, Placement, Side};
 use kernel_base::error::Result;
 use kernel_base::locks::LockMode;
-use kernel_base::transaction::{RowLock, Scan, Slot};
+use kernel_base::transaction::{Purpose, RowLock, Scan, Slot};
 
 const KEY_SHARE: RowLock = RowLock {
     mode: LockMode::KeyShare,
@@ -72,7 +72,7 @@ impl Range {
                 from: &next,
                 ..self.scan(page)
             };
-            ctx.store.scan_to_write(scan, &mut found)?;
+            ctx.store.scan_for(Purpose::Write, scan, &mut found)?;
             ctx.steps(1 + found.len() as u64)?;
             for (key, value) in &found {
                 if visit(key, value)?.is_break() {
@@ -120,7 +120,9 @@ pub(super) fn first_row(
     }
     let mut found = Vec::new();
     match newest {
-        true => ctx.store.scan_to_write(range.scan(1), &mut found)?,
+        true => ctx
+            .store
+            .scan_for(Purpose::Write, range.scan(1), &mut found)?,
         false => ctx.store.scan(range.scan(1), &mut found)?,
     }
     let first = found.first().map(|(key, value)| row_key(side, key, value));
@@ -136,11 +138,11 @@ pub(super) fn prefetch<'k>(
     let ranges = keys.filter_map(|key| Range::of(side, key));
     if side.index == 0 && side.parts.len() == side.table.primary_key.len() {
         let rows: Vec<_> = ranges.map(|r| (Bytes::from(r.from), r.slot)).collect();
-        return ctx.store.prefetch(&rows, &[]);
+        return ctx.store.announce(Purpose::Look, &rows, &[]);
     }
     let ranges: Vec<Range> = ranges.collect();
     let scans: Vec<_> = ranges.iter().map(|range| range.scan(1)).collect();
-    ctx.store.prefetch(&[], &scans)
+    ctx.store.announce(Purpose::Look, &[], &scans)
 }
 
 /// Returns the keys that no parent row has, and locks the parent rows of the others.
@@ -328,7 +330,7 @@ fn expect(ranges: &[(usize, Range)], wanted: Wanted, ctx: &mut ExecCtx<'_>) -> R
         let slots = (0..ctx.env.partitions).map(|p| Slot::try_from(p).ok());
         scans.extend(slots.map(|slot| Scan { slot, ..scan }));
     }
-    ctx.store.expect_ranges(&scans)
+    ctx.store.announce(Purpose::Write, &[], &scans)
 }
 
 fn children_in_one_range(

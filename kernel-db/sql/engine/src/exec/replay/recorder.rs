@@ -18,11 +18,12 @@ use crate::exec::arena::Pooled;
 use crate::exec::{ExecCtx, capture, eval};
 use kernel_base::error::{Class, Result};
 use kernel_base::journal::Entry;
-use kernel_base::locks::{LockMode, WaitPolicy};
+use kernel_base::pushdown::Pushdown;
 use kernel_base::scratch::ScratchFile;
 use kernel_base::sequence::{Position, Series};
 use kernel_base::transaction::{
-    JournalStore, LockStore, RowLock, RowStore, Scan, SequenceStore, Slot, Store, StoreKind,
+    Dropped, NewKey, Property, Purpose, RowLock, RowWrite, Scan, Slot, SlotKey, Store, StoreKind,
+    StoreMode,
 };
 
 /// The length of `keys::counter_key`.
@@ -68,7 +69,7 @@ pub(in crate::exec) fn record(
     let flags = [
         (call::COMMITTED, slot.is_some()),
         (call::LARGE_READS, is_large),
-        (call::INTERRUPTED, noted.has_failed || is_cancelled),
+        (call::INTERRUPTED, noted.is_incomplete || is_cancelled),
         (call::OMITTED_COLUMNS, noted.has_omitted),
         (call::CHANGED_SCHEMA, ctx.state.schema.is_some()),
     ];
@@ -145,7 +146,7 @@ fn run(
             tape: RefCell::new(Pooled::new()),
             drawn: Vec::new(),
             written: None,
-            has_failed: false,
+            is_incomplete: false,
             has_omitted: false,
         },
     };
@@ -178,13 +179,13 @@ struct Noted {
     drawn: Vec<u8>,
     /// The slot of the first write.
     written: Option<Slot>,
-    /// The store has returned an error. The tape cannot hold one.
-    has_failed: bool,
+    /// The tape lacks an answer: an error, or rows of another moment.
+    is_incomplete: bool,
     /// It has reached a table with omitted columns, perhaps through dynamic SQL or a trigger.
     has_omitted: bool,
 }
 
-/// It offers no pushdown, because rows that are read elsewhere would not reach the tape.
+/// Passes each call to `inner`, and appends the answers to the tape.
 struct Recorder<'a> {
     inner: &'a mut dyn Store,
     /// `Catalog::omitting_tables`.
@@ -211,8 +212,19 @@ impl Recorder<'_> {
         self.noted.has_omitted |= self.omitting.binary_search(&table).is_ok();
     }
 
+    fn records(&mut self, purpose: Purpose) -> bool {
+        match purpose {
+            Purpose::Look | Purpose::Write | Purpose::Counter => true,
+            Purpose::Unrecorded => false,
+            Purpose::Base(_) => {
+                self.noted.is_incomplete = true;
+                false
+            }
+        }
+    }
+
     fn checked<T>(&mut self, result: Result<T>) -> Result<T> {
-        self.noted.has_failed |= result.is_err();
+        self.noted.is_incomplete |= result.is_err();
         result
     }
 
@@ -268,110 +280,121 @@ impl Recorder<'_> {
     }
 }
 
-impl RowStore for Recorder<'_> {
+#[deny(clippy::missing_trait_methods)]
+impl Store for Recorder<'_> {
     fn kind(&self) -> StoreKind {
         self.inner.kind()
     }
 
+    /// A replay must take the same path, so it gets each answer from the tape or by default.
+    fn has(&self, property: Property<'_>) -> bool {
+        match property {
+            Property::Prefetches
+            | Property::SeesOneMoment
+            | Property::MayBeLocked
+            | Property::ReadsApart => self.flag(self.inner.has(property)),
+            Property::AllowsBlindWrites | Property::MayPushDown(_) => {
+                property.default_for(self.kind())
+            }
+            // These two lead only to an error, or to a call that cannot be replayed.
+            Property::IsPast | Property::HasRead(..) => self.inner.has(property),
+        }
+    }
+
+    fn set(&mut self, mode: StoreMode) {
+        match mode {
+            // The tape holds whole rows.
+            StoreMode::AcceptHeads(_) => {}
+            StoreMode::ReadNewest(_) | StoreMode::WriteAs(_) | StoreMode::KeepLeases { .. } => {
+                self.inner.set(mode);
+            }
+        }
+    }
+
     fn get(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        let result = self.inner.get(key, slot);
-        self.answer(key, result, put_row)
-    }
-
-    fn get_unrecorded(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        self.inner.get_unrecorded(key, slot)
-    }
-
-    fn get_to_write(&mut self, key: &[u8], slot: Option<Slot>) -> Result<Option<Bytes>> {
-        let result = self.inner.get_to_write(key, slot);
-        self.answer(key, result, put_row)
+        self.get_for(Purpose::Look, key, slot)
     }
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        let (start, result) = (out.len(), self.inner.scan(scan, out));
+        self.scan_for(Purpose::Look, scan, out)
+    }
+
+    fn get_for(
+        &mut self,
+        purpose: Purpose,
+        key: &[u8],
+        slot: Option<Slot>,
+    ) -> Result<Option<Bytes>> {
+        let result = self.inner.get_for(purpose, key, slot);
+        if !self.records(purpose) {
+            return result;
+        }
+        self.answer(key, result, put_row)
+    }
+
+    fn scan_for(
+        &mut self,
+        purpose: Purpose,
+        scan: Scan<'_>,
+        out: &mut Vec<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        let start = out.len();
+        let result = self.inner.scan_for(purpose, scan, out);
+        if !self.records(purpose) {
+            return result;
+        }
         self.scanned(scan.from, result, &out[start..])
     }
 
-    fn scan_to_write(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()> {
-        let (start, result) = (out.len(), self.inner.scan_to_write(scan, out));
-        self.scanned(scan.from, result, &out[start..])
-    }
-
-    fn insert(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>) -> Result<bool> {
-        let result = self.inner.insert(key, row, slot);
-        let is_free = self.answer(key, result, put_flag)?;
-        match is_free {
-            true => self.wrote(slot, Ok(true)),
-            false => Ok(false),
-        }
-    }
-
-    fn prefetches(&self) -> bool {
-        self.flag(self.inner.prefetches())
-    }
-
-    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.reach(&key);
-        let result = self.inner.put(key, value);
-        self.wrote(None, result)
-    }
-
-    fn put_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        // A leader keeps the counters of row ids as plain rows.
-        if key.len() == COUNTER_KEY_BYTES
-            && key.starts_with(&COUNTER_TABLE_ID.to_be_bytes())
-            && let Some(count) = value.first_chunk()
-        {
-            self.drew(&key, u64::from_be_bytes(*count));
-        }
-        self.reach(&key);
-        let result = self.inner.put_at(key, value, slot);
-        self.wrote(slot, result)
-    }
-
-    fn put_new_at(&mut self, key: Bytes, value: Bytes, slot: Option<Slot>) -> Result<()> {
-        self.reach(&key);
-        let result = self.inner.put_new_at(key, value, slot);
-        self.wrote(slot, result)
-    }
-
-    fn put_row(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>, is_new: bool) -> Result<()> {
-        self.reach(key);
-        let result = self.inner.put_row(key, row, slot, is_new);
-        self.wrote(slot, result)
-    }
-
-    fn delete(&mut self, key: &[u8]) -> Result<()> {
-        let result = self.inner.delete(key);
-        self.wrote(None, result)
-    }
-
-    fn delete_at(&mut self, key: &[u8], slot: Option<Slot>) -> Result<()> {
-        let result = self.inner.delete_at(key, slot);
-        self.wrote(slot, result)
-    }
-
-    fn expect(&mut self, keys: &[(Bytes, Option<Slot>)]) -> Result<()> {
-        let result = self.inner.expect(keys);
+    fn announce(&mut self, purpose: Purpose, keys: &[SlotKey], ranges: &[Scan<'_>]) -> Result<()> {
+        let result = self.inner.announce(purpose, keys, ranges);
         self.checked(result)
     }
 
-    fn expect_ranges(&mut self, ranges: &[Scan<'_>]) -> Result<()> {
-        let result = self.inner.expect_ranges(ranges);
-        self.checked(result)
+    /// Rows that are read elsewhere would not reach the tape.
+    fn pushdown(&mut self) -> Option<&mut dyn Pushdown> {
+        None
     }
 
-    fn prefetch(&mut self, keys: &[(Bytes, Option<Slot>)], ranges: &[Scan<'_>]) -> Result<()> {
-        let result = self.inner.prefetch(keys, ranges);
-        self.checked(result)
-    }
-
-    fn delete_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
-        self.inner.delete_range(from, to)
+    fn switch_time(&mut self) -> Result<()> {
+        self.noted.is_incomplete = true;
+        self.inner.switch_time()
     }
 
     fn scratch_file(&mut self) -> Result<Option<Box<dyn ScratchFile>>> {
         self.inner.scratch_file()
+    }
+
+    fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {
+        if let RowWrite::Put(value) | RowWrite::PutNew(value) = &write {
+            self.reach(key);
+            // A leader keeps the counters of row ids as plain rows.
+            if key.len() == COUNTER_KEY_BYTES
+                && key.starts_with(&COUNTER_TABLE_ID.to_be_bytes())
+                && let Some(count) = value.first_chunk()
+            {
+                self.drew(key, u64::from_be_bytes(*count));
+            }
+        }
+        let result = self.inner.write(key, slot, write);
+        self.wrote(slot, result)
+    }
+
+    fn insert(&mut self, key: &[u8], row: Bytes, slot: Option<Slot>) -> Result<bool> {
+        let result = self.inner.insert(key, row, slot);
+        if !self.answer(key, result, put_flag)? {
+            return Ok(false);
+        }
+        self.wrote(slot, Ok(true))
+    }
+
+    fn drop_range(&mut self, from: &[u8], to: &[u8], dropped: Dropped) -> Result<()> {
+        self.inner.drop_range(from, to, dropped)
+    }
+
+    fn defer_notification(&mut self, order: &[u8], encoded: Bytes) -> Result<()> {
+        let result = self.inner.defer_notification(order, encoded);
+        self.checked(result)
     }
 
     fn savepoint(&mut self) -> usize {
@@ -381,11 +404,21 @@ impl RowStore for Recorder<'_> {
     fn rollback_to(&mut self, savepoint: usize) {
         self.inner.rollback_to(savepoint);
     }
-}
 
-impl LockStore for Recorder<'_> {
-    fn has_read(&self, key: &[u8], slot: Option<Slot>) -> bool {
-        self.inner.has_read(key, slot)
+    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
+        self.inner.will_lock(lock)
+    }
+
+    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
+        let result = self.inner.lock_rows(rows, lock);
+        self.answer(first_key(rows), result, |tape, taken| {
+            taken.iter().for_each(|flag| put_flag(tape, flag));
+        })
+    }
+
+    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
+        let result = self.inner.lock_advisory(key, slot, lock);
+        self.answer(key, result, put_flag)
     }
 
     fn get_referenced(&mut self, rows: &[(Bytes, Option<Slot>)]) -> Result<Vec<Option<Bytes>>> {
@@ -396,54 +429,13 @@ impl LockStore for Recorder<'_> {
         })
     }
 
-    fn lock(
-        &mut self,
-        key: &[u8],
-        slot: Option<Slot>,
-        mode: LockMode,
-        wait: WaitPolicy,
-    ) -> Result<bool> {
-        let result = self.inner.lock(key, slot, mode, wait);
-        self.answer(key, result, put_flag)
+    /// Each key's check has its place on the tape.
+    fn may_check_late(&mut self, _: &NewKey) -> Result<bool> {
+        Ok(false)
     }
 
-    fn lock_advisory(&mut self, key: &[u8], slot: Slot, lock: RowLock) -> Result<bool> {
-        let result = self.inner.lock_advisory(key, slot, lock);
-        self.answer(key, result, put_flag)
-    }
-
-    fn lock_rows(&mut self, rows: &[(Bytes, Option<Slot>)], lock: RowLock) -> Result<Vec<bool>> {
-        let result = self.inner.lock_rows(rows, lock);
-        self.answer(first_key(rows), result, |tape, taken| {
-            taken.iter().for_each(|flag| put_flag(tape, flag));
-        })
-    }
-
-    fn sees_one_moment(&self) -> bool {
-        self.flag(self.inner.sees_one_moment())
-    }
-
-    fn may_be_locked(&self) -> bool {
-        self.flag(self.inner.may_be_locked())
-    }
-
-    fn reads_apart(&self) -> bool {
-        self.flag(self.inner.reads_apart())
-    }
-
-    fn will_lock(&mut self, lock: Option<RowLock>) -> Option<RowLock> {
-        self.inner.will_lock(lock)
-    }
-
-    fn leave_range(&mut self, from: &[u8], to: &[u8]) -> Result<()> {
-        self.inner.leave_range(from, to)
-    }
-}
-
-impl SequenceStore for Recorder<'_> {
-    fn counter_row(&mut self, key: &[u8], slot: Slot) -> Result<Option<Bytes>> {
-        let result = self.inner.counter_row(key, slot);
-        self.answer(key, result, put_row)
+    fn first_taken(&mut self, _: &[NewKey]) -> Result<Option<usize>> {
+        Ok(None)
     }
 
     fn draw(&mut self, key: &[u8], slot: Slot) -> Result<u64> {
@@ -469,9 +461,7 @@ impl SequenceStore for Recorder<'_> {
         let result = self.inner.set_position(key, slot, position);
         self.checked(result)
     }
-}
 
-impl JournalStore for Recorder<'_> {
     fn journal_writes(
         &mut self,
         entry: Entry<'_>,

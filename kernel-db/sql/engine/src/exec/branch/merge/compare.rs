@@ -11,11 +11,12 @@ use crate::cast::{CastContext, cast};
 use crate::exec::branch::reads::{has_indexes, slot_of};
 use crate::exec::branch::{acting, is_same_row, reads_of};
 use crate::exec::policies::{self, Checked};
-use crate::exec::{ExecCtx, cost, write};
+use crate::exec::{ExecCtx, cost, writer};
 use crate::json::scan;
 use kernel_base::branch::reads::{Span, TableReads};
 use kernel_base::branch::{Change, Pages, Writer, table_of};
 use kernel_base::error::Result;
+use kernel_base::transaction::Purpose;
 
 type Stored<'r> = Option<&'r Bytes>;
 
@@ -30,7 +31,7 @@ impl Merge {
                 keys.push((change.key.clone(), change.slot));
             }
         }
-        ctx.store.expect(&keys)?;
+        ctx.store.announce(Purpose::Write, &keys, &[])?;
         let kind = |change: &Change| (table_of(&change.key), writes_of(change));
         for run in page.chunk_by(|a, b| kind(a) == kind(b)) {
             let (id, writer) = kind(&run[0]);
@@ -130,7 +131,7 @@ impl Merge {
             let mut current = BTreeMap::from_iter(trunk.next(ctx.store)?.unwrap_or_default());
             let mut base = Pages::new((from, trunk.scan().from.to_vec()), slot);
             while let Some(page) =
-                base.next_with(|scan, rows| ctx.store.scan_base(branch, scan, rows))?
+                base.next_with(|scan, rows| ctx.store.scan_for(Purpose::Base(branch), scan, rows))?
             {
                 for (key, row) in page {
                     self.compare_read(
@@ -215,5 +216,5 @@ fn resolve(
             row[at] = cast(&text, table.columns[at].data_type, CastContext::Explicit)?;
         }
     }
-    write::row_value(table, &row).map(|row| Some(Some(row)))
+    writer::row_value(table, &row).map(|row| Some(Some(row)))
 }

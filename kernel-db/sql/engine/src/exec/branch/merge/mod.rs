@@ -25,6 +25,7 @@ use kernel_base::branch::registry::Record;
 use kernel_base::branch::{Changes, Pages, Space};
 use kernel_base::error::{Error, Result};
 use kernel_base::notifications::{self, Notification};
+use kernel_base::transaction::StoreMode;
 use kernel_sql_types::quote::qualified;
 use target::Targets;
 
@@ -65,14 +66,14 @@ fn end<T>(
     ctx.require_read_write("merge or drop a branch")?;
     ctx.env.budget.leave_event_loop()?;
     let lock = ctx.store.will_lock(None);
-    ctx.store.read_newest(true);
+    ctx.store.set(StoreMode::ReadNewest(true));
     let result = Record::find(name, ctx.store).and_then(|record| {
         require_owner(ctx.catalog(), ctx.role(), &record)?;
         record.branch.fence(ctx.store)?;
         let done = work(&record, ctx)?;
         record.end(ctx.env.wall_us, ctx.store).map(|()| done)
     });
-    ctx.store.read_newest(false);
+    ctx.store.set(StoreMode::ReadNewest(false));
     ctx.store.will_lock(lock);
     result
 }
