@@ -97,7 +97,7 @@ struct Args {
     /// First port for the clusters
     #[arg(long, default_value_t = 24_000)]
     port: u16,
-    /// List the experiments, with their planned minutes
+    /// List the experiments, with their planned minutes, their groups and their other names
     #[arg(long)]
     list: bool,
     /// Do not measure: write the report from the records in the results folder

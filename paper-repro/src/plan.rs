@@ -154,21 +154,28 @@ fn planned(scale: Scale, repeats: u32) -> Duration {
     figures.map(time).sum()
 }
 
+fn minutes(time: Duration) -> f64 {
+    time.as_secs_f64() / 60.0
+}
+
+/// A figure's line in `--list`. It has every name under which ONLY= selects the figure.
+fn list_line(figure: &Figure, scale: Scale, repeats: u32) -> String {
+    let time = minutes(figure.planned(scale, repeats));
+    let mut groups = figure.part.group().to_owned();
+    if figure.is_published() {
+        groups = format!("{groups}, {PUBLISHED}");
+    }
+    let mut title = figure.heading();
+    if !figure.aliases.is_empty() {
+        title = format!("{title} (also {})", figure.aliases.join(", "));
+    }
+    format!("{:18} {time:5.1} min  {groups:18}  {title}", figure.name)
+}
+
 /// Prints one line for each figure, and the planned time of a whole report to standard error.
 pub fn list(scale: Scale, repeats: u32) {
-    let minutes = |time: Duration| time.as_secs_f64() / 60.0;
     for figure in figures::ALL {
-        let time = minutes(figure.planned(scale, repeats));
-        let by_name = if figure.runs_at(scale) {
-            ""
-        } else {
-            " (only by name)"
-        };
-        println!(
-            "{:18} {time:5.1} min  {}{by_name}",
-            figure.name,
-            figure.heading()
-        );
+        println!("{}", list_line(figure, scale, repeats));
     }
     eprintln!(
         "the report is planned to take {:.1} minutes",
@@ -211,6 +218,19 @@ mod tests {
             selected(Scale::Default, &both),
             ["figure-8", "figure-11", "disk-share"]
         );
+    }
+
+    #[test]
+    fn the_list_shows_each_name_that_selects_a_figure() {
+        let groups = ["paper", "beyond", "further", "costs", PUBLISHED];
+        for figure in figures::ALL {
+            let line = list_line(figure, Scale::Default, 5);
+            let words: Vec<&str> = line.split([' ', ',', '(', ')']).collect();
+            assert_eq!(words[0], figure.name);
+            for name in groups.iter().chain(figure.aliases) {
+                assert_eq!(words.contains(name), figure.has_name(name), "{line}");
+            }
+        }
     }
 
     #[test]

@@ -10,9 +10,9 @@
 //! the manual makes.
 //!
 //! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
-//! list it in [`ALL`] and in docs/performance/benchmarks.md. A point may run the load generator or
-//! any program, and may give any value, such as a count per operation. Start the names of our own
-//! series with "DBOS": `--base` repeats those on the other binary.
+//! list it in [`ALL`]. A point may run the load generator or any program, and may give any value,
+//! such as a count per operation. Start the names of our own series with "DBOS": `--base` repeats
+//! those on the other binary.
 
 mod analytics;
 mod archive;

@@ -86,24 +86,11 @@ fn the_papers_nine_come_first_under_their_numbers() {
 }
 
 #[test]
-fn names_are_unique_and_the_manual_lists_them() {
-    let manual = include_str!("../../../docs/performance/benchmarks.md");
+fn names_are_unique() {
     let names: BTreeSet<&str> = ALL.iter().map(|figure| figure.name).collect();
     assert_eq!(names.len(), ALL.len());
     for figure in ALL {
         assert!(figure.aliases.iter().all(|alias| !names.contains(alias)));
-        let bold = if COMPARED.contains(&figure.name) {
-            "**"
-        } else {
-            ""
-        };
-        let start = format!("| {bold}`{}`{bold} |", figure.name);
-        let row = manual.lines().find(|line| line.starts_with(&start));
-        let row = row.unwrap_or_else(|| panic!("benchmarks.md lacks {}", figure.name));
-        assert!(
-            figure.aliases.iter().all(|alias| row.contains(alias)),
-            "{row}"
-        );
     }
 }
 
