@@ -177,10 +177,10 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_lists_every_row() {
-        let manual = include_str!("../../../docs/performance/budgets.md");
+    fn the_contributors_guide_lists_every_row() {
+        let guide = include_str!("../../../CONTRIBUTING.md");
         for row in all() {
-            assert!(manual.contains(&format!("`{}`", row.name)), "{}", row.name);
+            assert!(guide.contains(&format!("`{}`", row.name)), "{}", row.name);
         }
     }
 }
