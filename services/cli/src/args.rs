@@ -91,7 +91,8 @@ pub(crate) enum Command {
     /// Record calls of stored functions, and run them again without changing anything
     ///
     /// With a transaction id, it shows each statement of that transaction's calls on the state that
-    /// they saw. With --from, it runs a period's calls in a sandbox, and lists what --with changes.
+    /// they saw. With --from, it runs a period's calls on a scratch copy of the rows, and lists
+    /// what --with changes.
     Replay(ReplayArgs),
     /// Run one node in the foreground until SIGTERM or Ctrl-C
     Node {

@@ -23,7 +23,7 @@ pub struct ReplayArgs {
         requires = "from"
     )]
     pub to: Option<String>,
-    /// A SQL file to apply in the sandbox first, such as corrected functions
+    /// A SQL file to apply to the scratch copy first, such as corrected functions
     #[arg(long, value_name = "FILE", requires = "from")]
     pub with: Option<PathBuf>,
     /// Use this database instead of the default one
