@@ -1,5 +1,5 @@
 //! The manual agrees with the repository: its links resolve, and it names every table and
-//! procedure of the services.
+//! procedure of the services. Only its pages about upgrades mention earlier releases.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,24 @@ const SERVICE_SQL: [&str; 4] = [
     "ipc/sql",
     "dbfs/sql",
     "services/client/sql",
+];
+
+/// The only pages that may mention earlier releases.
+const UPGRADE_PAGES: [&str; 2] = ["docs/operating/upgrades.md", "docs/internals/upgrades.md"];
+
+/// Phrases that refer to an earlier release, in lower case. The last three are released commits.
+const RELEASE_PHRASES: [&str; 11] = [
+    "earlier release",
+    "older release",
+    "previous release",
+    "first release",
+    "release 0.",
+    "protocol 1",
+    "protocol version 1",
+    "older nodes",
+    "46ffae7",
+    "ee1f47e",
+    "26a52e5",
 ];
 
 /// All files below `folder` with this extension, outside build output and hidden folders.
@@ -101,6 +119,44 @@ fn created_objects(sql: &str) -> Vec<&str> {
             KINDS.contains(&words.next()?).then(|| words.next())?
         })
         .collect()
+}
+
+/// The release phrases in a page, also those that span a line break.
+fn release_mentions(markdown: &str) -> Vec<&'static str> {
+    let words: Vec<&str> = markdown.split_whitespace().collect();
+    let text = words.join(" ").to_lowercase();
+    let phrases = RELEASE_PHRASES.into_iter();
+    phrases.filter(|phrase| text.contains(phrase)).collect()
+}
+
+#[test]
+fn only_the_upgrade_pages_mention_earlier_releases() {
+    let mut pages = files(&root().join("docs"), "md");
+    pages.push(root().join("README.md"));
+    pages.retain(|page| !UPGRADE_PAGES.iter().any(|allowed| page.ends_with(allowed)));
+    // The report names the commits that it has measured.
+    pages.retain(|page| !page.starts_with(root().join("docs/report")));
+    let mut mentions = Vec::new();
+    for page in pages {
+        for phrase in release_mentions(&read(&page)) {
+            mentions.push(format!("{}: {phrase}", page.display()));
+        }
+    }
+    assert!(
+        mentions.is_empty(),
+        "move these to {}:\n{}",
+        UPGRADE_PAGES[0],
+        mentions.join("\n")
+    );
+}
+
+#[test]
+fn a_release_is_found_across_lines_and_a_released_lock_is_not() {
+    let markdown = "An Earlier\n  release has protocol 13. A commit releases 10 locks.";
+    assert_eq!(
+        release_mentions(markdown),
+        ["earlier release", "protocol 1"]
+    );
 }
 
 #[test]
