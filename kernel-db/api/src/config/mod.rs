@@ -132,7 +132,7 @@ settings! {
     tls_dir: PathBuf = PathBuf::new();
     /// Whether a node without `tls_dir` admits every Unix user of the machine. Each of them can
     /// then run commands as the user of the workers. false: it admits only its own user, root and
-    /// the cluster's tasks. Unset: true if release 0.1 created the data directory, else false.
+    /// the cluster's tasks. Unset: false, unless the data directory is older than this setting.
     allow_local_users: Option<bool> = None;
     /// Port on 127.0.0.1 that serves Prometheus metrics (`GET /metrics`). 0: disabled.
     metrics_port: u16 = 0;

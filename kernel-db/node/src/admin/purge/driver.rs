@@ -1,4 +1,4 @@
-//! The steps of one purge. ARCHITECTURE.md explains their order.
+//! The steps of one purge. docs/internals/purging.md explains their order.
 
 use std::cell::RefCell;
 use std::rc::Rc;
