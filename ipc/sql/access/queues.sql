@@ -1,4 +1,4 @@
--- The gates of queues. Each is followed by the procedure that calls it in place of the service's own.
+-- The gates of queues. A gate takes the arguments of the procedure of its name, and a proof.
 -- On PostgreSQL, the functions that wait are in the schema public.
 
 -- The check comes last, because another role may create the queue at the same moment.
@@ -25,15 +25,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.create_queue(in_queue text, in_shards int4 DEFAULT NULL, in_lease_s float8 DEFAULT NULL,
-                                           in_max_deliveries int4 DEFAULT NULL, in_backoff_s float8 DEFAULT NULL,
-                                           in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL,
-                                           in_dedup_window_s float8 DEFAULT NULL)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.create_queue(mq.proof('sub'), in_queue, in_shards, in_lease_s, in_max_deliveries, in_backoff_s,
-                                in_max_messages, in_max_bytes, in_dedup_window_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.configure(in_proof text, in_queue text, in_lease_s float8, in_max_deliveries int4,
                                              in_backoff_s float8, in_max_messages int8, in_max_bytes int8,
                                              in_dedup_window_s float8)
@@ -46,15 +37,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.configure(in_queue text, in_lease_s float8 DEFAULT NULL,
-                                        in_max_deliveries int4 DEFAULT NULL, in_backoff_s float8 DEFAULT NULL,
-                                        in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL,
-                                        in_dedup_window_s float8 DEFAULT NULL)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.configure(mq.proof(mq.home(in_queue)), in_queue, in_lease_s, in_max_deliveries, in_backoff_s,
-                             in_max_messages, in_max_bytes, in_dedup_window_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.set_packed(in_proof text, in_queue text, in_packed bool)
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -62,11 +44,6 @@ BEGIN
     PERFORM mq_core.require(mq.home(in_queue), in_proof, in_queue, 'own');
     PERFORM mq_core.set_packed(in_queue, in_packed);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.set_packed(in_queue text, in_packed bool DEFAULT true)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.set_packed(mq.proof(mq.home(in_queue)), in_queue, in_packed)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.drop_queue(in_proof text, in_queue text, in_force bool)
@@ -78,11 +55,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.drop_queue(in_queue text, in_force bool DEFAULT false)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.drop_queue(mq.proof(mq.home(in_queue)), in_queue, in_force)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.send_at(in_home text, in_proof text, in_payloads bytea[], in_headers jsonb,
                                            in_key text, in_dedup_keys text[], in_delay_s float8, in_ttl_s float8)
 RETURNS TABLE (id int8, duplicate bool)
@@ -92,13 +64,6 @@ BEGIN
     RETURN QUERY SELECT * FROM mq_core.send_at(in_home, in_payloads, in_headers, in_key, in_dedup_keys, in_delay_s,
                                                in_ttl_s);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.send_at(in_home text, in_payloads bytea[], in_headers jsonb, in_key text,
-                                      in_dedup_keys text[], in_delay_s float8, in_ttl_s float8)
-RETURNS TABLE (id int8, duplicate bool) LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.send_at(in_home, mq.proof(in_home), in_payloads, in_headers, in_key, in_dedup_keys,
-                                  in_delay_s, in_ttl_s)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.receive_at(in_home text, in_proof text, in_shard text, in_limit int4,
@@ -116,13 +81,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.receive_at(in_home text, in_shard text, in_limit int4, in_wait_s float8,
-                                         in_lease_s float8)
-RETURNS TABLE (id int8, receipt text, payload bytea, headers jsonb, key text, topic text, deliveries int4,
-               sent_at timestamptz) LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.receive_at(in_home, mq.proof(in_home), in_shard, in_limit, in_wait_s, in_lease_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.await_shard(in_home text, in_proof text, in_shard text, in_wait_s float8)
 RETURNS bool
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
@@ -132,11 +90,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.await_shard(in_home text, in_shard text, in_wait_s float8)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.await_shard(in_home, mq.proof(in_home), in_shard, in_wait_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.status_at(in_home text, in_proof text, in_shard text, OUT is_empty bool,
                                              OUT has_more bool)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -144,11 +97,6 @@ BEGIN
     PERFORM mq_core.require(in_home, in_proof, in_shard, 'see');
     SELECT * INTO is_empty, has_more FROM mq_core.status_at(in_home, in_shard);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.status_at(in_home text, in_shard text, OUT is_empty bool, OUT has_more bool)
-LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.status_at(in_home, mq.proof(in_home), in_shard)
 $$;
 
 -- The copy refuses a receipt of another shard than the first one.
@@ -164,11 +112,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.ack_at(in_home text, in_receipts text[], in_strict bool)
-RETURNS text[] LANGUAGE sql AS $$
-    SELECT mq_gate.ack_at(in_home, mq.proof(in_home), in_receipts, in_strict)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.change_lease(in_home text, in_proof text, in_receipt text, in_action text,
                                                 in_seconds float8, in_reason text)
 RETURNS bool
@@ -177,12 +120,6 @@ BEGIN
     PERFORM mq_core.require_receipt(in_home, in_proof, in_receipt);
     RETURN mq_core.change_lease(in_home, in_receipt, in_action, in_seconds, in_reason);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.change_lease(in_home text, in_receipt text, in_action text, in_seconds float8,
-                                           in_reason text)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.change_lease(in_home, mq.proof(in_home), in_receipt, in_action, in_seconds, in_reason)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.sweep(in_home text, in_proof text, in_shard text)
@@ -194,11 +131,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.sweep(in_home text, in_shard text)
-RETURNS int4 LANGUAGE sql AS $$
-    SELECT mq_gate.sweep(in_home, mq.proof(in_home), in_shard)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.purge_at(in_home text, in_proof text, in_shard text, in_dead bool, in_last_id int8)
 RETURNS int4
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -206,11 +138,6 @@ BEGIN
     PERFORM mq_core.require(in_home, in_proof, in_shard, 'own');
     RETURN mq_core.purge_at(in_home, in_shard, in_dead, in_last_id);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.purge_at(in_home text, in_shard text, in_dead bool, in_last_id int8)
-RETURNS int4 LANGUAGE sql AS $$
-    SELECT mq_gate.purge_at(in_home, mq.proof(in_home), in_shard, in_dead, in_last_id)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.redrive_at(in_home text, in_proof text, in_shard text, in_first_id int8,
@@ -221,9 +148,4 @@ BEGIN
     PERFORM mq_core.require(in_home, in_proof, in_shard, 'own');
     RETURN QUERY SELECT * FROM mq_core.redrive_at(in_home, in_shard, in_first_id, in_last_id);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.redrive_at(in_home text, in_shard text, in_first_id int8, in_last_id int8)
-RETURNS SETOF int8 LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.redrive_at(in_home, mq.proof(in_home), in_shard, in_first_id, in_last_id)
 $$;

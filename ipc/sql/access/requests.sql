@@ -16,11 +16,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.open_request(in_home text, in_headers jsonb, in_timeout_s float8)
-RETURNS jsonb LANGUAGE sql AS $$
-    SELECT mq_gate.open_request(in_home, mq.proof(in_home), in_headers, in_timeout_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.request_topic_at(in_home text, in_proof text, in_topic text, in_payload bytea,
                                                     in_timeout_s float8, in_headers jsonb, in_key text)
 RETURNS text
@@ -34,12 +29,6 @@ BEGIN
         WHERE home = in_home AND token = name;
     RETURN name;
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.request_topic_at(in_home text, in_topic text, in_payload bytea, in_timeout_s float8,
-                                               in_headers jsonb, in_key text)
-RETURNS text LANGUAGE sql AS $$
-    SELECT mq_gate.request_topic_at(in_home, mq.proof(in_home), in_topic, in_payload, in_timeout_s, in_headers, in_key)
 $$;
 
 -- A role replies if it may receive from the queue, or from a subscription that gets the topic.
@@ -66,11 +55,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.reply_at(in_home text, in_token text, in_payload bytea, in_error text)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.reply_at(in_home, mq.proof(in_home), in_token, in_payload, in_error)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.await_reply_at(in_home text, in_proof text, in_token text, in_wait_s float8)
 RETURNS TABLE (payload bytea, error text)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, public, pg_temp AS $$
@@ -86,9 +70,4 @@ BEGIN
     END IF;
     RETURN QUERY SELECT * FROM mq_core.await_reply_at(in_home, in_token, in_wait_s);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.await_reply_at(in_home text, in_token text, in_wait_s float8)
-RETURNS TABLE (payload bytea, error text) LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.await_reply_at(in_home, mq.proof(in_home), in_token, in_wait_s)
 $$;

@@ -12,12 +12,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.create_topic(in_topic text, in_retention_s float8 DEFAULT NULL,
-                                           in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.create_topic(mq.proof('sub'), in_topic, in_retention_s, in_max_messages, in_max_bytes)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.create_sharded_topic(in_proof text, in_topic text, in_shards int4, in_retention_s float8,
                                                         in_max_messages int8, in_max_bytes int8)
 RETURNS bool
@@ -40,12 +34,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.create_sharded_topic(in_topic text, in_shards int4, in_retention_s float8 DEFAULT NULL,
-                                                   in_max_messages int8 DEFAULT NULL, in_max_bytes int8 DEFAULT NULL)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.create_sharded_topic(mq.proof('sub'), in_topic, in_shards, in_retention_s, in_max_messages, in_max_bytes)
-$$;
-
 -- The lock keeps another role from replacing the topic after the check.
 CREATE OR REPLACE FUNCTION mq_gate.drop_topic(in_proof text, in_topic text, in_force bool)
 RETURNS void
@@ -55,11 +43,6 @@ BEGIN
     PERFORM mq_core.require_topic('sub', in_proof, in_topic, 'own', false);
     PERFORM mq_core.drop_topic(in_topic, in_force);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.drop_topic(in_topic text, in_force bool DEFAULT false)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.drop_topic(mq.proof('sub'), in_topic, in_force)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.publish_at(in_home text, in_proof text, in_topic text, in_payloads bytea[],
@@ -72,21 +55,10 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.publish_at(in_home text, in_topic text, in_payloads bytea[], in_headers jsonb,
-                                         in_key text, in_dedup_keys text[])
-RETURNS TABLE (id int8, duplicate bool) LANGUAGE sql AS $$
-    SELECT * FROM mq_gate.publish_at(in_home, mq.proof(in_home), in_topic, in_payloads, in_headers, in_key,
-                                     in_dedup_keys)
-$$;
-
 -- It removes only what is due, so any role may call it.
 CREATE OR REPLACE FUNCTION mq_gate.maintain_at(in_home text) RETURNS bool
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
     SELECT mq_core.maintain_at(in_home)
-$$;
-
-CREATE OR REPLACE FUNCTION mq.maintain_at(in_home text) RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.maintain_at(in_home)
 $$;
 
 CREATE OR REPLACE FUNCTION mq_gate.subscribe(in_proof text, in_name text, in_pattern text, in_offset int8,
@@ -116,12 +88,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.subscribe(in_name text, in_pattern text, in_offset int8 DEFAULT NULL,
-                                        in_time timestamptz DEFAULT NULL, in_idle_s float8 DEFAULT NULL)
-RETURNS bool LANGUAGE sql AS $$
-    SELECT mq_gate.subscribe(mq.proof('sub'), in_name, in_pattern, in_offset, in_time, in_idle_s)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.replay(in_proof text, in_name text, in_offset int8, in_time timestamptz)
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -131,11 +97,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION mq.replay(in_name text, in_offset int8 DEFAULT NULL, in_time timestamptz DEFAULT NULL)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.replay(mq.proof('sub'), in_name, in_offset, in_time)
-$$;
-
 CREATE OR REPLACE FUNCTION mq_gate.unsubscribe(in_proof text, in_name text)
 RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
@@ -143,9 +104,4 @@ BEGIN
     PERFORM mq_core.require('sub', in_proof, 'sub:' || in_name, 'own');
     PERFORM mq_core.drop_queue('sub:' || in_name, true);
 END
-$$;
-
-CREATE OR REPLACE FUNCTION mq.unsubscribe(in_name text)
-RETURNS void LANGUAGE sql AS $$
-    SELECT mq_gate.unsubscribe(mq.proof('sub'), in_name)
 $$;

@@ -1,0 +1,1 @@
+-- Renews the procedures: entry_points.sql derives those that call a gate.
