@@ -55,6 +55,7 @@ pub const SERVICE: Service = Service {
         sql!("0010_output_search.sql"),
         sql!("0011_bounded_steps.sql"),
         sql!("0012_rollback.sql"),
+        sql!("0013_hooks.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -130,6 +131,7 @@ pub const ACCESS: Service = Service {
         sql!("access/0007_bounded_steps.sql"),
         sql!("access/0008_quota_roles.sql"),
         sql!("access/0009_rollback.sql"),
+        sql!("access/0010_hooks.sql"),
     ],
     procedures: &[
         sql!("access/workers.sql"),

@@ -1,4 +1,5 @@
--- The SECURITY DEFINER procedures through which users change jobs, services and schedules.
+-- The checks of the SECURITY DEFINER procedures through which users change jobs, services and
+-- schedules. They replace the hooks of jobs/entry_points.sql.
 --
 -- Inside them current_user is the administrator who installed the rules. session_user does not name
 -- the caller either: one role's function may run in another role's session. The caller therefore
@@ -52,17 +53,6 @@ BEGIN
 END
 $$;
 
--- Checks that the token's role may change the job.
-CREATE OR REPLACE FUNCTION sched.require_own_job(in_pool int4, in_token uuid, in_job_id int8)
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    caller text := sched.take_caller(in_pool, in_token);
-BEGIN
-    PERFORM sched.require_job(in_pool, in_job_id);
-    PERFORM sched.require_owner(caller, sched.owner_of(in_pool, in_job_id), 'job ' || in_job_id);
-END
-$$;
-
 CREATE OR REPLACE FUNCTION sched.proof(in_pool int4) RETURNS uuid LANGUAGE plpgsql AS $$
 BEGIN
     RETURN sched.prove_caller(in_pool);
@@ -71,33 +61,49 @@ $$;
 
 CREATE OR REPLACE FUNCTION sched.authorize(in_pool int4, in_proof uuid, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.require_own_job(in_pool, in_proof, in_job_id);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.gate_submit(in_pool int4, in_token uuid, in_spec jsonb)
-RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    caller text := sched.take_caller(in_pool, in_token);
+    caller text := sched.take_caller(in_pool, in_proof);
 BEGIN
-    RETURN sched.submit_job(in_pool, sched.owned_by(in_spec, caller));
+    PERFORM sched.require_job(in_pool, in_job_id);
+    PERFORM sched.require_owner(caller, sched.owner_of(in_pool, in_job_id), 'job ' || in_job_id);
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.gate_cancel(in_pool int4, in_token uuid, in_job_id int8)
-RETURNS bool LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+CREATE OR REPLACE FUNCTION sched.authorize_new(in_pool int4, in_proof uuid, in_spec jsonb)
+RETURNS jsonb LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
-    RETURN sched.stop_job(in_pool, in_job_id);
+    RETURN sched.owned_by(in_spec, sched.take_caller(in_pool, in_proof));
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.gate_retry(in_pool int4, in_token uuid, in_job_id int8)
-RETURNS int8 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+-- A1: an update cannot change the key "user".
+CREATE OR REPLACE FUNCTION sched.authorize_service(
+    in_pool int4, in_proof uuid, in_name text, in_update jsonb)
+RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    caller text := sched.take_caller(in_pool, in_proof);
+    holder text;
 BEGIN
-    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
-    RETURN sched.retry_job(in_pool, in_job_id);
+    PERFORM sched.lock_service(in_pool, in_name);
+    SELECT sched.same_role(v.spec ->> 'user', v.owner_id) INTO holder FROM sched.service_version v
+    WHERE v.pool = in_pool AND v.name = in_name ORDER BY v.version DESC LIMIT 1;
+    PERFORM sched.require_owner(caller, holder, 'the service ' || in_name);
+    RETURN in_update - 'user';
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sched.authorize_schedule(in_pool int4, in_proof uuid, in_name text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    caller text := sched.take_caller(in_pool, in_proof);
+    holder text;
+BEGIN
+    SELECT sched.same_role(c.spec ->> 'user', c.owner_id) INTO holder FROM sched.cron c
+    WHERE c.pool = in_pool AND c.name = in_name FOR UPDATE;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
+    END IF;
+    PERFORM sched.require_owner(caller, holder, 'the schedule ' || in_name);
 END
 $$;
 
@@ -105,7 +111,7 @@ CREATE OR REPLACE FUNCTION sched.gate_share(
     in_pool int4, in_token uuid, in_job_id int8, in_role text, in_shared bool)
 RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    PERFORM sched.require_own_job(in_pool, in_token, in_job_id);
+    PERFORM sched.authorize(in_pool, in_token, in_job_id);
     PERFORM sched.require(sched.owner_of(in_pool, in_job_id) IS DISTINCT FROM in_role,
                           'the owner can always read a job');
     IF in_shared THEN
@@ -122,62 +128,5 @@ BEGIN
         DELETE FROM sched.output_reader r
         WHERE r.job_id = in_job_id AND r.pool = in_pool AND r.role_name = in_role;
     END IF;
-END
-$$;
-
--- in_number is the number of replicas, or for 'roll back' the version. The result is the new
--- version, if the action chooses one.
-CREATE OR REPLACE FUNCTION sched.gate_service(
-    in_pool int4, in_token uuid, in_action text, in_name text, in_number int4, in_spec jsonb)
-RETURNS int4 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    caller text := sched.take_caller(in_pool, in_token);
-    holder text;
-BEGIN
-    IF in_action = 'create' THEN
-        PERFORM sched.add_service(in_pool, in_name, in_number,
-                                  sched.owned_by(in_spec, caller));
-        RETURN NULL;
-    END IF;
-    PERFORM sched.lock_service(in_pool, in_name);
-    SELECT sched.same_role(v.spec ->> 'user', v.owner_id) INTO holder FROM sched.service_version v
-    WHERE v.pool = in_pool AND v.name = in_name ORDER BY v.version DESC LIMIT 1;
-    PERFORM sched.require_owner(caller, holder, 'the service ' || in_name);
-    CASE in_action
-        WHEN 'update' THEN RETURN sched.add_version(in_pool, in_name, in_spec - 'user');
-        WHEN 'roll back' THEN RETURN sched.restore_version(in_pool, in_name, in_number);
-        WHEN 'scale' THEN PERFORM sched.set_replicas(in_pool, in_name, in_number);
-        WHEN 'autoscale' THEN PERFORM sched.set_scaling(in_pool, in_name, in_spec);
-        WHEN 'remove' THEN PERFORM sched.retire_service(in_pool, in_name);
-    END CASE;
-    RETURN NULL;
-END
-$$;
-
--- Returns the next due time, if there is one.
-CREATE OR REPLACE FUNCTION sched.gate_schedule(
-    in_pool int4, in_token uuid, in_action text, in_name text, in_schedule text, in_time_zone text,
-    in_spec jsonb)
-RETURNS timestamptz LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    caller text := sched.take_caller(in_pool, in_token);
-    holder text;
-BEGIN
-    IF in_action = 'add' THEN
-        RETURN sched.insert_schedule(in_pool, in_name, in_schedule, in_time_zone,
-                                     sched.owned_by(in_spec, caller));
-    END IF;
-    SELECT sched.same_role(c.spec ->> 'user', c.owner_id) INTO holder FROM sched.cron c
-    WHERE c.pool = in_pool AND c.name = in_name FOR UPDATE;
-    IF NOT FOUND THEN
-        RAISE EXCEPTION 'there is no schedule %', in_name USING ERRCODE = 'P0002';
-    END IF;
-    PERFORM sched.require_owner(caller, holder, 'the schedule ' || in_name);
-    CASE in_action
-        WHEN 'pause' THEN RETURN sched.set_paused(in_pool, in_name, true);
-        WHEN 'resume' THEN RETURN sched.set_paused(in_pool, in_name, false);
-        WHEN 'remove' THEN PERFORM sched.delete_schedule(in_pool, in_name);
-    END CASE;
-    RETURN NULL;
 END
 $$;

@@ -21,9 +21,11 @@ SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
                                  'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions']);
 
--- Each of these begins with sched.authorize.
+-- Each of these begins with sched.authorize, or with one of the hooks beside it.
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
-                                 'stored_inputs', 'rerun_tasks', 'control', 'allocation']);
+                                 'stored_inputs', 'rerun_tasks', 'control', 'allocation',
+                                 'gate_submit', 'gate_cancel', 'gate_retry', 'gate_service',
+                                 'gate_schedule']);
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA sched FROM PUBLIC;
 
@@ -48,7 +50,8 @@ GRANT EXECUTE ON FUNCTION
     sched.quota_hint, sched.proof, sched.record_success, sched.store_table_inputs,
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
     sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
-    sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name
+    sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name,
+    sched.require_readable
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION

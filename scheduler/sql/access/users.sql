@@ -1,14 +1,9 @@
--- The procedures that users call. They run with the caller's privileges, and most replace those of
--- the same name in jobs/.
+-- Procedures that run with their caller's privileges.
 
--- Also refuses a job that the current role may not read, so that no report shows a part of one.
-CREATE OR REPLACE FUNCTION sched.require_job(in_pool int4, in_job_id int8)
+-- Replaces the hook of sched.require_job, so that no report shows a part of a job.
+CREATE OR REPLACE FUNCTION sched.require_readable(in_pool int4, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM 1 FROM sched.job j WHERE j.pool = in_pool AND j.job_id = in_job_id AND NOT j.expired;
-    IF NOT FOUND THEN
-        RAISE EXCEPTION 'there is no job %', in_job_id USING ERRCODE = 'P0002';
-    END IF;
     PERFORM 1 FROM sched.step s WHERE s.pool = in_pool AND s.job_id = in_job_id AND s.step = 0;
     IF NOT FOUND THEN
         RAISE EXCEPTION 'permission denied: job % belongs to %', in_job_id,
@@ -63,27 +58,6 @@ BEGIN
 END
 $$;
 
-CREATE OR REPLACE FUNCTION sched.submit(in_pool int4, in_spec jsonb)
-RETURNS int8 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_submit(in_pool, sched.prove_caller(in_pool), in_spec);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.cancel(in_pool int4, in_job_id int8)
-RETURNS bool LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_cancel(in_pool, sched.prove_caller(in_pool), in_job_id);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.retry(in_pool int4, in_job_id int8)
-RETURNS int8 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_retry(in_pool, sched.prove_caller(in_pool), in_job_id);
-END
-$$;
-
 CREATE OR REPLACE FUNCTION sched.share(in_pool int4, in_job_id int8, in_role text)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -95,78 +69,5 @@ CREATE OR REPLACE FUNCTION sched.unshare(in_pool int4, in_job_id int8, in_role t
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sched.gate_share(in_pool, sched.prove_caller(in_pool), in_job_id, in_role, false);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.create_service(
-    in_pool int4, in_name text, in_replicas int4, in_spec jsonb)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
-        'create', in_name, in_replicas, in_spec);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.update_service(in_pool int4, in_name text, in_spec jsonb)
-RETURNS int4 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_service(in_pool, sched.prove_caller(in_pool),
-        'update', in_name, NULL, in_spec);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.scale_service(in_pool int4, in_name text, in_replicas int4)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
-        'scale', in_name, in_replicas, NULL);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.autoscale_service(in_pool int4, in_name text, in_rule jsonb)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool),
-        'autoscale', in_name, NULL, in_rule);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.roll_back_service(in_pool int4, in_name text, in_version int4)
-RETURNS int4 LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_service(in_pool, sched.prove_caller(in_pool),
-        'roll back', in_name, in_version, NULL);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.remove_service(in_pool int4, in_name text)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.gate_service(in_pool, sched.prove_caller(in_pool), 'remove', in_name, NULL, NULL);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.add_schedule(
-    in_pool int4, in_name text, in_schedule text, in_time_zone text, in_spec jsonb)
-RETURNS timestamptz LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
-        'add', in_name, in_schedule, in_time_zone, in_spec);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.pause_schedule(in_pool int4, in_name text, in_paused bool)
-RETURNS timestamptz LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
-        CASE WHEN NOT in_paused THEN 'resume' ELSE 'pause' END, in_name, NULL, NULL, NULL);
-END
-$$;
-
-CREATE OR REPLACE FUNCTION sched.remove_schedule(in_pool int4, in_name text)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM sched.gate_schedule(in_pool, sched.prove_caller(in_pool),
-        'remove', in_name, NULL, NULL, NULL);
 END
 $$;

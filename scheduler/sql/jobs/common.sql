@@ -44,6 +44,13 @@ BEGIN
 END
 $$;
 
+-- A hook: under the access rules it refuses a job that the current role may not read.
+CREATE OR REPLACE FUNCTION sched.require_readable(in_pool int4, in_job_id int8)
+RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+END
+$$;
+
 CREATE OR REPLACE FUNCTION sched.require_job(in_pool int4, in_job_id int8)
 RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -51,6 +58,7 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'there is no job %', in_job_id USING ERRCODE = 'P0002';
     END IF;
+    PERFORM sched.require_readable(in_pool, in_job_id);
 END
 $$;
 

@@ -74,6 +74,7 @@ async fn each_role_may_do_only_what_the_permission_table_says() {
         assert!(scheduler::install_access(&client).await.unwrap());
         scheduler::install(&client).await.unwrap();
         assert!(!scheduler::install_access(&client).await.unwrap());
+        a_hook_without_its_rule_refuses(&engine).await;
         let mut clients = Vec::new();
         for role in ["adm", "ann", "cy", "bob", "wrk", "rw"] {
             clients.push(login(&engine, role).await);
@@ -99,6 +100,27 @@ async fn each_role_may_do_only_what_the_permission_table_says() {
             wrong.join("\n")
         );
         a_quota_follows_its_role(&engine, &clients[0]).await;
+    }
+}
+
+/// The service's installer creates a missing hook without its rule, below a SECURITY DEFINER gate.
+async fn a_hook_without_its_rule_refuses(engine: &Engine) {
+    let admin = engine.client().await.unwrap();
+    let ann = login(engine, "ann").await;
+    let bob = login(engine, "bob").await;
+    for (hook, call) in [
+        ("authorize", "cancel(0, 1)"),
+        ("authorize_new", r#"submit(0, '{"command": ["a"]}')"#),
+        ("authorize_service", "scale_service(0, 'web', 2)"),
+        ("authorize_schedule", "remove_schedule(0, 'night')"),
+    ] {
+        let removal = format!("DROP FUNCTION sched.{hook}");
+        admin.script(&removal).await.unwrap();
+        assert!(scheduler::SERVICE.migrate(&admin).await.unwrap());
+        let sql = format!("SELECT sched.{call}");
+        assert_eq!(outcome(&bob, &sql).await, "x", "{hook}");
+        assert!(scheduler::install_access(&admin).await.unwrap(), "{hook}");
+        assert_eq!(outcome(&ann, &sql).await, "y", "{hook}");
     }
 }
 

@@ -1,0 +1,1 @@
+-- Renews the procedures: those that users call pass through a gate, also without the access rules.
