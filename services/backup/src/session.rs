@@ -1,7 +1,9 @@
 //! The SQL connection of a backup, a restore or a check. It outlasts the failure of a node.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dbos_operation::session::{self, AnyServer, Fault};
 use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db};
 use kernel_api::records::{SNAPSHOT_LOST, Step};
 use tokio_postgres::types::ToSql;
@@ -48,13 +50,15 @@ impl From<Stop> for Failure {
 
 pub struct Session<'a> {
     pub(crate) target: &'a dyn Servers,
-    client: Client,
+    sql: session::Session<AnyServer<'a>>,
 }
 
 impl<'a> Session<'a> {
     pub async fn open(target: &'a dyn Servers) -> Result<Self> {
-        let client = db::connect_to(target).await?;
-        Ok(Self { target, client })
+        let settings = None;
+        let mut sql = session::Session::new(AnyServer { target, settings });
+        sql.connection().await?;
+        Ok(Self { target, sql })
     }
 
     /// Tells the cluster where the backup with this stamp is, so that `dbos forget` finds it.
@@ -82,26 +86,26 @@ impl<'a> Session<'a> {
         sql: &str,
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>, Stop> {
+        let attempt = |client: Arc<Client>| async move {
+            match tokio::time::timeout(PATIENCE, client.query(sql, params)).await {
+                Ok(Ok(rows)) => Ok(Ok(rows)),
+                Ok(Err(error)) => match transient(step, &error) {
+                    Ok(failure) if error.code().is_none() => Err(Fault::Lost(failure)),
+                    Ok(failure) => Err(Fault::Transient(failure)),
+                    Err(stop) => Ok(Err(stop)),
+                },
+                Err(_) => Err(Fault::Lost(Failure::new("the node does not respond"))),
+            }
+        };
         let mut first_failure = None;
-        loop {
-            let attempt = self.client.query(sql, params);
-            let (failure, is_node_lost) = match tokio::time::timeout(PATIENCE, attempt).await {
-                Ok(Ok(rows)) => return Ok(rows),
-                Ok(Err(error)) => (transient(step, &error)?, error.code().is_none()),
-                Err(_) => (Failure::new("the node does not respond"), true),
-            };
+        let pause = |_: &Failure| {
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
-            if waited >= PATIENCE {
-                let hint = "run the same command again when the cluster is available";
-                return Err(Failure::with_code(TRY_AGAIN, failure.message)
-                    .hint(hint)
-                    .into());
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-            if is_node_lost && let Ok(client) = db::connect_to(self.target).await {
-                self.client = client;
-            }
-        }
+            (waited < PATIENCE).then_some(RETRY_PAUSE)
+        };
+        self.sql.run(attempt, pause).await.map_err(|failure| {
+            Failure::with_code(TRY_AGAIN, failure.message)
+                .hint("run the same command again when the cluster is available")
+        })?
     }
 }
 

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use dbos_client::Login;
+use dbos_operation::session::{self, Connector, Fault, Session, Socket};
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{CancelToken, Client};
@@ -56,15 +56,6 @@ pub enum Purpose {
 impl Purpose {
     fn time_limit(self) -> Duration {
         Duration::from_secs(if self == Self::Panel { 10 } else { 30 })
-    }
-}
-
-/// Closes the socket when dropped, even if a statement is running.
-struct Socket(JoinHandle<()>);
-
-impl Drop for Socket {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 
@@ -143,41 +134,45 @@ impl Database {
         &self,
         scope: &Scope,
         purpose: Purpose,
-        work: impl Fn(&Client) -> BoxFuture<'_, Result<T>>,
+        work: impl Fn(&Client) -> BoxFuture<'_, Result<T>> + Sync,
     ) -> Result<T> {
         let _permit = self.permit().await?;
         let is_reusable = purpose == Purpose::Panel && scope.at.is_none();
+        let mut session = Session::new(Reader {
+            database: self,
+            scope,
+            purpose,
+            is_reusable,
+        });
+        let work = &work;
         let mut attempts = 0;
-        loop {
+        let attempt = |connection: Arc<Connection>| {
             attempts += 1;
-            let connection = match is_reusable.then(|| self.take_idle(scope)).flatten() {
-                Some(connection) => connection,
-                None => self.connect(scope, purpose).await?,
-            };
-            let running = Running::on(&connection.client);
             // A busy node can seem silent too, so the last attempt gets its whole time limit.
             let is_last = attempts == ATTEMPTS_MAX;
-            let result = tokio::select! {
-                result = work(&connection.client) => result,
-                () = silence(&connection.url), if !is_last => Err(no_response()),
-                () = sleep(purpose.time_limit() + GRACE) => return Err(no_response()),
-            };
-            match result {
-                Err(error) if error.is_unavailable() => {
-                    self.forget(&connection.url);
-                    if is_last {
-                        return Err(error);
+            async move {
+                let running = Running::on(&connection.client);
+                let deadline = sleep(purpose.time_limit() + GRACE);
+                let result = tokio::select! {
+                    result = work(&connection.client) => result,
+                    () = silence(&connection.url), if !is_last => Err(no_response()),
+                    () = deadline => return Err(Fault::Final(no_response())),
+                };
+                match result {
+                    Err(error) if error.is_unavailable() => Err(Fault::Lost(error)),
+                    response => {
+                        running.finish();
+                        Ok(response)
                     }
-                }
-                result => {
-                    running.finish();
-                    if is_reusable {
-                        self.put_idle(connection);
-                    }
-                    return result;
                 }
             }
+        };
+        let mut pauses = std::iter::repeat_n(Duration::ZERO, ATTEMPTS_MAX - 1);
+        let response = session.run(attempt, |_| pauses.next()).await?;
+        if is_reusable && let Some(connection) = session.into_connection() {
+            self.put_idle(connection);
         }
+        response
     }
 
     /// Runs `work` once, on a connection of its own that may write.
@@ -224,10 +219,6 @@ impl Database {
         }
     }
 
-    fn forget(&self, url: &str) {
-        self.pool().idle.retain(|connection| connection.url != url);
-    }
-
     async fn connect(&self, scope: &Scope, purpose: Purpose) -> Result<Connection> {
         let mut urls = match &scope.role {
             Some(role) => self.cluster.urls_as(role).map_err(Error::refused)?,
@@ -255,6 +246,34 @@ impl Database {
     }
 }
 
+/// The source of one read's connections.
+struct Reader<'a> {
+    database: &'a Database,
+    scope: &'a Scope,
+    purpose: Purpose,
+    is_reusable: bool,
+}
+
+impl Connector for Reader<'_> {
+    type Connection = Connection;
+    type Error = Error;
+
+    async fn connect(&mut self) -> std::result::Result<Connection, Fault<Error>> {
+        if self.is_reusable
+            && let Some(idle) = self.database.take_idle(self.scope)
+        {
+            return Ok(idle);
+        }
+        let connected = self.database.connect(self.scope, self.purpose).await;
+        connected.map_err(Fault::Final)
+    }
+
+    fn lost(&mut self, connection: &Connection) {
+        let mut pool = self.database.pool();
+        pool.idle.retain(|idle| idle.url != connection.url);
+    }
+}
+
 fn no_response() -> Error {
     Error::unavailable("the node did not respond in time")
 }
@@ -276,10 +295,8 @@ async fn open(url: String, scope: &Scope, purpose: Purpose) -> Result<Connection
     if let Some(database) = &scope.database {
         config.dbname(database);
     }
-    let connected = timeout(CONNECT_TIMEOUT, login.connect()).await;
-    let (client, connection) = connected.map_err(|_| no_response())??;
-    // The client reports the connection's error to the statement that is running.
-    let socket = Socket(tokio::spawn(async { drop(connection.await) }));
+    let connected = timeout(CONNECT_TIMEOUT, session::open(&login)).await;
+    let (client, socket) = connected.map_err(|_| no_response())??;
     if purpose == Purpose::Read {
         let guarded = client.batch_execute("SET dbos.side_effects = off");
         match timeout(CONNECT_TIMEOUT, guarded).await {

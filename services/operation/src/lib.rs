@@ -2,8 +2,8 @@
 //!
 //! An operation, such as starting a cluster or taking a backup, returns a value or a [`Failure`].
 //! It prints nothing: it reports [`Progress`] and warnings to the program's [`Observer`]. It
-//! reaches a database through [`Servers`], with a plain connection ([`db`]) or a routing client
-//! ([`service`]).
+//! reaches a database through [`Servers`], with a plain connection ([`db`]), one that reconnects
+//! ([`session`]) or a routing client ([`service`]).
 //!
 //! Large operations return boxed futures. The compiler generates the code of an `async fn` in each
 //! crate that awaits it, so a box keeps that code in the library.
@@ -16,6 +16,7 @@ pub mod machine;
 pub mod program;
 mod progress;
 pub mod service;
+pub mod session;
 pub mod source;
 
 pub use db::Servers;

@@ -161,7 +161,7 @@ async fn status(session: &mut Session<'_>, as_json: bool) -> Result<()> {
         ("erasures", FORGOTTEN),
     ] {
         let rows = match is_installed || query == MARKS {
-            true => query::rows(&session.client, query).await?,
+            true => query::rows(&*session.sql.connection().await?, query).await?,
             false => Rows::default(),
         };
         match (as_json, rows.rows.is_empty()) {

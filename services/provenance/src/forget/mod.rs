@@ -13,10 +13,13 @@ mod trail;
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dbos_operation::session::Fault;
 use dbos_operation::{Failure, Progress, Result};
 use futures::future::LocalBoxFuture;
+use tokio_postgres::Client;
 
 use crate::governance as sql;
 use crate::governance::{Session, Spelling};
@@ -217,17 +220,24 @@ pub async fn purge_nodes(
     progress: &Progress,
 ) -> Result<purge::PurgeReport> {
     let started = Instant::now();
-    loop {
+    let attempt = |client: Arc<Client>| async move {
         let left = timeout.saturating_sub(started.elapsed());
         let show = |report: &purge::PurgeReport| {
             progress.update(report.obstacle().unwrap_or_default());
         };
-        let purged = purge::purge(&session.client, left, show).await;
-        if purged.is_ok() || left.is_zero() || !session.reconnect().await {
-            return purged;
+        match purge::purge(&client, left, show).await {
+            Err(failure) if client.is_closed() => Err(Fault::Lost(failure)),
+            purged => purged.map_err(Fault::Final),
         }
-        tokio::time::sleep(RECONNECT_PAUSE).await;
-    }
+    };
+    // One attempt may begin after the timeout, so that the report shows what is left.
+    let mut is_last = timeout.is_zero();
+    let pause = |_: &Failure| {
+        let duration = (!is_last).then_some(RECONNECT_PAUSE);
+        is_last = started.elapsed() >= timeout;
+        duration
+    };
+    session.sql.run(attempt, pause).await
 }
 
 async fn update_backups(session: &mut Session<'_>, copies: &dyn Copies) -> Result<Vec<Backup>> {

@@ -23,7 +23,7 @@ pub(super) async fn erase(
     report: &mut Report,
 ) -> Result<()> {
     // A cluster with a node of an earlier release has no snapshots.
-    let prepared = session.client.prepare(ERASE).await;
+    let prepared = session.sql.connection().await?.prepare(ERASE).await;
     if prepared.is_err_and(|error| error.code() == Some(&SqlState::SYNTAX_ERROR)) {
         return Ok(());
     }

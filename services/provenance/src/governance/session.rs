@@ -1,8 +1,10 @@
 //! The connection of `dbos governance` and `dbos forget`. All of their statements may be repeated.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dbos_client::Params;
+use dbos_operation::session::{self, AnyServer, Fault};
 use dbos_operation::{Failure, Result, Servers, TRY_AGAIN, UNKNOWN, db, notify, service};
 use tokio_postgres::types::FromSqlOwned;
 use tokio_postgres::{Client, Row};
@@ -35,7 +37,7 @@ pub type Spelling = fn(subject: &str, type_oid: u32) -> Option<String>;
 /// A connection that outlasts conflicts and the failure of a node.
 pub struct Session<'a> {
     target: &'a dyn Servers,
-    pub client: Client,
+    pub sql: session::Session<AnyServer<'a>>,
 }
 
 /// A table with personal columns.
@@ -45,18 +47,14 @@ pub struct Table {
     pub count_query: String,
 }
 
-/// A purpose from the URL or from the role's settings would hide values from the commands.
-async fn connect(target: &dyn Servers) -> Result<Client> {
-    let client = db::connect_to(target).await?;
-    client.batch_execute("SET dbos.purpose = ''").await?;
-    Ok(client)
-}
-
 impl<'a> Session<'a> {
     /// For a caller that knows the server to be a DBOS cluster.
     pub async fn of_cluster(target: &'a dyn Servers) -> Result<Self> {
-        let client = connect(target).await?;
-        Ok(Self { target, client })
+        // A purpose from the URL or from the role's settings would hide values from the commands.
+        let settings = Some("SET dbos.purpose = ''");
+        let mut sql = session::Session::new(AnyServer { target, settings });
+        sql.connection().await?;
+        Ok(Self { target, sql })
     }
 
     pub async fn open(target: &'a dyn Servers) -> Result<Self> {
@@ -71,35 +69,32 @@ impl<'a> Session<'a> {
 
     async fn repeat<T>(
         &mut self,
-        attempt: impl AsyncFn(&Client) -> Result<T, tokio_postgres::Error>,
+        statement: impl AsyncFn(&Client) -> Result<T, tokio_postgres::Error>,
     ) -> Result<T> {
+        let statement = &statement;
+        let attempt = |client: Arc<Client>| async move {
+            statement(&client).await.map_err(|error| {
+                let failure = db::failure(&error);
+                match failure.code {
+                    _ if client.is_closed() => Fault::Lost(failure),
+                    TRY_AGAIN | UNKNOWN => Fault::Transient(failure),
+                    _ => Fault::Final(failure),
+                }
+            })
+        };
         let started = Instant::now();
         let mut is_explained = false;
-        loop {
-            let failure = match attempt(&self.client).await {
-                Ok(done) => return Ok(done),
-                Err(error) => db::failure(&error),
-            };
-            let is_transient =
-                self.reconnect().await || matches!(failure.code, TRY_AGAIN | UNKNOWN);
-            if !is_transient || started.elapsed() >= PATIENCE {
-                return Err(failure);
+        let pause = |failure: &Failure| {
+            if started.elapsed() >= PATIENCE {
+                return None;
             }
             if !is_explained && started.elapsed() >= QUIET_WAIT {
                 notify(format!("waiting for the cluster: {}", failure.message));
                 is_explained = true;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-
-    /// Returns true if the connection was lost.
-    pub async fn reconnect(&mut self) -> bool {
-        let is_lost = self.client.is_closed();
-        if is_lost && let Ok(client) = connect(self.target).await {
-            self.client = client;
-        }
-        is_lost
+            Some(RETRY_PAUSE)
+        };
+        self.sql.run(attempt, pause).await
     }
 
     pub async fn query(&mut self, sql: &str, params: Params<'_>) -> Result<Vec<Row>> {
