@@ -1,8 +1,8 @@
 -- The copies of the service's procedures, and the checks that the gates make. Only the tables' owner
 -- runs these, under a gate's search path.
 
--- Copies each procedure that entry_points.sql redirects, unless it is redirected already. The copies
--- call each other directly.
+-- Copies each procedure that entry_points.sql redirects, unless it is redirected already. The
+-- copies call each other directly.
 CREATE OR REPLACE FUNCTION mq_core.copy_procedures() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     names text[] := ARRAY['create_queue', 'configure', 'drop_queue', 'send_at', 'receive_at', 'await_shard',
