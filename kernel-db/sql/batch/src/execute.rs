@@ -283,7 +283,6 @@ impl Executor<'_, '_> {
         self.memory.charge(table.bytes())?;
         pipeline.stages.push(Stage::Join {
             keys: &join.probe_keys,
-            is_encoded: false,
             join: Box::new(table),
         });
         Ok(pipeline)

@@ -8,7 +8,6 @@ use kernel_sql_columns::{Batch, BooleanBuffer, KeyFilter, Places, Vector};
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::exec::spill::put_key;
 use kernel_sql_engine::plan::Expr;
-use kernel_sql_types::Value;
 
 use super::evaluate::{all_values, is_too_large, passing, values};
 use super::hash_join::{Emit, HashJoin};
@@ -29,8 +28,6 @@ pub enum Stage<'p> {
     },
     Join {
         keys: &'p [Expr],
-        /// The built side has one key: the bytes that `put_key` makes of all.
-        is_encoded: bool,
         join: Box<HashJoin<'p>>,
     },
     /// For EXPLAIN ANALYZE.
@@ -69,16 +66,8 @@ pub fn push(
             }
             made
         }
-        Stage::Join {
-            keys,
-            is_encoded,
-            join,
-        } => {
-            let mut keys = all_values(keys, &batch, ctx)?;
-            if *is_encoded {
-                let bytes = |row| Value::bytea(encoded_key(&keys, row));
-                keys = vec![(0..batch.rows).map(bytes).collect()];
-            }
+        Stage::Join { keys, join } => {
+            let keys = all_values(keys, &batch, ctx)?;
             let emit: &mut Emit<'_> = &mut |joined, ctx| push(later, joined, ctx, sink);
             return join.probe((&batch, &keys), ctx, emit);
         }

@@ -22,6 +22,8 @@ use crate::groups::Call;
 
 /// No query has a wider row.
 const WIDTH_MAX: usize = 1 << 20;
+/// The encoding of groups starts with a list of joins, which is always empty.
+const NO_JOINS: usize = 0;
 
 pub struct Fragment {
     pub context: Option<Arc<Context>>,
@@ -52,21 +54,8 @@ pub struct Top {
 }
 
 pub struct Groups {
-    pub joins: Vec<Join>,
     pub keys: Vec<Expr>,
     pub calls: Vec<Call>,
-}
-
-/// A hash join with a small table, whose rows travel with the fragment. Only release 0.1 sends these.
-pub struct Join {
-    pub probe: Vec<Expr>,
-    pub on: Option<Expr>,
-    pub after: Option<Expr>,
-    pub keeps_left: bool,
-    /// The places that the table's rows fill.
-    pub places: Vec<usize>,
-    /// For each row its encoded key, and a value for each of `places`.
-    pub rows: Bytes,
 }
 
 /// The columns whose places are wanted, in the order of their fields. The first column has the place `base`.
@@ -171,7 +160,7 @@ impl Fragment {
             }
             Output::Groups(groups) => {
                 out.number(2);
-                out.list(&groups.joins, Writer::join);
+                out.number(NO_JOINS);
                 out.exprs(&groups.keys);
                 out.list(&groups.calls, |out, call| {
                     out.values(&signature_of(&call.aggregate));
@@ -210,15 +199,6 @@ impl Writer {
 
     fn exprs(&mut self, exprs: &[Expr]) {
         self.list(exprs, |out, e| expr::put(&mut out.0, e));
-    }
-
-    fn join(&mut self, join: &Join) {
-        self.exprs(&join.probe);
-        self.exprs(join.on.as_slice());
-        self.exprs(join.after.as_slice());
-        self.number(usize::from(join.keeps_left));
-        self.list(&join.places, |out, place| out.number(*place));
-        self.bytes(&join.rows);
     }
 }
 
@@ -299,8 +279,7 @@ impl<'a> Reader<'a> {
                     .list(|own| Some((own.expr()?, own.number()? == 1, own.number()? == 1)))?,
                 checks: self.exprs()?,
             }),
-            2 => Output::Groups(Groups {
-                joins: self.list(|own| own.join(width))?,
+            2 if self.number()? == NO_JOINS => Output::Groups(Groups {
                 keys: self.exprs()?,
                 calls: self
                     .list(|own| call_of(&own.values()?, own.exprs()?.pop(), own.exprs()?.pop()))?,
@@ -314,17 +293,6 @@ impl<'a> Reader<'a> {
             columns,
             filter,
             output,
-        })
-    }
-
-    fn join(&mut self, width: usize) -> Option<Join> {
-        Some(Join {
-            probe: self.exprs()?,
-            on: self.exprs()?.pop(),
-            after: self.exprs()?.pop(),
-            keeps_left: self.number()? == 1,
-            places: self.list(|own| own.number().filter(|place| *place < width))?,
-            rows: self.whole.slice_ref(self.bytes()?),
         })
     }
 }

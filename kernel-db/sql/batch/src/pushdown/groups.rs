@@ -78,11 +78,7 @@ fn bind(grouping: &Grouping, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Option
         })
     });
     let calls = calls.collect::<Option<_>>()?;
-    Some(Groups {
-        joins: Vec::new(),
-        keys,
-        calls,
-    })
+    Some(Groups { keys, calls })
 }
 
 /// A group of one slice.

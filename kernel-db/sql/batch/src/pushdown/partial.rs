@@ -1,13 +1,10 @@
 //! Partial aggregation: the groups of one slice, and the merging of their states.
 //!
-//! The output starts with the number of rows after the scan and after each join. Each group then
-//! has four byte strings: its encoded key, the position of its first row, its key values, and the
-//! states of its aggregates.
-//!
-//! Only a gateway of release 0.1 sends joins.
+//! The output starts with the number of rows after the scan. Each group then has four byte strings:
+//! its encoded key, the position of its first row, its key values, and the states of its aggregates.
 
 use kernel_base::error::{Error, Result};
-use kernel_sql_columns::{Batch, Builder, KEY, Places};
+use kernel_sql_columns::{Batch, KEY};
 use kernel_sql_engine::aggregate::{
     Aggregate, AggregateKind, State, count_star, resolve_aggregate,
 };
@@ -17,15 +14,14 @@ use kernel_sql_types::Value;
 use kernel_sql_types::codec::value;
 
 use super::expr::{data_type, is_portable};
-use super::fragment::{Fragment, Groups, Join, Reader};
+use super::fragment::{Fragment, Groups, Reader};
 use super::malformed;
 use super::slice::Operator;
 use crate::accumulator::{add_part, into_part, is_mergeable};
 use crate::groups::{self, Call};
-use crate::hash_join::{HashJoin, JoinType};
 use crate::pipeline::{Stage, encoded_key, push};
 
-/// A slice ends only between two rows of the scan, and joins may make many groups of one row.
+/// A slice ends only between two rows of the scan, and a few rows may have very large keys.
 const GROUP_BYTES_MAX: usize = 128 << 20;
 
 fn name_of(aggregate: &Aggregate) -> Option<&'static str> {
@@ -88,69 +84,32 @@ pub fn merge_state(
 }
 
 pub struct PartialGroups<'f> {
-    stages: Vec<Stage<'f>>,
-    joins: usize,
+    filter: Stage<'f>,
     groups: groups::Groups<'f>,
     /// The rows that have reached the groups.
     rows: u64,
 }
 
 impl<'f> PartialGroups<'f> {
-    pub fn new(fragment: &'f Fragment, plan: &'f Groups) -> Result<Self> {
-        let mut needed: Places = fragment.columns.iter().map(|own| own.place).collect();
-        needed.extend(plan.joins.iter().flat_map(|join| &join.places));
-        if plan.joins.is_empty() {
-            needed = groups::inputs(&plan.keys, &plan.calls);
-        }
+    pub fn new(fragment: &'f Fragment, plan: &'f Groups) -> Self {
+        let mut needed = groups::inputs(&plan.keys, &plan.calls);
         needed.insert(KEY);
-        let filter = |conditions: &'f Option<Expr>| Stage::Filter {
-            keys: Vec::new(),
-            conditions: conditions.as_slice(),
-            needed: needed.clone(),
-        };
-        let mut stages = vec![filter(&fragment.filter)];
-        for join in &plan.joins {
-            stages.extend([join_stage(join, needed.clone())?, filter(&join.after)]);
-        }
-        Ok(Self {
-            stages,
-            joins: plan.joins.len(),
+        Self {
+            filter: Stage::Filter {
+                keys: Vec::new(),
+                conditions: fragment.filter.as_slice(),
+                needed,
+            },
             groups: groups::Groups::new(&plan.keys, &plan.calls),
             rows: 0,
-        })
-    }
-}
-
-fn join_stage(join: &Join, needed: Places) -> Result<Stage<'_>> {
-    let mut builders: Vec<Builder> = join.places.iter().map(|_| Builder::default()).collect();
-    let (mut reader, mut keys, mut rows) = (Reader::new(&join.rows), Builder::default(), 0);
-    while !reader.rest.is_empty() {
-        let (key, values) = reader.bytes().zip(reader.values()).ok_or_else(malformed)?;
-        if values.len() != builders.len() {
-            return Err(malformed());
         }
-        keys.push(Value::Bytea(join.rows.slice_ref(key)));
-        (builders.iter_mut().zip(values)).for_each(|(builder, value)| builder.push(value));
-        rows += 1;
     }
-    let vectors = builders.into_iter().map(Builder::finish);
-    let columns = join.places.iter().copied().zip(vectors).collect();
-    let kind = if join.keeps_left {
-        JoinType::Left
-    } else {
-        JoinType::Inner
-    };
-    let built = (Batch { rows, columns }, &[keys.finish()][..]);
-    Ok(Stage::Join {
-        keys: &join.probe,
-        is_encoded: true,
-        join: Box::new(HashJoin::new((kind, join.on.as_slice()), built, needed)),
-    })
 }
 
 impl Operator for PartialGroups<'_> {
     fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        push(&self.stages, batch.clone(), ctx, &mut |batch, ctx| {
+        let stages = std::slice::from_ref(&self.filter);
+        push(stages, batch.clone(), ctx, &mut |batch, ctx| {
             self.rows += batch.rows as u64;
             self.groups.add(&batch, ctx)?;
             if self.groups.bytes() > GROUP_BYTES_MAX {
@@ -167,7 +126,7 @@ impl Operator for PartialGroups<'_> {
 
     fn finish(&mut self) -> Result<Vec<u8>> {
         let (mut out, mut encoded) = (Vec::new(), Vec::new());
-        (0..=self.joins).for_each(|_| value::put_len(&mut out, self.rows));
+        value::put_len(&mut out, self.rows);
         let keys = self.groups.key_values()?.columns.into_iter();
         let keys = Vec::from_iter(keys.map(|(_, values)| values));
         for group in 0..self.groups.count() {

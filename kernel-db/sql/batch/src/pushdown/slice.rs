@@ -24,7 +24,7 @@ use super::top::TopRows;
 use crate::evaluate::{passing, places_of};
 use crate::threads::Surroundings;
 
-/// The rows between the first two checks of the time. They grow while that takes few steps, which joins and
+/// The rows between the first two checks of the time. They grow while that takes few steps, which
 /// costly expressions do not.
 const PIECE_ROWS_FIRST: usize = 32;
 const PIECE_GROWTH: usize = 8;
@@ -190,7 +190,7 @@ pub fn run_slice(
         }
         Output::Groups(groups) => {
             read.extend(fragment.columns.iter().map(|column| column.place));
-            Box::new(PartialGroups::new(fragment, groups)?)
+            Box::new(PartialGroups::new(fragment, groups))
         }
     };
     let mut columns = fragment.columns.clone();

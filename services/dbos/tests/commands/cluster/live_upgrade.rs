@@ -146,8 +146,8 @@ fn assert_large_commits_reach_all_nodes(cluster: &LocalCluster, table: &str) {
     }
 }
 
-/// Node 3 has the last release. Its fragments, which may carry joins, run in the partitions of the new
-/// nodes, and theirs in its partitions.
+/// Node 3 has the last release. Its fragments run in the partitions of the new nodes, and theirs
+/// in its partitions.
 fn assert_large_queries_agree(cluster: &LocalCluster) {
     for setup in [
         "CREATE TABLE fact (k int4 PRIMARY KEY, d int4, n numeric)",
