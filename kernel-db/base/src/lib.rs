@@ -7,6 +7,7 @@
 //! * [`context`]: the user, database and settings of a transaction.
 //! * [`disk_space`]: whether a node is short of disk space.
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
+//! * [`mod@format`]: the formats that wait for the end of an upgrade.
 //! * [`head`]: the first bytes of a large row.
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
@@ -27,6 +28,7 @@ pub mod context;
 pub mod disk_space;
 pub mod error;
 pub mod fingerprint;
+pub mod format;
 pub mod head;
 pub mod injected_bugs;
 pub mod journal;

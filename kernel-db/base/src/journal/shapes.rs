@@ -1,4 +1,4 @@
-//! Shapes that are stored once, and not in every page (protocol 14).
+//! Shapes that are stored once, and not in every page.
 //!
 //! A shape is often larger than the events of a small transaction. A leader therefore stores each
 //! shape in a row of its own, and pages keep only its first eight bytes, which are its id. A

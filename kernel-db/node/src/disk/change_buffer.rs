@@ -20,6 +20,7 @@ use bytes::Bytes;
 use super::change_file::{self, Entry, Part, Reader};
 use kernel_api::records::changes::{Buffered, Change, ChangeRequest, Position, Subscription};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql::backup::may_be_restored;
 use kernel_storage::{AppliedEntry, ApplyObserver, Op, PURGE_KEY, StateMeta, StateStore};
 
@@ -190,7 +191,7 @@ impl ChangeBuffer {
     pub fn save(&self, data_dir: &Path, protocol: u32) {
         let now = Instant::now();
         let contents = &mut *self.unexpired(now);
-        if contents.readers.is_empty() || protocol < change_file::SINCE {
+        if contents.readers.is_empty() || !Format::ChangeFile.is_writable(protocol) {
             return;
         }
         for tail in contents.tails.values_mut() {
@@ -419,7 +420,7 @@ mod tests {
         let buffer = ChangeBuffer::new(10_000);
         subscribe(&buffer, "a", 0);
         (1..=3).for_each(|index| apply(&buffer, index, 10));
-        buffer.save(dir.path(), change_file::SINCE);
+        buffer.save(dir.path(), Format::ChangeFile.since());
         let file = std::fs::read(dir.path().join("CHANGES")).unwrap();
         let restarted = ChangeBuffer::new(10_000);
         restarted.load(dir.path());

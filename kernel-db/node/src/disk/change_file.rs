@@ -12,8 +12,6 @@ use bytes::Bytes;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// An earlier program would leave the file, and the rows in it, on the disk.
-pub const SINCE: u32 = 15;
 const NAME: &str = "CHANGES";
 
 /// The file is a sequence of these, each after its length and its checksum. It ends with an empty one.

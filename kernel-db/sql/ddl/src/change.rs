@@ -10,6 +10,7 @@ use super::backfill_end::index_ready;
 use super::namespace::{follow_changes, report_temporary_schema};
 use super::tables::{check_no_personal_source, check_personal_tables, note_former_columns};
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_base::transaction::{Store, TxnEnv};
 use kernel_sql_engine::catalog::{
     Actor, Catalog, Dependencies, Dropped, IndexState, Key, NameScope, Object, Sequence, Table,
@@ -250,26 +251,9 @@ impl Change<'_> {
         self.execute_as(actor, sql)
     }
 
-    /// The protocol version that all nodes use.
-    pub(super) fn protocol(&self) -> u32 {
-        self.access.protocol
-    }
-
-    /// Whether all nodes read the formats of protocol 14.
-    pub(super) fn has_new_formats(&self) -> bool {
-        self.protocol() >= 14
-    }
-
-    /// 55000 until all nodes read the format that `what` needs.
-    pub(super) fn require_new_formats(&self, what: &str) -> Result<()> {
-        if self.has_new_formats() {
-            return Ok(());
-        }
-        let message = format!("{what} needs protocol version 14");
-        Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("finish the upgrade of all nodes first"),
-        )
+    /// True if all nodes read the format.
+    pub(super) fn may_write(&self, format: Format) -> bool {
+        format.is_writable(self.access.protocol)
     }
 
     pub(super) fn is_read_only(&self) -> bool {

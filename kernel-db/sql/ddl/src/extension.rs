@@ -82,7 +82,6 @@ fn create(change: &mut Change<'_>, create: &Create) -> Result<()> {
         .or(catalog.current_schema())
         .map(str::to_string);
     set_schema(catalog, &mut extension, schema.as_deref())?;
-    change.require_new_formats("CREATE EXTENSION")?;
     change.catalog.put(extension);
     Ok(())
 }
@@ -213,7 +212,6 @@ fn alter(change: &mut Change<'_>, name: &str, action: &Action) -> Result<()> {
         }
     }
     if new != old {
-        change.require_new_formats("ALTER EXTENSION")?;
         change.catalog.put(new);
     }
     Ok(())

@@ -9,6 +9,7 @@ use super::options::function_options;
 use crate::constants::fixed;
 use crate::types::result_columns;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_sql_engine::bind::constants::Place;
 use kernel_sql_engine::bind::{bind_default, stored};
 use kernel_sql_engine::catalog::{
@@ -146,7 +147,6 @@ fn function_def(
     if let [only] = Vec::from_iter(args.iter().filter(|arg| arg.mode != ArgMode::In))[..] {
         returns.declared = only.domain;
     }
-    returns.declared = returns.declared.filter(|_| change.has_new_formats());
     let language = language(create)?;
     let body = body(create.function_body.as_ref())?;
     parser::check_body(&body).map_err(|e| parser::position_in(text, &body, e))?;
@@ -162,7 +162,7 @@ fn function_def(
     def.options.is_trigger = is_trigger(create, &def)?;
     if let Some(CreateFunctionBody::Return(_)) = create.function_body {
         def.body = fixed(change, def.body.clone(), Place::Body(&def))?;
-        def.options.has_fixed_body = change.protocol() >= 15;
+        def.options.has_fixed_body = change.may_write(Format::FixedFunctionBody);
     }
     for clause in &mut def.options.settings {
         *clause = checked_clause(change, clause)?;

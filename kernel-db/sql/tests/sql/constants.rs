@@ -114,3 +114,17 @@ fn only_a_released_enum_hides_a_built_in_type() {
     });
     assert_eq!(db.show("SELECT 'a'::inet::text"), ["a"]);
 }
+
+#[test]
+fn the_marks_of_protocol_15_are_stored_only_once_it_is_active() {
+    for protocol in [14, 15] {
+        let mut db = Database::with("CREATE TABLE t (k int PRIMARY KEY)");
+        db.protocol = protocol;
+        db.run("CREATE INDEX ON t ((k + 1)); CREATE FUNCTION one() RETURNS int RETURN 1")
+            .unwrap();
+        let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
+        for mark in ["has_current_types", "has_fixed_body"] {
+            assert_eq!(stored.contains(mark), protocol == 15, "{mark}");
+        }
+    }
+}

@@ -67,20 +67,13 @@ fn the_table_with_the_option_lists_the_opt_outs() {
 }
 
 #[test]
-fn released_opt_outs_are_enforced_before_and_after_the_option_can_be_stored() {
+fn released_opt_outs_are_enforced_before_and_after_the_option_is_stored() {
     let mut db = with_opt_outs("governance", "opt_out", "require_purpose");
     let set = "ALTER TABLE governance.opt_out SET (dbos.opt_outs = 'require_purpose')";
-    db.protocol = 13;
-    assert_eq!(db.fails(set), "55000");
-    assert_eq!(
-        db.fails("CREATE TABLE t () WITH (dbos.cluster_local)"),
-        "55000"
-    );
     let reset = "ALTER TABLE governance.opt_out RESET (dbos.opt_outs)";
     assert_eq!(db.fails(reset), "55000");
     assert!(!stored(&db).contains("opt_outs") && !stored(&db).contains("cluster_local"));
     assert_eq!(visible(&mut db), Ok(1));
-    db.protocol = 14;
     db.run(set).unwrap();
     assert!(stored(&db).contains("opt_outs"));
     assert_eq!(visible(&mut db), Ok(1));
@@ -163,21 +156,18 @@ fn no_foreign_key_references_a_cluster_local_table() {
 }
 
 #[test]
-fn the_services_set_the_options_once_the_nodes_can_store_them() {
+fn the_services_set_the_options() {
     let scripts = [
         include_str!("../../../../services/provenance/sql/governance/0001_tables.sql"),
         include_str!("../../../../services/provenance/sql/governance/declare.sql"),
         include_str!("../../../../services/cluster/src/machines/sql/install.sql"),
     ];
-    for (protocol, options) in [(13, [0, 0]), (14, [1, 2])] {
-        let mut db = Database::new();
-        db.protocol = protocol;
-        for script in scripts {
-            // SET needs a connection.
-            let script = script.replace("SET client_min_messages = warning;", "");
-            db.run(&script).unwrap();
-        }
-        let count = |option| stored(&db).matches(option).count();
-        assert_eq!(["\"opt_outs\"", "\"cluster_local\""].map(count), options);
+    let mut db = Database::new();
+    for script in scripts {
+        // SET needs a connection.
+        let script = script.replace("SET client_min_messages = warning;", "");
+        db.run(&script).unwrap();
     }
+    let count = |option| stored(&db).matches(option).count();
+    assert_eq!(["\"opt_outs\"", "\"cluster_local\""].map(count), [1, 2]);
 }

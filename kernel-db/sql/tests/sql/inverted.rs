@@ -1,5 +1,8 @@
 //! GIN indexes change no result, and a search costs about as much as its rarest term.
 
+use std::sync::Arc;
+
+use kernel_sql::catalog::Catalog;
 use kernel_sql_types::Value;
 
 use crate::database::Database;
@@ -229,14 +232,21 @@ fn a_search_costs_as_much_as_its_rarest_term() {
     assert_eq!(crate::lookups::requests(&mut db, sql), 2);
 }
 
+/// Makes the GIN indexes of empty tables into those of protocol 13, which have no entries.
+fn store_as_released(db: &mut Database) {
+    let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
+    let released = stored.replace(r#""has_terms":true"#, r#""has_terms":false"#);
+    assert_ne!(released, stored);
+    db.catalog = Arc::new(Catalog::from_bytes(released.as_bytes()).unwrap());
+}
+
 #[test]
 fn an_index_from_before_protocol_14_is_not_read_until_reindex() {
     let (mut db, sql) = (database(), "SELECT k FROM t WHERE tags @> '{a}'");
-    db.protocol = 13;
     db.run("CREATE INDEX old ON t USING gin (tags)").unwrap();
-    db.run("INSERT INTO t (k, n, tags) VALUES (1, 0, '{a}'); REINDEX INDEX old")
+    store_as_released(&mut db);
+    db.run("INSERT INTO t (k, n, tags) VALUES (1, 0, '{a}')")
         .unwrap();
-    db.protocol = 14;
     db.run("INSERT INTO t (k, n, tags) VALUES (2, 0, '{a}')")
         .unwrap();
     for (plan, state) in [("Full Scan", "needs REINDEX"), ("Index Search", "ready")] {
@@ -265,10 +275,12 @@ fn the_check_finds_a_missing_and_a_stray_term() {
 #[test]
 fn a_foreign_key_does_not_trust_an_index_without_entries() {
     let mut db = Database::with("CREATE TABLE p (a jsonb PRIMARY KEY)");
-    db.protocol = 13;
-    db.run("CREATE TABLE c (k int PRIMARY KEY, a jsonb REFERENCES p)")
+    db.run("CREATE TABLE c (k int PRIMARY KEY, a jsonb)")
         .unwrap();
     db.run("CREATE INDEX ON c USING gin (a)").unwrap();
+    store_as_released(&mut db);
+    db.run("ALTER TABLE c ADD FOREIGN KEY (a) REFERENCES p")
+        .unwrap();
     db.run("INSERT INTO p VALUES ('1'); INSERT INTO c VALUES (1, '1')")
         .unwrap();
     assert!(db.fails("DELETE FROM p").starts_with("55000"));

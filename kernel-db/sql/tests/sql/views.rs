@@ -144,17 +144,14 @@ fn a_write_through_a_trigger_is_routed_by_the_field_that_the_trigger_uses() {
 }
 
 #[test]
-fn the_triggers_of_a_view_are_stored_from_protocol_14_on() {
+fn the_triggers_of_a_view_are_stored_only_if_it_has_any() {
     let mut db = Database::with(WRITTEN_BY_TRIGGERS);
-    db.protocol = 13;
-    assert_eq!(db.fails(ADD), "55000");
     let stored = String::from_utf8(db.catalog.to_bytes().unwrap()).unwrap();
     assert_eq!(
         stored.matches("\"triggers\"").count(),
         1,
         "only the table has the field"
     );
-    db.protocol = 14;
     db.run(ADD).unwrap();
     db.catalog = Arc::new(Catalog::from_bytes(&db.catalog.to_bytes().unwrap()).unwrap());
     db.run("INSERT INTO item VALUES (1, 'a', 7)").unwrap();
@@ -162,16 +159,13 @@ fn the_triggers_of_a_view_are_stored_from_protocol_14_on() {
 }
 
 #[test]
-fn a_materialized_view_needs_protocol_14_and_copies_no_personal_values() {
+fn a_materialized_view_copies_no_personal_values() {
     const MARK: &str = "ALTER TABLE t SET (dbos.subject = 'k', dbos.personal = 'mail')";
     let mut db = Database::with(
         "CREATE TABLE t (k int PRIMARY KEY, mail text);
          CREATE VIEW v AS SELECT * FROM t; CREATE VIEW other AS SELECT 1 AS k",
     );
     let create = "CREATE MATERIALIZED VIEW m AS SELECT k FROM v";
-    db.protocol = 13;
-    assert_eq!(db.fails(create), "55000");
-    db.protocol = 14;
     db.run(create).unwrap();
     db.catalog = Arc::new(Catalog::from_bytes(&db.catalog.to_bytes().unwrap()).unwrap());
     assert_eq!(db.fails(MARK), "0A000");

@@ -15,6 +15,7 @@ use crate::clock::wall_us;
 use crate::peers::OnLoss;
 use crate::protocol::call;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::audit::{AuditEvent, AuditRecord};
@@ -23,9 +24,6 @@ use kernel_sql::catalog::Catalog;
 
 /// A node that misses a hold gets the next one.
 const HOLD_TIMEOUT: Duration = Duration::from_millis(250);
-
-/// Stores have an owner from this protocol version on.
-const OWNERS_SINCE: u32 = 15;
 
 impl Backups {
     /// The row of `Step::Identify`. The name hides the cluster's id, which is a secret. Nodes that are
@@ -38,7 +36,9 @@ impl Backups {
         let digest = Sha256::digest(format!("owner of a store {id:032x} {restored_id}"));
         let name = digest[..16].iter().map(|byte| format!("{byte:02x}"));
         let active = self.cluster.event_loop.loops().versions.get().active;
-        let name = (active >= OWNERS_SINCE).then(|| name.collect::<String>());
+        let name = Format::StoreOwner
+            .is_writable(active)
+            .then(|| name.collect::<String>());
         vec![name.into(), restored.into()]
     }
 

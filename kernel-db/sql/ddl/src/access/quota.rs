@@ -6,9 +6,6 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{BOOTSTRAP_ROLE, Role};
 use kernel_sql_syntax::ddl::access::RoleSpec;
 
-/// A node of an older version would ignore a quota, and drop it at the role's next change.
-const FIRST_PROTOCOL: u32 = 14;
-
 pub(super) fn set_quota(
     change: &Change<'_>,
     role: &mut Role,
@@ -20,7 +17,7 @@ pub(super) fn set_quota(
         change.catalog.require_superuser("change a quota")?;
     }
     if value.is_some() {
-        check_possible(change, role)?;
+        check_possible(role)?;
         if let Some(holder) = role
             .quotas
             .shared_with
@@ -59,7 +56,7 @@ pub(super) fn share_quotas(
     holder: &RoleSpec,
 ) -> Result<()> {
     change.catalog.require_superuser("change a quota")?;
-    check_possible(change, role)?;
+    check_possible(role)?;
     let named = Some(role_oid(change, holder)?).filter(|oid| *oid != role.meta.oid);
     let holder = named.and_then(|oid| change.catalog.quota_holder(oid));
     let holder = holder
@@ -72,17 +69,10 @@ pub(super) fn share_quotas(
     Ok(())
 }
 
-fn check_possible(change: &Change<'_>, role: &Role) -> Result<()> {
+fn check_possible(role: &Role) -> Result<()> {
     if role.meta.oid == BOOTSTRAP_ROLE {
         return Err(Error::unsupported("a quota of the role \"dbos\"")
             .hint("the system services run as that role; create a role for each user"));
-    }
-    if change.protocol() < FIRST_PROTOCOL {
-        let message = format!("a quota needs protocol version {FIRST_PROTOCOL}");
-        return Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("upgrade all nodes first"),
-        );
     }
     Ok(())
 }

@@ -159,7 +159,6 @@ fn setting_value(change: &Change<'_>, name: &str, value: &SettingValue) -> Resul
         change
             .catalog
             .require_superuser("set session_replication_role")?;
-        change.require_new_formats("a default of replica")?;
     }
     Ok(value)
 }

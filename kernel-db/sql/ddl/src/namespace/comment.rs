@@ -17,9 +17,6 @@ pub(super) fn comment(
 ) -> Result<()> {
     let mut object = owned_target(change, target)?;
     let (name, relation) = (target.name(), object.name().to_string());
-    if target.kind == Kind::Trigger {
-        change.require_new_formats("COMMENT ON TRIGGER")?;
-    }
     let slot = match (target.kind, &mut object) {
         (Kind::Column, Object::Table(table)) => {
             let columns = &mut Arc::make_mut(table).columns;

@@ -33,7 +33,7 @@ pub(super) fn create_database(
     }
     require_member(&change.catalog, owner)?;
     claim_database_name(change, name)?;
-    let ctype = unicode_locale(change, options);
+    let ctype = unicode_locale(options);
     let oid = change.catalog.take_id();
     change.catalog.put(Database {
         ctype,
@@ -51,7 +51,7 @@ pub(super) fn create_database(
 }
 
 /// The locale that classifies characters, if it is a UTF-8 one.
-fn unicode_locale(change: &mut Change<'_>, options: &[(String, Option<String>)]) -> Option<String> {
+fn unicode_locale(options: &[(String, Option<String>)]) -> Option<String> {
     let given = |name: &str| options.iter().find(|own| own.0 == name)?.1.as_deref();
     let is_utf8 = |locale: &&str| {
         locale
@@ -63,11 +63,6 @@ fn unicode_locale(change: &mut Change<'_>, options: &[(String, Option<String>)])
         .or(given("locale"))
         .filter(is_utf8)
         .or(given("icu_locale").map(|_| "C.UTF-8"))?;
-    if !change.has_new_formats() {
-        let message = format!("locale \"{locale}\" is ignored: it needs protocol version 14");
-        change.warn(sqlstate::WARNING, message);
-        return None;
-    }
     Some(locale.into())
 }
 

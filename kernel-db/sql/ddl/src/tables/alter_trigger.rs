@@ -25,9 +25,6 @@ pub(super) fn switch(
     triggers: &Triggers,
     state: TriggerState,
 ) -> Result<()> {
-    if !state.is_default() {
-        change.require_new_formats("changing when a trigger fires")?;
-    }
     let table = change.definition(oid)?;
     let chosen = match triggers {
         Triggers::Named(name) => position_of(&table, name).map(|at| at..at + 1)?,

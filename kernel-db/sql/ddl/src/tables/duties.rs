@@ -10,9 +10,6 @@ use kernel_sql_engine::catalog::{DEFAULT_DATABASE, Table};
 const OPT_OUTS: &str = "dbos.opt_outs";
 const CLUSTER_LOCAL: &str = "dbos.cluster_local";
 
-/// A node of an older version would ignore the options.
-const FIRST_PROTOCOL: u32 = 14;
-
 /// `option` is `name` or `name=value`.
 pub(super) fn is_duty_option(option: &str) -> bool {
     [OPT_OUTS, CLUSTER_LOCAL].contains(&option_name(option))
@@ -24,13 +21,6 @@ pub(super) fn set_duties(change: &Change<'_>, table: &mut Table, options: &[Stri
     };
     let name = option_name(first);
     change.catalog.require_superuser(&format!("set {name}"))?;
-    if change.protocol() < FIRST_PROTOCOL {
-        let message = format!("{name} needs protocol version {FIRST_PROTOCOL}");
-        return Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("upgrade all nodes first"),
-        );
-    }
     if let Some(check) = option_value(options, OPT_OUTS) {
         let overloads = change.catalog.functions_in(Some(&table.schema), check);
         if overloads.is_empty() {

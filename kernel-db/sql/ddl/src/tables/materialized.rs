@@ -19,9 +19,6 @@ use kernel_sql_syntax::ddl::namespace::{CreateView, Refresh};
 use kernel_sql_syntax::ddl::tables::{CreateTable, Name, TableQuery};
 use kernel_sql_syntax::object_name;
 
-/// A node of an older version would take it for a table.
-const FIRST_PROTOCOL: u32 = 14;
-
 /// Returns the command tag.
 pub(crate) fn create_materialized(
     change: &mut Change<'_>,
@@ -30,13 +27,6 @@ pub(crate) fn create_materialized(
     with_data: bool,
 ) -> Result<String> {
     const TAG: &str = "CREATE MATERIALIZED VIEW";
-    if change.protocol() < FIRST_PROTOCOL {
-        let message = format!("a materialized view needs protocol version {FIRST_PROTOCOL}");
-        return Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("upgrade all nodes first"),
-        );
-    }
     let (schema, name) = object_name(&view.name)?;
     let parent = change.catalog.creation_schema(schema.as_deref())?;
     let exists = change.catalog.relation_in(parent.meta.oid, &name).is_some();

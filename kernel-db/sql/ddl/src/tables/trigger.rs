@@ -46,7 +46,7 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
         new_table: create.new_table.clone(),
         ..Trigger::default()
     };
-    check_table_features(change, &table, &trigger)?;
+    check_table_features(&table, &trigger)?;
     if let Some(condition) = &create.condition {
         let text = stored_text(change, &without_stars(condition), Place::Trigger(&table))?;
         let condition = kernel_sql_syntax::parser::parse_expression(&text)?;
@@ -69,7 +69,7 @@ pub(super) fn create_trigger(change: &mut Change<'_>, create: &CreateTrigger) ->
 }
 
 /// Checks the use of TRUNCATE and of transition tables.
-fn check_table_features(change: &Change<'_>, table: &Table, trigger: &Trigger) -> Result<()> {
+fn check_table_features(table: &Table, trigger: &Trigger) -> Result<()> {
     let is_on = |event| trigger.events.contains(&event);
     let (truncates, has_tables) = (
         is_on(TriggerEvent::Truncate),
@@ -88,7 +88,7 @@ fn check_table_features(change: &Change<'_>, table: &Table, trigger: &Trigger) -
     if truncates && trigger.is_per_row {
         refused("a TRUNCATE trigger FOR EACH ROW")
     } else if !has_tables {
-        change.require_new_formats("a trigger on TRUNCATE")
+        Ok(())
     } else if trigger.is_before {
         invalid("transition table name can only be specified for an AFTER trigger")
     } else if truncates || trigger.events.len() > 1 || !trigger.columns.is_empty() {
@@ -100,7 +100,7 @@ fn check_table_features(change: &Change<'_>, table: &Table, trigger: &Trigger) -
     } else if trigger.old_table == trigger.new_table {
         invalid("OLD TABLE name and NEW TABLE name cannot be the same")
     } else {
-        change.require_new_formats("a transition table")
+        Ok(())
     }
 }
 
@@ -159,7 +159,6 @@ fn trigger_function(change: &Change<'_>, name: &Name) -> Result<u32> {
             let is_system = name.schema.as_deref().is_none_or(|own| own == PG_CATALOG);
             let built_in = UpdateTrigger::named(&name.name).filter(|_| is_system);
             let built_in = built_in.ok_or_else(|| unknown_function(&name.to_string(), &[]))?;
-            change.require_new_formats(built_in.name)?;
             Ok(built_in.id)
         }
     }

@@ -7,9 +7,6 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::{Privileges, Table, Trigger, View};
 use kernel_sql_syntax::ddl::tables::CreateTrigger;
 
-/// A node of an older version would ignore the triggers.
-const FIRST_PROTOCOL: u32 = 14;
-
 /// The table that stands for the view, if the current role may create this trigger on it.
 pub(super) fn target(
     change: &Change<'_>,
@@ -33,13 +30,6 @@ pub(super) fn target(
     }
     if create.condition.is_some() {
         return refused("triggers on views cannot have WHEN conditions");
-    }
-    if change.protocol() < FIRST_PROTOCOL {
-        let message = format!("a trigger on a view needs protocol version {FIRST_PROTOCOL}");
-        return Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("upgrade all nodes first"),
-        );
     }
     Ok(view.as_table(&change.catalog))
 }

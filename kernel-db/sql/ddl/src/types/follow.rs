@@ -29,7 +29,6 @@ pub(crate) fn follow_types(change: &mut Change<'_>, before: &Catalog) -> Result<
         let Some(new) = change.catalog.object(oid).cloned() else {
             continue;
         };
-        check_formats(change, &new)?;
         let old = before.object(oid);
         if old.map(shape).unwrap_or_default() == shape(&new) {
             continue;
@@ -56,29 +55,6 @@ pub(crate) fn follow_types(change: &mut Change<'_>, before: &Catalog) -> Result<
         refresh_values(change, oid)?;
     }
     Ok(())
-}
-
-/// Release ee1f47e2 cannot read a definition that has one of the newer types.
-fn check_formats(change: &Change<'_>, object: &Object) -> Result<()> {
-    if change.has_new_formats() {
-        return Ok(());
-    }
-    let mut types = Vec::from_iter(object.fields().iter().map(|(_, own)| own.data_type));
-    if let Object::Function(def) = object {
-        types.extend(
-            def.args
-                .iter()
-                .map(|arg| arg.data_type)
-                .chain([def.returns.data_type]),
-        );
-    }
-    let new = types
-        .into_iter()
-        .map(DataType::scalar)
-        .find(|own| own.is_packed() || own.is_composite());
-    new.map_or(Ok(()), |new| {
-        change.require_new_formats(&format!("type {}", change.catalog.type_name(new)))
-    })
 }
 
 /// Checks the last type of `path`. `count` is the number of fields so far.

@@ -51,8 +51,7 @@ impl DdlStatement for Statement {
                 return Ok(format!("DROP {}", kind.name().to_uppercase()));
             }
         };
-        done.and_then(|()| change.require_new_formats(tag))
-            .map(|()| tag.into())
+        done.map(|()| tag.into())
     }
 }
 

@@ -27,7 +27,7 @@ pub struct FunctionOptions {
     /// Its outermost calls are recorded for replay.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_recorded: bool,
-    /// Its body was written as `RETURN expression`, so its literals are fixed. Since protocol 15.
+    /// Its body was written as `RETURN expression`, so its literals are fixed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_fixed_body: bool,
     /// Set for CREATE AGGREGATE. The function then has no body.

@@ -1,8 +1,7 @@
 //! The compatibility rule for release 0.1.0, whose kernel knew the objects of two services by name.
 //!
-//! Its clusters and backups have these objects without their options, and no node may store an
-//! option before protocol 14 is active. The names therefore imply the options. Nothing else in the
-//! kernel knows them.
+//! Its clusters and backups have these objects without their options. The names therefore imply the
+//! options. Nothing else in the kernel knows them.
 
 use super::{DEFAULT_DATABASE, Schema, Table};
 

@@ -1,0 +1,35 @@
+//! The formats that a node may write only after an upgrade has finished.
+//!
+//! A program writes the formats of the protocol version before its own at any time, so those need
+//! no entry here. `docs/internals/upgrades.md` describes the switch.
+
+/// Something stored or sent that the previous release cannot handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// `FunctionOptions::has_fixed_body` in the catalogue: the literals of a `RETURN` body are fixed.
+    FixedFunctionBody,
+    /// `Index::has_current_types` in the catalogue: every writer gives the index's expressions the
+    /// same types.
+    CurrentIndexTypes,
+    /// The file `CHANGES`. The previous release would leave it, and the rows in it, on the disk.
+    ChangeFile,
+    /// The name by which a cluster claims a backup store.
+    StoreOwner,
+}
+
+impl Format {
+    /// The protocol version that introduced the format.
+    pub const fn since(self) -> u32 {
+        match self {
+            Self::FixedFunctionBody => 15,
+            Self::CurrentIndexTypes => 15,
+            Self::ChangeFile => 15,
+            Self::StoreOwner => 15,
+        }
+    }
+
+    /// True if a node may write the format while the protocol version `active` is active.
+    pub const fn is_writable(self, active: u32) -> bool {
+        active >= self.since()
+    }
+}
