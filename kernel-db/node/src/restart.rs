@@ -11,7 +11,7 @@ use super::NodeConfig;
 use crate::clock::wall_us;
 use crate::disk::datadir;
 use crate::monitor::logging;
-use crate::peers::versions;
+use crate::protocol::VersionFile;
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 
@@ -34,7 +34,7 @@ pub fn check(config: &NodeConfig) -> Result<()> {
     certificates::open(config)?;
     logging::open_file(config)?;
     datadir::check(config)?;
-    versions::check(&config.data_dir)
+    VersionFile::read(&config.data_dir)?.check_rolling_restart()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::state::{
-    AppliedEntry, Checkpoint, Ended, Op, Order, SESSION_RING, StateMeta, StateSnapshot, StateStore,
-    Versioned, has_history, snapshot_too_old,
+    AppliedEntry, Checkpoint, Ended, Op, SESSION_RING, StateMeta, StateSnapshot, StateStore,
+    Versioned, cursor_key, has_history, snapshot_too_old,
 };
 use kernel_base::error::Result;
 
@@ -227,12 +227,12 @@ impl StateSnapshot for MemState {
     fn ended_after(
         &self,
         ts: u64,
-        after: Option<(u64, &[u8])>,
+        cursor: &[u8],
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<Order> {
+    ) -> Result<()> {
         snapshot_too_old(ts, lock(&self.now).watermark)?;
-        let last = Order::last_key(ts, after);
+        let last = cursor_key(ts, cursor);
         let mut found = self.history();
         found.retain(|v| v.end > ts && last.is_none_or(|last| v.key > last));
         found.dedup_by(|later, first| later.key == first.key);
@@ -241,7 +241,7 @@ impl StateSnapshot for MemState {
             version.row.value.clear();
         }
         out.append(&mut found);
-        Ok(Order::ByKey)
+        Ok(())
     }
 }
 

@@ -64,7 +64,6 @@ pub struct OverflowLog {
     seed: u64,
     /// The bound of the file, and so of the queue. Beyond it, appends wait for the log.
     bytes_max: u64,
-    is_allowed: Box<dyn Fn() -> bool + Send + Sync>,
     /// Held while the queue moves to the log. It is locked before `queue`.
     moving: Mutex<()>,
     /// Never held during a sync.
@@ -96,13 +95,8 @@ impl Drop for SlowCall<'_> {
 
 impl OverflowLog {
     /// Appends to `log` what a killed process has left in the file at `path`. `boot` identifies this
-    /// boot of the operating system. No record is written unless `is_allowed` returns true.
-    pub fn open(
-        log: Arc<dyn LogStore>,
-        path: &Path,
-        boot: &str,
-        is_allowed: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Result<Self> {
+    /// boot of the operating system.
+    pub fn open(log: Arc<dyn LogStore>, path: &Path, boot: &str) -> Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = options.open(path).map_err(|e| io_error("open", path, &e))?;
@@ -131,7 +125,6 @@ impl OverflowLog {
             file,
             seed,
             bytes_max: OVERFLOW_BYTES_MAX,
-            is_allowed: Box::new(is_allowed),
             moving: Mutex::default(),
             queue: Mutex::new(queue),
         };
@@ -162,7 +155,7 @@ impl OverflowLog {
     /// Writes a record. False if the caller must wait for the log instead.
     fn defer(&self, queue: &mut Queue, writes: &[LogWrite]) -> bool {
         let is_plain = |write: &LogWrite| !write.reset && write.member.is_none();
-        if queue.offset >= self.bytes_max || !writes.iter().all(is_plain) || !(self.is_allowed)() {
+        if queue.offset >= self.bytes_max || !writes.iter().all(is_plain) {
             return false;
         }
         let Ok(writes) = writes.iter().map(EncodedWrite::of).collect() else {

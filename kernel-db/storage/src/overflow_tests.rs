@@ -85,12 +85,15 @@ struct Opened {
     log: OverflowLog,
 }
 
-fn open(dir: &Path, boot: &str, is_allowed: bool) -> Opened {
+fn open(dir: &Path, boot: &str, may_defer: bool) -> Opened {
     let gate = Arc::<Gate>::default();
     let files = Arc::new(GatedFiles(Arc::clone(&gate)));
     let engine = Arc::new(EngineLog::open_on(dir, &OPTIONS, IDENTITY, files).unwrap());
     let (inner, path) = (Arc::clone(&engine), dir.join("overflow"));
-    let log = OverflowLog::open(inner, &path, boot, move || is_allowed).unwrap();
+    let mut log = OverflowLog::open(inner, &path, boot).unwrap();
+    if !may_defer {
+        log = log.with_bound(0);
+    }
     Opened { gate, engine, log }
 }
 

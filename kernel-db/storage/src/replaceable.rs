@@ -20,8 +20,7 @@ use super::files::{make_dir, paths, remove_dir, remove_file, replace_text, sync_
 use super::format::{Identity, io_error, open_directory};
 use super::rocks::{RocksShared, RocksState};
 use super::state::{
-    AppliedEntry, Checkpoint, Ended, Order, Reading, StateMeta, StateSnapshot, StateStore,
-    Versioned,
+    AppliedEntry, Checkpoint, Ended, Reading, StateMeta, StateSnapshot, StateStore, Versioned,
 };
 use super::transfer::{INCOMING, Manifest, OUTGOING, damaged, incoming_dir, outgoing_dir};
 use crate::rocks::{RowsDigest, ScrubStep};
@@ -459,12 +458,12 @@ impl StateSnapshot for ReplaceableState {
     fn ended_after(
         &self,
         ts: u64,
-        after: Option<(u64, &[u8])>,
+        cursor: &[u8],
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<Order> {
+    ) -> Result<()> {
         let held = self.held();
-        held.noted(held.state.ended_after(ts, after, limit, out))
+        held.noted(held.state.ended_after(ts, cursor, limit, out))
     }
 }
 

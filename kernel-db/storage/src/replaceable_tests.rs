@@ -21,7 +21,8 @@ fn open(dir: &Path) -> kernel_base::error::Result<ReplaceableState> {
     ReplaceableState::open(dir, &RocksShared::new(8 << 20, 8 << 20), IDENTITY)
 }
 
-/// Entries `from..=to`, each with a row and a session. The last row is so large that it has a file of its own.
+/// Entries `from..=to`, each with a row and a session. The last row is so large that it goes
+/// to a segment, and the last response goes to a blob file.
 fn fill(store: &ReplaceableState, from: u64, to: u64) {
     for index in from..=to {
         let put = Op::Put {
@@ -38,7 +39,11 @@ fn fill(store: &ReplaceableState, from: u64, to: u64) {
             sessions: vec![SessionRecord {
                 session: 9,
                 number: index,
-                reply: Bytes::from_static(b"done"),
+                reply: if index == to {
+                    vec![7; 5000].into()
+                } else {
+                    Bytes::from_static(b"done")
+                },
             }],
             ..AppliedEntry::default()
         };

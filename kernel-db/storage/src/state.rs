@@ -51,30 +51,18 @@ pub struct Ended {
     pub is_hidden: bool,
 }
 
-/// The order of [`StateSnapshot::ended_after`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// All versions, by end and key. A store walks so until protocol 14 is active.
-    ByEnd,
-    /// The first version of each key.
-    ByKey,
+impl Ended {
+    /// Where a walk of [`StateSnapshot::ended_after`] after `ts` continues behind this version.
+    pub fn cursor(&self, ts: u64) -> Bytes {
+        [&ts.to_be_bytes(), KEYS_END, &self.key].concat().into()
+    }
 }
 
-impl Order {
-    /// Where a walk after `ts` continues behind `version`. A replica that walks in the other order
-    /// starts again from there, so a change of leader repeats versions but skips none.
-    pub fn place_after(self, ts: u64, version: &Ended) -> (u64, Bytes) {
-        match self {
-            Self::ByEnd => (version.end, version.key.clone()),
-            Self::ByKey => (ts, [KEYS_END, &version.key].concat().into()),
-        }
-    }
-
-    /// The key of a place in the order `ByKey`.
-    pub(crate) fn last_key(ts: u64, place: Option<(u64, &[u8])>) -> Option<&[u8]> {
-        let (_, key) = place.filter(|(end, _)| *end == ts)?;
-        key.strip_prefix(KEYS_END)
-    }
+/// The key of an [`Ended::cursor`]. Any other cursor starts the walk again, which repeats versions
+/// but skips none. A peer may send one until it has learnt that protocol 14 is active.
+pub(crate) fn cursor_key(ts: u64, cursor: &[u8]) -> Option<&[u8]> {
+    let rest = cursor.strip_prefix(&ts.to_be_bytes())?;
+    rest.strip_prefix(KEYS_END)
 }
 
 /// One physical change. Keys are the kernel's own (table, index, columns); the store adds its key space.
@@ -375,16 +363,11 @@ pub trait StateSnapshot: Send + Sync {
     fn stored_bytes(&self, _table: u32) -> u64 {
         0
     }
-    /// At most `limit` versions that stopped being current after `ts`, behind the place `after`
-    /// ([`Order::place_after`]). The walk includes every version that was current at `ts`. The others
-    /// only show its progress, and have no value. 72000 as for `get_at`.
-    fn ended_after(
-        &self,
-        ts: u64,
-        after: Option<(u64, &[u8])>,
-        limit: usize,
-        out: &mut Vec<Ended>,
-    ) -> Result<Order>;
+    /// For at most `limit` keys behind `cursor`, the first version that stopped being current after
+    /// `ts`. The first cursor is empty, and [`Ended::cursor`] gives the next. Versions that began after
+    /// `ts` only show the walk's progress, and have no value. 72000 as for `get_at`.
+    fn ended_after(&self, ts: u64, cursor: &[u8], limit: usize, out: &mut Vec<Ended>)
+    -> Result<()>;
 }
 
 /// The state of one partition replica. `apply` is called by one thread, reads by any.

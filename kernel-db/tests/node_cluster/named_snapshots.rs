@@ -36,8 +36,6 @@ async fn started(nodes: usize) -> (Cluster, Client) {
     let cluster = cluster.started();
     let client = cluster.connect(1).await;
     cluster.ready(&client).await;
-    let active = "SELECT min(active) >= 14 FROM dbos.versions";
-    eventually(&client, active, |is_active| is_active == "t").await;
     run(&client, TABLES).await;
     (cluster, client)
 }

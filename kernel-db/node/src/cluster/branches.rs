@@ -10,8 +10,8 @@ use std::time::Duration;
 use lru::LruCache;
 use tokio::time::Instant;
 
+use super::Snapshots;
 use super::kept::bounds;
-use super::{PINS_SINCE, Snapshots};
 use kernel_base::branch::Branch;
 use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::{Kind, Record};
@@ -117,18 +117,6 @@ impl Branches {
 
     /// The open or the ended branches.
     pub async fn list(&self, kind: Kind, deadline: Instant) -> Result<Vec<Record>> {
-        if self
-            .snapshots
-            .cluster
-            .event_loop
-            .loops()
-            .versions
-            .get()
-            .active
-            < PINS_SINCE
-        {
-            return Ok(Vec::new());
-        }
         (self.transact((Reach::Registry, deadline), move |store, _| {
             kind.records(store)
         }))

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::{HOLD_TIME, HOLDS_MAX, KeptList, MAINTENANCE_TIMEOUT, PINS_SINCE, Snapshots};
+use super::{HOLD_TIME, HOLDS_MAX, KeptList, MAINTENANCE_TIMEOUT, Snapshots};
 use crate::clock::wall_us;
 use kernel_base::error::Result;
 
@@ -29,9 +29,7 @@ pub struct SnapshotHold(watch::Sender<Option<u64>>);
 impl SnapshotHold {
     pub fn new(snapshots: &Rc<Snapshots>) -> Self {
         let (sender, stamps) = watch::channel(None);
-        let cluster = &snapshots.cluster;
-        let has_pins = cluster.event_loop.loops().versions.get().active >= PINS_SINCE;
-        if has_pins && cluster.config.history_window_s > 0 {
+        if snapshots.cluster.config.history_window_s > 0 {
             tokio::task::spawn_local(follow(Rc::clone(snapshots), stamps));
         }
         Self(sender)

@@ -35,8 +35,6 @@ use kernel_storage::{PINS_KEY, Pins, StateSnapshot};
 pub const HOLDS_MAX: usize = 64;
 /// A client's hold ends this long after its last renewal.
 pub const HOLD_TIME: Duration = Duration::from_secs(120);
-/// The protocol version from which stores have pins.
-pub const PINS_SINCE: u32 = 14;
 
 const KEY: Bytes = Bytes::from_static(b"\0\0\0\0\0\0snapshots");
 const CATALOGUES_CACHED: NonZeroUsize = NonZeroUsize::new(8).unwrap();

@@ -40,7 +40,7 @@ use crate::peers::{OnLoss, Peers};
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
 pub use branches::{Branches, Reach};
 pub use hold::SnapshotHold;
-pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, PINS_SINCE, Schedule};
+pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, Schedule};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Transaction, TxnEnv};

@@ -25,9 +25,6 @@ use kernel_replication::txn_manager::{
     gone,
 };
 
-/// The protocol version from which a transaction's statement may run on another node.
-const STATEMENTS_SINCE: u32 = 14;
-
 struct NodeEnv {
     cluster: Rc<Cluster>,
     scratch: Scratch,
@@ -84,10 +81,6 @@ impl Env for NodeEnv {
         let task = partition::Task::Shipped(statement);
         let reply = super::local(self.cluster.event_loop.submit_task(group, task, None));
         async move { Answer::from_bytes(reply.await?) }.boxed_local()
-    }
-
-    fn may_forward(&self) -> bool {
-        self.cluster.event_loop.loops().versions.get().active >= STATEMENTS_SINCE
     }
 
     fn forward(&self, group: u32, work: Bytes) -> Task<Result<Bytes>> {

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
@@ -71,14 +70,15 @@ pub fn open(
     open_log: impl FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 ) -> Result<(Arc<Storage>, Vec<PlannedLoop>)> {
     let certificates = certificates::open(config)?;
+    // Before the log and the stores: they write formats that an older program must not open.
     let versions = StoredVersions::open(dir.path())?;
     let cluster = config.cluster_number();
     let number = u32::try_from(config.node_id)
         .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
-    let rocks = shared(config).with_protocol(versions.shared_active());
-    let log = with_segments(log, dir, &versions, &rocks)?;
-    let overflow = with_overflow(log, config, dir, &versions)?;
+    let rocks = shared(config);
+    let log = with_segments(log, dir, &rocks)?;
+    let overflow = with_overflow(log, config, dir)?;
     let log: Arc<dyn LogStore> = overflow.clone();
     let known = dir.topology()?;
     // Whoever knows a later topology has made its first replicas long ago, perhaps of another deal than this program's.
@@ -290,7 +290,6 @@ impl Storage {
         crate::steady_time::note_stored(&store.meta());
         let replica_config = ReplicaConfig {
             unsent: Arc::clone(&self.loops.unsent),
-            protocol: self.loops.versions.shared_active(),
             ..replica_config(config, group, voters, self.tail_lost)
         };
         Replica::new(replica_config, Arc::clone(store), Arc::clone(log))
@@ -347,16 +346,13 @@ const LOG_BYTES_MIN: u64 = 128 << 20;
 /// More than that only as far as it is needed.
 const LOG_BYTES_MAX: u64 = 1 << 30;
 
-/// Adds the segments, which a program before protocol 14 could not read.
+/// Adds the segments, which hold the large entries.
 pub(super) fn with_segments(
     log: Arc<dyn LogStore>,
     dir: &DataDir,
-    versions: &StoredVersions,
     rocks: &RocksShared,
 ) -> Result<Arc<dyn LogStore>> {
-    let active = versions.shared_active();
     let options = SegmentLogOptions {
-        is_allowed: Box::new(move || active.load(Ordering::Acquire) >= 14),
         placed: rocks.placed(),
         ..SegmentLogOptions::default()
     };
@@ -364,16 +360,14 @@ pub(super) fn with_segments(
     Ok(Arc::new(SegmentLog::open(log, files, options)?))
 }
 
-/// Adds the overflow file, which a program before protocol 14 would not replay.
+/// Adds the overflow file, which takes appends while the log waits for the disk.
 pub(super) fn with_overflow(
     log: Arc<dyn LogStore>,
     config: &NodeConfig,
     dir: &DataDir,
-    versions: &StoredVersions,
 ) -> Result<Arc<OverflowLog>> {
-    let (path, active) = (dir.log().join("overflow"), versions.shared_active());
-    let is_allowed = move || active.load(Ordering::Acquire) >= 14;
-    let log = OverflowLog::open(log, &path, &super::datadir::boot_id(), is_allowed)?;
+    let path = dir.log().join("overflow");
+    let log = OverflowLog::open(log, &path, &super::datadir::boot_id())?;
     Ok(Arc::new(log.with_bound(Bounds::of(config).overflow_bytes)))
 }
 
@@ -447,6 +441,7 @@ fn replica_config(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::{PROTOCOL_OLDEST, VersionFile};
 
     /// Opens a node and closes it again.
     fn restart(config: &Rc<NodeConfig>) {
@@ -457,6 +452,28 @@ mod tests {
             running.open().unwrap().event_loop.stop();
         }
         storage.remove_orphans();
+    }
+
+    #[test]
+    fn an_older_directory_has_the_oldest_writable_version_before_its_log_opens() {
+        let temporary = tempfile::tempdir().unwrap();
+        let config = NodeConfig {
+            data_dir: temporary.path().to_path_buf(),
+            ..NodeConfig::default()
+        };
+        let dir = DataDir::open(&config).unwrap();
+        std::fs::write(dir.path().join(VersionFile::NAME), "floor 13\nactive 13\n").unwrap();
+        let mut stored = None;
+        let opened = open(&config, &dir, |_, _| {
+            stored = VersionFile::read(dir.path()).ok();
+            Err(Error::internal("the log does not open"))
+        });
+        assert!(opened.is_err());
+        let expected = VersionFile {
+            floor: PROTOCOL_OLDEST,
+            active: PROTOCOL_OLDEST,
+        };
+        assert_eq!(stored, Some(expected));
     }
 
     #[tokio::test]

@@ -41,8 +41,6 @@ use kernel_sql::transaction::SqlTransaction;
 
 /// Standing calls of the clients of one node.
 const CALLS_MAX: usize = 8192;
-/// The protocol version from which a forwarded request can stand.
-const FORWARDED_SINCE: u32 = 14;
 /// A forwarded read is compared by its result alone. One that shows the clock would repeat without
 /// a pause.
 const FORWARDED_READ_PAUSE: Duration = Duration::from_millis(50);
@@ -361,13 +359,6 @@ impl Call {
     /// Asks the leader on `node` for the next result.
     async fn forward(&self, group: u32, node: u64, work: &SqlTransaction) -> Result<Bytes> {
         let gateway = &self.gateway;
-        if gateway.event_loop.loops().versions.get().active < FORWARDED_SINCE {
-            let message = "a standing call needs its leader's node until the upgrade has finished";
-            return Err(
-                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                    .hint(format!("connect to node {node}, or finish the upgrade")),
-            );
-        }
         self.wait_for_credit().await;
         let plan = Arc::clone(&self.plan.borrow());
         let execute = Execute {

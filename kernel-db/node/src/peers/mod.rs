@@ -135,8 +135,6 @@ pub struct Peers {
     clock: Rc<NodeClock>,
     certificates: Option<Arc<Certificates>>,
     versions: Arc<StoredVersions>,
-    /// The active protocol version. Reading it takes no lock that is held during a write.
-    active: Arc<std::sync::atomic::AtomicU32>,
     /// Memory of results that wait for this node's clients.
     pub unsent: Arc<Unsent>,
 }
@@ -162,7 +160,6 @@ impl Peers {
             clock: NodeClock::new(Arc::clone(&loops.seen)),
             certificates: loops.certificates.clone(),
             versions: Arc::clone(&loops.versions),
-            active: loops.versions.shared_active(),
             unsent: Arc::clone(&loops.unsent),
         };
         peers.know(nodes);

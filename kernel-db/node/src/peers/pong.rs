@@ -6,9 +6,6 @@ use prost::Message;
 use super::Peers;
 use crate::disk::stalls::DiskState;
 
-/// The response is empty before this protocol version is active.
-const SINCE: u32 = 14;
-
 #[derive(Message)]
 pub(super) struct Pong {
     /// A [`DiskState`]. It is always present, unlike in the empty response to a cancel.
@@ -29,9 +26,6 @@ impl Pong {
 
 impl Peers {
     pub fn pong(&self, disk: DiskState) -> Bytes {
-        if self.active.load(std::sync::atomic::Ordering::Acquire) < SINCE {
-            return Bytes::new();
-        }
         let links = self.links.borrow();
         let direct = links.values().filter(|link| link.is_direct());
         let pong = Pong {

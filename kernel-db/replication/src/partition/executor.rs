@@ -473,20 +473,18 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Closes the open batch, to be proposed as entry `index`. The caller has made sure that it can be.
-    /// From protocol 14 on, the entry has patches, and the small versions up to `cold_ts` that it replaces.
-    pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: Option<u64>) -> Vec<u8> {
+    /// The entry has patches, and the small versions up to `cold_ts` that it replaces.
+    pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: u64) -> Vec<u8> {
         let ts = self.clock.next(now.wall_us);
         let wall_us = u64::try_from(now.wall_us).unwrap_or(0);
         // I13: an entry raises the ceiling over its own timestamp, which is above every promise that waits for it.
         let ceiling = (wall_us + CEILING_AHEAD_US).max(ts);
         self.ceiling_proposed = self.ceiling_proposed.max(ceiling);
         self.floor_told = floor;
-        let (replaced, patches) = (
-            &mut self.batch.replaced,
-            cold_ts.and(Some(&mut self.batch.patches)),
-        );
-        let mut ops = (self.overlay).close_at(index, (ts, cold_ts.unwrap_or(0)), replaced, patches);
-        self.overlay.journal.seal(ts, cold_ts.is_some(), &mut ops);
+        let replaced = &mut self.batch.replaced;
+        let patches = &mut self.batch.patches;
+        let mut ops = (self.overlay).close_at(index, (ts, cold_ts), replaced, patches);
+        self.overlay.journal.seal(ts, &mut ops);
         self.change_log
             .extend(index, &mut ops, &self.overlay.stamped);
         let sections = self.overlay.take_sections(&mut ops);
@@ -497,7 +495,7 @@ impl<S: StateStore> Executor<S> {
         self.changes.runs(ts, &self.batch.runs);
         self.changes.closed(ts, &ops, &sections);
         self.doubt.sealed(index, ts);
-        self.partners.seal(ts, cold_ts.is_some(), &mut ops);
+        self.partners.seal(ts, &mut ops);
         (self.close_first, self.deferred) = (false, 0);
         let mut batch = self.batch.take();
         batch.stamp(ts);

@@ -169,8 +169,7 @@ impl Journal {
     }
 
     /// Adds the open batch's page and the control row to `ops`, which become the entry of `ts`.
-    /// `stores_shapes` from protocol 14 on.
-    pub fn seal(&mut self, ts: u64, stores_shapes: bool, ops: &mut Vec<Op>) {
+    pub fn seal(&mut self, ts: u64, ops: &mut Vec<Op>) {
         self.is_leaving = false;
         if std::mem::take(&mut self.is_due) && self.control != self.sealed {
             if self.control.trimmed_position > self.sealed.trimmed_position {
@@ -213,10 +212,8 @@ impl Journal {
         if page.events() == 0 {
             return;
         }
-        if stores_shapes {
-            let fresh = false;
-            (self.shapes).extract(page, |key, value| ops.push(Op::Put { key, value, fresh }));
-        }
+        let fresh = false;
+        (self.shapes).extract(page, |key, value| ops.push(Op::Put { key, value, fresh }));
         let value = page.encode();
         self.head = Mark {
             position: self.head.position + page.events(),
@@ -246,7 +243,7 @@ mod tests {
                 shapes: &[],
                 body: b"events",
             });
-            journal.seal(1, true, &mut Vec::new());
+            journal.seal(1, &mut Vec::new());
             journal.head.position - before
         };
         assert_eq!(positions_taken(&mut journal), 3);
@@ -286,7 +283,7 @@ mod tests {
         }))
         .unwrap();
         let mut ops = Vec::new();
-        journal.seal(1, true, &mut ops);
+        journal.seal(1, &mut ops);
         let written = ops.into_iter().filter_map(|op| match op {
             Op::Put { key, .. } => Some(key),
             _ => None,

@@ -11,8 +11,6 @@
 //! * A leader that has leases has said so in the log (`records::lease_key`) before a holder hears of its own: the next
 //!   leader, who does not know which they are, changes no row for the longest of them (`Leases::open`). The partition's own
 //!   records are leased to nobody, and so may change.
-//!
-//! From protocol 14 on:
 //! * A lease may cover ranges, and so the absence of rows. Its holder may **renew** it, unless it is wanted back.
 //! * A transaction may **keep** leases of its own client: it passes them, and the client updates its copy.
 //! * A **claim** is a short lease that keeps readers out too. Its holder has changes that it has not sent yet, and sends

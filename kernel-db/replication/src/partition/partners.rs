@@ -1,4 +1,4 @@
-//! The newest two-phase commit that a group has shared with each other group (protocol 14).
+//! The newest two-phase commit that a group has shared with each other group.
 //!
 //! Only the recovery from a lost majority uses these marks. They outlive the log, and tell an idle
 //! replica from one that has missed a transaction. A mark travels in the entry of its decision or
@@ -93,11 +93,7 @@ impl Partners {
     }
 
     /// Adds the marks that have risen to `ops`, which become the entry of `ts`.
-    pub fn seal(&mut self, ts: u64, has_protocol_14: bool, ops: &mut Vec<Op>) {
-        // A stored mark shows that an earlier leader has activated the protocol.
-        if !has_protocol_14 && self.logged.is_empty() {
-            self.open.clear();
-        }
+    pub fn seal(&mut self, ts: u64, ops: &mut Vec<Op>) {
         self.open.sort_unstable();
         // A partner's newest commit comes first, so its key is written once.
         while let Some((partner, commit_ts)) = self.open.pop() {

@@ -1,4 +1,4 @@
-//! Logs a change of a large row as a [`Patch`], so that a small write costs its size (protocol 14).
+//! Logs a change of a large row as a [`Patch`], so that a small write costs its size.
 //!
 //! The leader compares each large value with the version that it replaces. Apply reverses that with
 //! the state store's current row, which is the same on every replica (I3, I7). A prepared record can

@@ -34,8 +34,6 @@ pub trait Env {
     }
     /// As `call`, for a statement that is to run at the leader of `group` on this node.
     fn ship(&self, group: u32, statement: Arc<dyn ShippedStatement>) -> Task<Result<Answer>>;
-    /// True if the other nodes understand `forward`.
-    fn may_forward(&self) -> bool;
     /// As `call`, for a statement that the leader's node passes to [`super::Received`].
     fn forward(&self, group: u32, statement: Bytes) -> Task<Result<Bytes>>;
     /// Counts runs of statements, for metrics.

@@ -209,17 +209,12 @@ impl Plan {
         }
     }
 
-    /// Explicit transactions run their statements at a leader on their node. The runs in `kept.rs`
-    /// for other bugs do not, because those bugs show in runs at the gateway.
+    /// Explicit transactions run their statements at the leader. The runs in `kept.rs` for other
+    /// bugs do not, because those bugs show in runs at the gateway.
     pub fn ships_statements(&self) -> bool {
-        self.sought == Some(InjectedBug::ShippedRunKept) || self.forwards_statements()
-    }
-
-    /// They also run them at leaders on other nodes.
-    pub fn forwards_statements(&self) -> bool {
         matches!(
             self.sought,
-            None | Some(InjectedBug::ForwardedWithoutWrites)
+            None | Some(InjectedBug::ShippedRunKept | InjectedBug::ForwardedWithoutWrites)
         )
     }
 

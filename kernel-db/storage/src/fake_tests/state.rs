@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -30,8 +28,8 @@ enum StateStep {
     Restart,
     Crash,
     DropHistory(u8),
-    /// Protocol 14 becomes active.
-    Upgrade,
+    /// What is stored so far takes the formats of protocol 13.
+    RewriteAsReleased,
     Reclaim,
 }
 
@@ -44,7 +42,7 @@ fn state_step() -> impl Strategy<Value = StateStep> {
         1 => (0..12u8, 0..12u8).prop_map(|(from, to)| StateStep::DropRange(from, to)),
         1 => (0..4u8).prop_map(StateStep::EvictSession),
         2 => Just(StateStep::Flush),
-        2 => Just(StateStep::Upgrade),
+        2 => Just(StateStep::RewriteAsReleased),
         1 => Just(StateStep::Reclaim),
         1 => Just(StateStep::Restart),
         1 => Just(StateStep::Crash),
@@ -58,7 +56,6 @@ fn key(number: u8) -> Bytes {
 
 struct StateStores {
     shared: RocksShared,
-    protocol: Arc<AtomicU32>,
     files: bool,
     dir: tempfile::TempDir,
     runs: u32,
@@ -70,15 +67,13 @@ struct StateStores {
 impl StateStores {
     /// `files`: each spill of the real store is a file.
     fn new(files: bool) -> Self {
-        let protocol = Arc::default();
-        let shared = RocksShared::new(8 << 20, 4 << 20).with_protocol(Arc::clone(&protocol));
+        let shared = RocksShared::new(8 << 20, 4 << 20);
         let mut stores = Self {
             shared: if files {
                 shared.with_files_only()
             } else {
                 shared
             },
-            protocol,
             files,
             dir: tempfile::tempdir().unwrap(),
             runs: 0,
@@ -179,7 +174,10 @@ impl StateStores {
                 self.real.as_ref().unwrap().flush().unwrap();
                 self.fake.flush().unwrap();
             }
-            StateStep::Upgrade => self.protocol.store(14, Ordering::SeqCst),
+            StateStep::RewriteAsReleased => {
+                self.real.as_ref().unwrap().rewrite_as_released();
+                self.fake.flush().unwrap();
+            }
             StateStep::Reclaim => {
                 self.real.as_ref().unwrap().reclaim().unwrap();
                 self.step(&StateStep::Flush);
@@ -330,16 +328,16 @@ fn batched(
 
 /// The versions of `ts` that have ended since, asked for in small pieces.
 pub(crate) fn ended(store: &dyn StateSnapshot, ts: u64) -> kernel_base::error::Result<Vec<Ended>> {
-    let (mut all, mut place): (Vec<Ended>, Option<(u64, Bytes)>) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut cursor = Bytes::new();
     loop {
-        let (before, after) = (all.len(), place.as_ref().map(|(end, key)| (*end, &key[..])));
-        let order = store.ended_after(ts, after, 3, &mut all)?;
+        let before = all.len();
+        store.ended_after(ts, &cursor, 3, &mut all)?;
         if all.len() < before + 3 {
             all.retain(|version| version.row.ts <= ts);
-            all.sort_by(|a, b| a.key.cmp(&b.key));
             return Ok(all);
         }
-        place = all.last().map(|last| order.place_after(ts, last));
+        cursor = all[all.len() - 1].cursor(ts);
     }
 }
 

@@ -10,7 +10,7 @@ use super::keys::{FORGETFUL, PINS, rocks_error};
 use super::rows::{read_row, read_rows};
 use super::shared::BLOB_BYTES_MIN;
 use super::values::{VALUE_BYTES_MIN, Values};
-use super::write::{History, apply_rare, is_rare, spill_as_batch, spill_as_file, write};
+use super::write::{NextRun, apply_rare, is_rare, spill_as_batch, spill_as_file, write};
 use super::{RECENT_BYTES_MAX, RocksState, Writer, amended};
 use crate::gaps::Gaps;
 use crate::pins::{Amendment, PINS_KEY, Pins};
@@ -72,7 +72,7 @@ impl RocksState {
 
     /// The entry with references in place of its large values.
     fn with_references<'e>(&self, entry: &'e AppliedEntry) -> Result<Cow<'e, AppliedEntry>> {
-        if !entry.changes().any(|(_, op)| is_large(op)) || !self.shared.has_new_formats() {
+        if !entry.changes().any(|(_, op)| is_large(op)) {
             return Ok(Cow::Borrowed(entry));
         }
         let mut references = Vec::new();
@@ -156,7 +156,7 @@ impl RocksState {
             batch.put(PINS, pins.to_bytes());
         }
         self.raise_purge_watermark(entries)?;
-        apply_rare(&self.db, batch, entries, &meta, self.history_format(true)?)?;
+        apply_rare(&self.db, batch, entries, &meta, self.next_run(true)?)?;
         if let Some(pins) = pins {
             self.retention.set_pins(pins);
         }
@@ -180,15 +180,11 @@ impl RocksState {
         wanted
     }
 
-    /// How to write old versions now. A small write may `merge` them with the newest run.
-    fn history_format(&self, merge: bool) -> Result<History> {
-        if !self.shared.has_new_formats() {
-            self.has_time_ordered.store(true, Ordering::SeqCst);
-            return Ok(History::ByTime);
-        }
+    /// The run for the next write's old versions. A small write may `merge` them with the newest run.
+    fn next_run(&self, merge: bool) -> Result<NextRun> {
         let small = if merge { self.small_run()? } else { None };
         let (replaced, versions) = small.unwrap_or_default();
-        Ok(History::ByKey { replaced, versions })
+        Ok(NextRun { replaced, versions })
     }
 
     /// Gives the recent changes to RocksDB; they are then durable if they went as a file.
@@ -215,8 +211,8 @@ impl RocksState {
             recent.bytes() < self.shared.file_bytes_min || recent.is_of_large(BLOB_BYTES_MIN);
         if by_flush {
             if recent.bytes() > 0 {
-                let history = self.history_format(!recent.ended_after(0).is_empty())?;
-                spill_as_batch(&self.db, &recent, &meta, history)?;
+                let run = self.next_run(!recent.ended_after(0).is_empty())?;
+                spill_as_batch(&self.db, &recent, &meta, run)?;
                 self.spilled.store(meta.applied_index, Ordering::SeqCst);
                 writer.unflushed = true;
             }
@@ -224,14 +220,9 @@ impl RocksState {
             if std::mem::take(&mut writer.unflushed) {
                 self.db.flush().map_err(rocks_error)?;
             }
-            let (options, history) = (self.shared.options(), self.history_format(false)?);
-            spill_as_file(
-                &self.db,
-                (&options, &self.spill_path),
-                &recent,
-                &meta,
-                history,
-            )?;
+            let options = self.shared.options();
+            let run = self.next_run(false)?;
+            spill_as_file(&self.db, (&options, &self.spill_path), &recent, &meta, run)?;
             self.spilled.store(meta.applied_index, Ordering::SeqCst);
         }
         drop(recent);

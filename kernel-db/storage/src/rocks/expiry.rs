@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use bytes::Bytes;
 use rocksdb::{DB, WriteBatch};
 
-use super::history::{self, Stored, delete_history};
 use super::keys::{PINS, RUN, WATERMARK, be_u64, rocks_error};
 use super::reference::value_len;
-use super::runs::{self, AMENDED, KEPT, RunId, each_version, push_version};
+use super::released::{self, delete_history};
+use super::runs::{self, AMENDED, KEPT, RunId, Stored, each_version, push_version};
 use super::{RocksState, amended};
 use crate::recent::Past;
 use crate::{ALL_PINS, Pins};
@@ -184,7 +184,7 @@ impl RocksState {
         edits.write()?;
         if self.has_time_ordered.load(Ordering::SeqCst) {
             let _writer = self.lock_writer();
-            let is_left = !history::is_empty(&self.db)?;
+            let is_left = !released::is_empty(&self.db)?;
             self.has_time_ordered.store(is_left, Ordering::SeqCst);
         }
         Ok(true)
@@ -209,7 +209,7 @@ impl RocksState {
         let Some(first) = pins.stamps.first() else {
             return Ok(());
         };
-        history::walk(&self.db, (first + 1, &[]), usize::MAX, |version| {
+        released::walk(&self.db, *first, |version| {
             if version.end <= ts {
                 edits.keep(version, pins, bytes)?;
             }

@@ -19,7 +19,6 @@ mod batch;
 mod copy;
 mod expiry;
 mod garbage;
-mod history;
 mod keys;
 mod past;
 #[cfg(test)]
@@ -29,6 +28,9 @@ mod reclaim;
 #[cfg(test)]
 mod reclaim_tests;
 pub(crate) mod reference;
+mod released;
+#[cfg(test)]
+mod released_tests;
 mod rows;
 mod runs;
 mod scrub;
@@ -68,8 +70,7 @@ use crate::column_cache::Watches;
 use crate::format::{Identity, open_directory};
 use crate::recent::Recent;
 use crate::state::{
-    AppliedEntry, Ended, Order, Reading, SESSION_RING, StateMeta, StateSnapshot, StateStore,
-    Versioned,
+    AppliedEntry, Ended, Reading, SESSION_RING, StateMeta, StateSnapshot, StateStore, Versioned,
 };
 use kernel_base::column_cache::TableCache;
 use kernel_base::error::Result;
@@ -108,7 +109,7 @@ pub struct RocksState {
     forgetful: AtomicBool,
     /// The last timestamp whose changes left no history.
     forgotten: AtomicU64,
-    /// RocksDB may hold history in the format of `history.rs`.
+    /// RocksDB may hold history in the format of `released.rs`.
     has_time_ordered: AtomicBool,
     /// False if RocksDB holds no amendment. Raised before a write.
     has_amendments: AtomicBool,
@@ -161,7 +162,7 @@ impl RocksState {
         let state = Self {
             path: path.to_path_buf(),
             purged_ts: AtomicU64::new(purge::read_purge_watermark(&db)?),
-            has_time_ordered: AtomicBool::new(!history::is_empty(&db)?),
+            has_time_ordered: AtomicBool::new(!released::is_empty(&db)?),
             has_amendments: AtomicBool::new(amended::has_any(&db)?),
             retention: Retention::load(&db)?,
             values: Values::open(path, shared.placed(), Arc::clone(&shared.loaded_bytes))?,
@@ -397,12 +398,12 @@ impl StateSnapshot for RocksState {
     fn ended_after(
         &self,
         ts: u64,
-        after: Option<(u64, &[u8])>,
+        cursor: &[u8],
         limit: usize,
         out: &mut Vec<Ended>,
-    ) -> Result<Order> {
+    ) -> Result<()> {
         self.values.reading(|| {
-            let (mut found, order) = self.read_ended(ts, after, limit)?;
+            let mut found = self.read_ended(ts, cursor, limit)?;
             for version in &mut found {
                 match version.row.ts <= ts {
                     true => self.values.resolve(&mut version.row.value)?,
@@ -410,7 +411,7 @@ impl StateSnapshot for RocksState {
                 }
             }
             out.append(&mut found);
-            Ok(order)
+            Ok(())
         })
     }
 }

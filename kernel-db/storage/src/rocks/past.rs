@@ -11,14 +11,14 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::RocksState;
-use super::history::{Stored, walk};
 use super::keys::be_u64;
 use super::reference::value_len;
-use super::rows::{Merged, ended, page_bounds, read_row};
-use super::runs;
+use super::released;
+use super::rows::{Merged, page_bounds, read_row};
+use super::runs::{self, Stored};
 use crate::gaps::successor;
 use crate::recent::Past;
-use crate::state::{Ended, KEYS_END, Order, Versioned};
+use crate::state::{Ended, KEYS_END, Versioned, cursor_key};
 use kernel_base::branch::table_of;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::TOO_LONG;
@@ -267,22 +267,8 @@ impl RocksState {
     }
 
     /// See `StateSnapshot::ended_after`. The rows still have references.
-    pub(super) fn read_ended(
-        &self,
-        ts: u64,
-        after: Option<(u64, &[u8])>,
-        limit: usize,
-    ) -> Result<(Vec<Ended>, Order)> {
-        // The lock comes first: no spill writes a run while it is held.
-        let recent = self.read_recent();
-        if !self.shared.has_new_formats() && Order::last_key(ts, after).is_none() {
-            let found = ended(&self.db, &recent, ts, after, limit)?;
-            // Behind the read: history may have been dropped meanwhile.
-            self.check_history(ts)?;
-            return Ok((found.into_iter().map(Ended::from).collect(), Order::ByEnd));
-        }
-        drop(recent);
-        let from = Order::last_key(ts, after).map_or(Vec::new(), successor);
+    pub(super) fn read_ended(&self, ts: u64, cursor: &[u8], limit: usize) -> Result<Vec<Ended>> {
+        let from = cursor_key(ts, cursor).map_or(Vec::new(), successor);
         let as_of = AsOf {
             takes_later: true,
             ..AsOf::new(&from, KEYS_END, ts, false, limit)
@@ -305,7 +291,7 @@ impl RocksState {
             };
             found.insert(key, ended);
         }
-        Ok((found.into_values().take(limit).collect(), Order::ByKey))
+        Ok(found.into_values().take(limit).collect())
     }
 
     /// True if the current rows of the key's table, as far as they were read, are those of `ts`.
@@ -322,8 +308,7 @@ impl RocksState {
         // Behind the recent ones: what a spill took out of them meanwhile is in RocksDB.
         if self.may_have_stored_after(as_of.ts) && !as_of.is_complete() {
             if self.has_time_ordered.load(Ordering::SeqCst) {
-                let since = (as_of.ts.saturating_add(1), &[][..]);
-                walk(&self.db, since, usize::MAX, |past| as_of.offer_stored(past))?;
+                released::walk(&self.db, as_of.ts, |past| as_of.offer_stored(past))?;
             }
             runs::read(&self.db, as_of, self.retention.pins().contains(as_of.ts))?;
         }

@@ -1,8 +1,5 @@
 //! Reads of the past by key, and the versions that pins keep beyond the history window.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-
 use bytes::Bytes;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
@@ -63,7 +60,7 @@ fn rows_at(store: &dyn StateSnapshot, ts: u64) -> Result<Vec<(Bytes, Bytes)>, St
 impl Stores {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let shared = RocksShared::new(8 << 20, 4 << 20).with_protocol(Arc::new(AtomicU32::new(14)));
+        let shared = RocksShared::new(8 << 20, 4 << 20);
         Self {
             real: RocksState::open(&dir.path().join("a"), &shared, IDENTITY).unwrap(),
             fake: MemState::new(),

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use rocksdb::{DB, WriteBatch};
 
 use super::RocksState;
-use super::history::trim_page;
 use super::keys::{SESSION, be_u64, rocks_error};
+use super::released::trim_page;
 use super::rows::read_row;
 use super::write::write;
 use crate::files::{paths, sync_dir};

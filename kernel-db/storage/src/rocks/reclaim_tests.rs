@@ -9,11 +9,12 @@ use bytes::Bytes;
 use super::{RocksShared, RocksState, torn_blobs};
 use crate::fake_tests::{IDENTITY, copy_dir};
 use crate::spare_files::allocated_bytes;
-use crate::{AppliedEntry, Op, StateSnapshot, StateStore};
+use crate::{AppliedEntry, Op, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID};
 
 /// The size of each table.
 const TABLE_BYTES: usize = 4 << 20;
-/// Rows that go to blob files, and rows that stay in sorted files.
+/// Rows that go to blob files, and rows that stay in sorted files. The large ones have keys without
+/// history, because others go to segments, which have tests of their own.
 const LARGE: usize = 64 << 10;
 const SMALL: usize = 512;
 
@@ -22,15 +23,20 @@ struct Store {
     row_bytes: usize,
 }
 
-fn key(table: u8, row: usize) -> Bytes {
-    format!("tbl{table} {row:08}").into()
-}
-
 impl Store {
     fn open(dir: &Path, row_bytes: usize) -> Self {
         let shared = RocksShared::new(8 << 20, 64 << 20);
         let state = RocksState::open(dir, &shared, IDENTITY).unwrap();
         Self { state, row_bytes }
+    }
+
+    fn key(&self, table: u8, row: usize) -> Bytes {
+        let mut key = Vec::new();
+        if self.row_bytes == LARGE {
+            key.extend(UNVERSIONED_TABLE_ID.to_be_bytes());
+        }
+        key.extend(format!("tbl{table} {row:08}").bytes());
+        key.into()
     }
 
     fn rows(&self) -> Range<usize> {
@@ -54,7 +60,7 @@ impl Store {
     /// Writes `tables` into the same files. The pass at the end finds no garbage.
     fn fill(&self, tables: &[u8]) {
         let put = |table: u8, row| Op::Put {
-            key: key(table, row),
+            key: self.key(table, row),
             value: vec![table; self.row_bytes].into(),
             fresh: true,
         };
@@ -65,12 +71,13 @@ impl Store {
 
     fn delete(&self, table: u8, rows: Range<usize>) {
         self.apply(rows.map(|row| Op::Delete {
-            key: key(table, row),
+            key: self.key(table, row),
         }));
     }
 
-    fn drop_table(&self, table: u8) {
-        let (from, to) = (key(table, 0), key(table + 1, 0));
+    fn drop_tables(&self, tables: Range<u8>) {
+        let from = self.key(tables.start, 0);
+        let to = self.key(tables.end, 0);
         self.apply([Op::DeleteRange { from, to }]);
     }
 
@@ -95,10 +102,11 @@ impl Store {
     #[track_caller]
     fn assert_only_first_table_remains(&self) {
         let mut rows = Vec::new();
-        (self
-            .state
-            .scan(b"tbl", b"tbm", false, usize::MAX, &mut rows))
-        .unwrap();
+        let from = self.key(0, 0);
+        let to = self.key(9, 0);
+        self.state
+            .scan(&from, &to, false, usize::MAX, &mut rows)
+            .unwrap();
         assert_eq!(rows.len(), self.rows().len());
         let value = vec![1; self.row_bytes];
         assert!(rows.iter().all(|(_, row)| row.value == value));
@@ -110,19 +118,17 @@ impl Store {
 
 #[test]
 fn deleted_rows_return_their_space_when_their_history_expires() {
-    for row_bytes in [LARGE, SMALL] {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path(), row_bytes);
-        store.fill(&[1, 2]);
-        store.delete(2, store.rows());
-        store.reclaim();
-        assert!(store.state.get_at(&key(2, 7), 1).unwrap().is_some());
-        assert!(allocated_bytes(store.state.path()).unwrap() > 2 * TABLE_BYTES as u64);
-        store.expire_history();
-        assert!(store.reclaim());
-        store.assert_only_first_table_remains();
-        assert!(!store.reclaim());
-    }
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), SMALL);
+    store.fill(&[1, 2]);
+    store.delete(2, store.rows());
+    store.reclaim();
+    assert!(store.state.get_at(&store.key(2, 7), 1).unwrap().is_some());
+    assert!(allocated_bytes(store.state.path()).unwrap() > 2 * TABLE_BYTES as u64);
+    store.expire_history();
+    assert!(store.reclaim());
+    store.assert_only_first_table_remains();
+    assert!(!store.reclaim());
 }
 
 #[test]
@@ -131,7 +137,7 @@ fn a_dropped_table_returns_its_space() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), row_bytes);
         store.fill(&[1, 2]);
-        store.drop_table(2);
+        store.drop_tables(2..3);
         assert!(store.reclaim());
         store.assert_only_first_table_remains();
     }
@@ -139,25 +145,27 @@ fn a_dropped_table_returns_its_space() {
 
 #[test]
 fn rows_that_are_deleted_without_history_return_their_space() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(dir.path(), LARGE);
-    store.state.keep_history(false);
-    store.fill(&[1, 2]);
-    store.delete(2, store.rows());
-    assert!(store.reclaim());
-    store.assert_only_first_table_remains();
+    for row_bytes in [LARGE, SMALL] {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path(), row_bytes);
+        store.state.keep_history(false);
+        store.fill(&[1, 2]);
+        store.delete(2, store.rows());
+        assert!(store.reclaim());
+        store.assert_only_first_table_remains();
+    }
 }
 
 #[test]
 fn garbage_from_before_a_crash_is_found() {
     let dir = tempfile::tempdir().unwrap();
     let (live, crashed) = (dir.path().join("live"), dir.path().join("crashed"));
-    let store = Store::open(&live, LARGE);
+    let store = Store::open(&live, SMALL);
     store.fill(&[1, 2, 3]);
     store.delete(2, store.rows());
-    store.drop_table(3);
+    store.drop_tables(3..4);
     copy_dir(&live, &crashed);
-    let store = Store::open(&crashed, LARGE);
+    let store = Store::open(&crashed, SMALL);
     assert!(store.reclaim());
     store.expire_history();
     assert!(store.reclaim());
@@ -184,10 +192,11 @@ fn blob_files_without_garbage_are_not_copied() {
     let store = Store::open(dir.path(), LARGE);
     store.fill(&[1]);
     let files = store.blob_files();
+    assert!(!files.is_empty());
     for table in 2..5 {
         store.fill(&[table]);
     }
-    (2..5).for_each(|table| store.drop_table(table));
+    store.drop_tables(2..5);
     assert!(store.reclaim());
     assert_eq!(store.blob_files(), files);
 }
@@ -197,7 +206,7 @@ fn a_cancelled_store_is_not_compacted() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), LARGE);
     store.fill(&[1, 2]);
-    store.drop_table(2);
+    store.drop_tables(2..3);
     store.state.cancel_reclaim();
     assert!(!store.reclaim());
 }
@@ -208,6 +217,7 @@ fn an_unfinished_blob_file_is_removed_unless_rows_are_in_it() {
     let store = Store::open(dir.path(), LARGE);
     store.fill(&[1]);
     let files = store.blob_files();
+    assert!(!files.is_empty());
     let unfinished = store.state.path().join("000900.blob");
     drop(store);
     std::fs::write(&unfinished, [7; 100]).unwrap();

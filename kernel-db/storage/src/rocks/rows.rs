@@ -5,10 +5,9 @@ use std::iter::Peekable;
 use bytes::Bytes;
 use rocksdb::{DB, DBRawIterator, ErrorKind, ReadOptions};
 
-use super::history::walk;
 use super::keys::{current_bounds, current_key, decode_row, rocks_error};
 use crate::gaps::successor;
-use crate::recent::{Past, Recent};
+use crate::recent::Recent;
 use crate::recent_rows::{RecentRow, RecentRows};
 use crate::state::Versioned;
 use kernel_base::error::Result;
@@ -224,32 +223,6 @@ pub(crate) fn page_bounds(
         Some(edge) => current_bounds(from, edge.key()),
         None => current_bounds(from, to),
     }
-}
-
-/// The first `limit` versions that ended after `ts` and are behind `after`, of RocksDB and of the recent changes.
-pub(crate) fn ended(
-    db: &DB,
-    recent: &Recent,
-    ts: u64,
-    after: Option<(u64, &[u8])>,
-    limit: usize,
-) -> Result<Vec<Past>> {
-    let (end, key) = match after {
-        Some((end, key)) => (end, [key, &[0]].concat()),
-        None => (ts.saturating_add(1), Vec::new()),
-    };
-    let mut found = Vec::new();
-    walk(db, (end, &key), limit, |version| {
-        found.push(version.decode()?);
-        Ok(())
-    })?;
-    let newer = recent.ended_behind(ts, after, limit).into_iter();
-    found.extend(newer.cloned());
-    found.sort_by(|a, b| (a.end, &a.key).cmp(&(b.end, &b.key)));
-    // During a spill both have them.
-    found.dedup_by(|a, b| (a.end, &a.key) == (b.end, &b.key));
-    found.truncate(limit);
-    Ok(found)
 }
 
 /// All records of a key space.

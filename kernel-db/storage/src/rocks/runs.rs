@@ -13,11 +13,11 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
 use rocksdb::{DB, DBRawIterator, ReadOptions};
 
-use super::history::Stored;
-use super::keys::{RUN, be_u64, corrupt, rocks_error};
+use super::keys::{RUN, be_u64, corrupt, decode_row, rocks_error};
 use super::past::AsOf;
 use super::shared::BLOB_BYTES_MIN;
 use super::write::Record;
@@ -61,6 +61,25 @@ impl RunId {
         }
         record.extend([0, 1].into_iter().chain(end.to_be_bytes()));
         record
+    }
+}
+
+/// A version as it is stored.
+#[derive(Clone, Copy)]
+pub(crate) struct Stored<'a> {
+    pub(crate) end: u64,
+    pub(crate) key: &'a [u8],
+    /// For `decode_row`.
+    pub(crate) row: &'a [u8],
+}
+
+impl Stored<'_> {
+    pub(crate) fn decode(self) -> Result<Past> {
+        Ok(Past {
+            end: self.end,
+            key: Bytes::copy_from_slice(self.key),
+            row: decode_row(self.row)?,
+        })
     }
 }
 

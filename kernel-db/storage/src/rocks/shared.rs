@@ -1,7 +1,7 @@
 //! What the RocksDB databases of one node share: memory, and how they are opened.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use rocksdb::{
@@ -61,8 +61,6 @@ pub struct RocksShared {
     opened: Arc<AtomicUsize>,
     pub(crate) file_bytes_min: usize,
     placed: Arc<Placed>,
-    /// The active protocol version.
-    protocol: Arc<AtomicU32>,
     pub(super) row_groups: Arc<RowGroups>,
     observer: Option<Arc<dyn ApplyObserver>>,
 }
@@ -88,7 +86,6 @@ impl RocksShared {
             opened: Arc::default(),
             file_bytes_min: FILE_BYTES_MIN,
             placed: Arc::default(),
-            protocol: Arc::default(),
             row_groups: Arc::new(RowGroups::new(0, || false)),
             observer: None,
         }
@@ -125,13 +122,6 @@ impl RocksShared {
         self.row_groups.bytes()
     }
 
-    /// The stores write runs and references once this version has reached 14. Without it they write
-    /// what release ee1f47e2 can read.
-    #[must_use]
-    pub fn with_protocol(self, protocol: Arc<AtomicU32>) -> Self {
-        Self { protocol, ..self }
-    }
-
     #[must_use]
     pub fn with_observer(self, observer: Arc<dyn ApplyObserver>) -> Self {
         let observer = Some(observer);
@@ -142,10 +132,6 @@ impl RocksShared {
         if let Some(observer) = &self.observer {
             observer.applied(group, entries, store);
         }
-    }
-
-    pub(crate) fn has_new_formats(&self) -> bool {
-        self.protocol.load(Ordering::Acquire) >= 14
     }
 
     /// The log tells the stores here which values it has written to segments.

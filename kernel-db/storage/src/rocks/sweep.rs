@@ -227,7 +227,7 @@ impl RocksState {
 
     /// Moves the large values that RocksDB still holds into segments, once.
     pub(super) fn migrate_values(&self) -> Result<()> {
-        if !self.shared.has_new_formats() || self.db.get(MIGRATED).map_err(rocks_error)?.is_some() {
+        if self.db.get(MIGRATED).map_err(rocks_error)?.is_some() {
             return Ok(());
         }
         self.spill(&mut self.lock_writer())?;

@@ -226,7 +226,7 @@ fn rewriting_entry(index: u64) -> AppliedEntry {
 }
 
 #[test]
-fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
+fn released_history_is_read_beside_later_runs_until_it_has_expired() {
     for files in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let shared = RocksShared::new(8 << 20, 4 << 20);
@@ -237,13 +237,15 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
         };
         let fake = MemState::new();
         let entries: Vec<AppliedEntry> = (1..=600).map(rewriting_entry).collect();
-        // Each time by a new store, which must find out where pages have ended.
         let open = || RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
-        for some in entries.chunks(75) {
+        for (number, some) in entries.chunks(75).enumerate() {
             let real = open();
             real.apply(some).unwrap();
             real.flush().unwrap();
             fake.apply(some).unwrap();
+            if number == 4 {
+                real.rewrite_as_released();
+            }
         }
         let real = open();
         let records = |space| {
@@ -258,7 +260,7 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
         };
         let (single, pages) = (records(HISTORY), records(PAGE));
         assert!(fake.history().len() > 1800);
-        assert!(single < 100 && pages < 100, "{single} and {pages} records");
+        assert!(single > 0 && pages > 1, "{single} and {pages} records");
         for dropped in [0, 3333, 7000] {
             real.drop_history(dropped).unwrap();
             fake.drop_history(dropped).unwrap();
@@ -270,6 +272,23 @@ fn history_is_in_pages_and_is_read_in_order_with_what_came_late_or_is_large() {
         }
         assert_eq!((records(HISTORY), records(PAGE)), (0, 0));
     }
+}
+
+#[test]
+fn a_cursor_in_order_of_time_starts_the_walk_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let real = RocksState::open(dir.path(), &RocksShared::new(1 << 20, 1 << 20), IDENTITY).unwrap();
+    real.apply(&Vec::from_iter((1..=9).map(busy_entry)))
+        .unwrap();
+    let walk = |cursor: &[u8]| {
+        let mut versions = Vec::new();
+        real.ended_after(5, cursor, 100, &mut versions).unwrap();
+        versions
+    };
+    let all = walk(&[]);
+    assert_eq!(walk(&all[1].cursor(5)), all[2..]);
+    let by_time = [&all[1].end.to_be_bytes(), &all[1].key[..]].concat();
+    assert_eq!(walk(&by_time), all);
 }
 
 #[test]

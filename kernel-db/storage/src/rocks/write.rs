@@ -9,10 +9,9 @@ use std::path::Path;
 use bytes::Bytes;
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter, WriteBatch, WriteOptions};
 
-use super::history::history_records;
 use super::keys::{
-    CURRENT, HISTORY, MEMBERS, META, NEWEST, current_key, encode_meta, encode_row, evicted_key,
-    history_key, newest_key, rocks_error, session_key,
+    CURRENT, MEMBERS, META, NEWEST, current_key, encode_meta, encode_row, evicted_key, newest_key,
+    rocks_error, session_key,
 };
 use super::rows::read_row;
 use super::runs::run_records;
@@ -34,35 +33,31 @@ pub(crate) fn write(db: &DB, batch: WriteBatch) -> Result<()> {
 /// Receives records in order of keys; without a value the key is deleted.
 pub(crate) type Record<'r> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'r;
 
-/// The format in which old versions are written.
-pub(crate) enum History {
-    ByTime,
-    /// As a run, which also takes the `versions` of the pages that it has `replaced`. Only a batch
-    /// can replace pages.
-    ByKey {
-        replaced: Vec<Vec<u8>>,
-        versions: Vec<Past>,
-    },
+/// The run in which old versions are written. It also takes the `versions` of the pages that it has
+/// `replaced`. Only a batch can replace pages.
+pub(crate) struct NextRun {
+    pub(super) replaced: Vec<Vec<u8>>,
+    pub(super) versions: Vec<Past>,
 }
 
-impl History {
-    fn run(&self, new: &[Past], meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
-        match self {
-            Self::ByKey { replaced, versions } if !new.is_empty() => {
-                replaced.iter().try_for_each(|page| record(page, None))?;
-                let all = new.iter().chain(versions).collect();
-                run_records(all, meta.applied_index, record)
-            }
-            _ => Ok(()),
+impl NextRun {
+    fn write(&self, new: &[Past], meta: &StateMeta, record: &mut Record<'_>) -> Result<()> {
+        if new.is_empty() {
+            return Ok(());
         }
+        for page in &self.replaced {
+            record(page, None)?;
+        }
+        let all = new.iter().chain(&self.versions).collect();
+        run_records(all, meta.applied_index, record)
     }
 }
 
-/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `h`, `i`, `m`, `n`, `s`, `v`.
+/// Everything in `recent`, and `meta`, in order of RocksDB's keys: `c`, `m`, `n`, `s`, `v`.
 fn records(
     db: &DB,
     (recent, meta): (&Recent, &StateMeta),
-    history: History,
+    run: NextRun,
     record: &mut Record<'_>,
 ) -> Result<()> {
     let (mut key, mut value) = (Vec::new(), Vec::new());
@@ -74,9 +69,6 @@ fn records(
             Some(row) => record(&key, Some(fill_row(&mut value, row)))?,
             None => record(&key, None)?,
         }
-    }
-    if matches!(history, History::ByTime) {
-        history_records(db, recent.ended_after(0), record)?;
     }
     record(META, Some(&encode_meta(meta)))?;
     let mut replies: Vec<_> = recent.replies().collect();
@@ -96,10 +88,10 @@ fn records(
         value.extend_from_slice(reply);
         record(&key, Some(&value))?;
     }
-    history.run(recent.ended_after(0), meta, record)
+    run.write(recent.ended_after(0), meta, record)
 }
 
-pub(crate) fn fill_row<'v>(value: &'v mut Vec<u8>, (ts, row): (u64, &[u8])) -> &'v [u8] {
+fn fill_row<'v>(value: &'v mut Vec<u8>, (ts, row): (u64, &[u8])) -> &'v [u8] {
     value.clear();
     value.extend_from_slice(&ts.to_be_bytes());
     value.extend_from_slice(row);
@@ -111,12 +103,12 @@ pub(crate) fn spill_as_batch(
     db: &DB,
     recent: &Recent,
     meta: &StateMeta,
-    history: History,
+    run: NextRun,
 ) -> Result<()> {
     // One that grows copies what it holds, again and again. It gets what was written and, as history, what that replaced; room that is
     // not used costs nothing.
     let mut batch = WriteBatch::with_capacity_bytes(2 * recent.bytes());
-    records(db, (recent, meta), history, &mut into(&mut batch))?;
+    records(db, (recent, meta), run, &mut into(&mut batch))?;
     write(db, batch)
 }
 
@@ -137,11 +129,11 @@ pub(crate) fn spill_as_file(
     (options, path): (&Options, &Path),
     recent: &Recent,
     meta: &StateMeta,
-    history: History,
+    run: NextRun,
 ) -> Result<()> {
     let mut file = SstFileWriter::create(options);
     file.open(path).map_err(rocks_error)?;
-    records(db, (recent, meta), history, &mut |key, value| {
+    records(db, (recent, meta), run, &mut |key, value| {
         match value {
             Some(value) => file.put(key, value),
             None => file.delete(key),
@@ -175,7 +167,7 @@ pub(crate) fn apply_rare(
     batch: WriteBatch,
     entries: &[&AppliedEntry],
     meta: &StateMeta,
-    history: History,
+    run: NextRun,
 ) -> Result<()> {
     let mut gather = Gather {
         db,
@@ -199,16 +191,8 @@ pub(crate) fn apply_rare(
     if !meta.members.is_empty() {
         gather.put(MEMBERS.to_vec(), meta.members.to_vec());
     }
-    if matches!(history, History::ByTime) {
-        for past in std::mem::take(&mut gather.ended) {
-            gather.put(
-                history_key(HISTORY, past.end, &past.key),
-                encode_row(&past.row),
-            );
-        }
-    }
     gather.sort_in();
-    history.run(&gather.ended, meta, &mut into(&mut gather.batch))?;
+    run.write(&gather.ended, meta, &mut into(&mut gather.batch))?;
     write(db, gather.batch)
 }
 

@@ -25,10 +25,9 @@ const REFERENCE: &[u8] = b"segment";
 const ENTRY_BYTES_MIN: usize = 128 << 10;
 
 pub struct SegmentLogOptions {
-    /// Entries of this size go to segments, while `is_allowed` returns true.
+    /// Entries of this size go to segments.
     pub entry_bytes_min: usize,
     pub segment_bytes: u64,
-    pub is_allowed: Box<dyn Fn() -> bool + Send + Sync>,
     pub placed: Arc<Placed>,
     pub injected: Injection,
 }
@@ -38,7 +37,6 @@ impl Default for SegmentLogOptions {
         Self {
             entry_bytes_min: ENTRY_BYTES_MIN,
             segment_bytes: SEGMENT_BYTES,
-            is_allowed: Box::new(|| true),
             placed: Arc::default(),
             injected: Injection::default(),
         }
@@ -243,7 +241,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
 impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     fn append(&self, mut writes: Vec<LogWrite>, sync: bool) -> Result<()> {
         let mut entries = writes.iter().flat_map(|write| &write.entries);
-        if !sync || !entries.any(|e| self.is_large(e)) || !(self.options.is_allowed)() {
+        if !sync || !entries.any(|e| self.is_large(e)) {
             return self.inner.append(writes, sync);
         }
         let mut segments = self.segments();

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
@@ -49,9 +48,9 @@ fn holds(dir: &Path, number: u64) -> bool {
 }
 
 impl Node {
-    fn new(protocol: &Arc<AtomicU32>) -> Self {
+    fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let shared = RocksShared::new(8 << 20, 4 << 20).with_protocol(Arc::clone(protocol));
+        let shared = RocksShared::new(8 << 20, 4 << 20);
         let options = SegmentLogOptions {
             placed: shared.placed(),
             ..SegmentLogOptions::default()
@@ -65,10 +64,6 @@ impl Node {
             shared,
             index: 0,
         }
-    }
-
-    fn upgraded() -> Self {
-        Self::new(&Arc::new(AtomicU32::new(14)))
     }
 
     fn apply(&mut self, data: Bytes, sync: bool, fill: impl FnOnce(&mut AppliedEntry)) {
@@ -120,7 +115,7 @@ impl Node {
 
 #[test]
 fn a_value_is_written_once_and_deleting_it_moves_nothing() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..32, true);
     let names = |dir: &str| {
         let all = segments(&node.dir.path().join(dir)).into_iter();
@@ -145,7 +140,7 @@ fn a_value_is_written_once_and_deleting_it_moves_nothing() {
 
 #[test]
 fn a_sparse_segment_shrinks_and_a_copy_of_the_store_has_its_values() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..16, true);
     node.write(16..32, false);
     node.delete(3..30);
@@ -171,7 +166,7 @@ fn a_sparse_segment_shrinks_and_a_copy_of_the_store_has_its_values() {
 
 #[test]
 fn a_damaged_value_is_never_returned() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..4, true);
     let (path, _) = &segments(node.dir.path())[0];
     let mut bytes = std::fs::read(path).unwrap();
@@ -189,7 +184,7 @@ fn a_damaged_value_is_never_returned() {
 
 #[test]
 fn a_patched_value_shares_the_bytes_of_its_earlier_versions() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..2, true);
     let (before, mut versions) = (node.state_bytes(), vec![Bytes::from(block(0))]);
     for round in 1..=100 {
@@ -218,7 +213,7 @@ fn a_patched_value_shares_the_bytes_of_its_earlier_versions() {
 
 #[test]
 fn a_purge_leaves_no_deleted_value_in_any_segment() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..4, true);
     node.delete(1..2);
     node.apply(Bytes::new(), true, |entry| {
@@ -242,13 +237,10 @@ fn a_purge_leaves_no_deleted_value_in_any_segment() {
 
 #[test]
 fn the_values_of_a_released_store_move_into_segments() {
-    let protocol = Arc::new(AtomicU32::new(13));
-    let mut node = Node::new(&protocol);
+    let mut node = Node::new();
     node.write(0..40, false);
-    node.state.flush().unwrap();
-    node.state.reclaim().unwrap();
+    node.state.rewrite_as_released();
     assert_eq!(segments(node.dir.path()), []);
-    protocol.store(14, std::sync::atomic::Ordering::SeqCst);
     node.delete(0..1);
     node.state.reclaim().unwrap();
     let moved: u64 = segments(node.dir.path()).iter().map(|file| file.1).sum();
@@ -260,7 +252,7 @@ fn the_values_of_a_released_store_move_into_segments() {
 
 #[test]
 fn expired_values_that_share_a_run_with_later_versions_go_when_that_run_does() {
-    let mut node = Node::upgraded();
+    let mut node = Node::new();
     node.write(0..33, false);
     node.state.flush().unwrap();
     node.delete(0..32);

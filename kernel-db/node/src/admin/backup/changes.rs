@@ -12,14 +12,12 @@ use crate::admin::steps::invalid;
 use crate::peers::OnLoss;
 use crate::protocol::{Page, answer, call};
 use kernel_api::records::changes::{Buffered, Buffers, ChangeRequest, Cut, Position, Subscription};
-use kernel_base::error::{Error, Result};
+use kernel_base::error::Result;
 use kernel_replication::txn_manager::{Source, gone};
 use kernel_sql::Value;
 use kernel_sql::schema::{decode, encode};
 use kernel_storage::StateStore;
 
-/// The protocol version that has the peer call.
-const SINCE: u32 = 14;
 /// A silent node or a large commit delays the draining of the buffers by this much at most.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
@@ -32,7 +30,6 @@ enum Request {
 impl Backups {
     /// The row of `Step::Subscribe`.
     pub async fn subscribe(&self, json: &str) -> Result<Vec<Value>> {
-        self.require_upgraded()?;
         let request =
             Request::Subscribe(serde_json::from_str(json).map_err(|_| invalid("subscription"))?);
         let mut all: Vec<Buffered> = decode(&self.serve(&request)?.output)?;
@@ -79,7 +76,6 @@ impl Backups {
 
     /// The row of `Step::Changes`.
     pub async fn changes(&self, json: &str) -> Result<Vec<Value>> {
-        self.require_upgraded()?;
         let request: ChangeRequest = serde_json::from_str(json).map_err(|_| invalid("request"))?;
         let Ok(page) = self.ask(request.node, &Request::Read(request)).await else {
             return Ok(vec![Value::Null, Value::Null]);
@@ -92,17 +88,6 @@ impl Backups {
             Value::Bytea(page.output),
             position.as_ref().map_or(Value::Null, as_json),
         ])
-    }
-
-    fn require_upgraded(&self) -> Result<()> {
-        if self.cluster.event_loop.loops().versions.get().active >= SINCE {
-            return Ok(());
-        }
-        let message = "a continuous backup needs all nodes to run this release";
-        Err(
-            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .hint("finish the upgrade first"),
-        )
     }
 
     async fn ask(&self, node: u64, request: &Request) -> Result<Page> {

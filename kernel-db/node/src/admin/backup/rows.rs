@@ -20,7 +20,7 @@ use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::backup::may_be_restored;
-use kernel_storage::{Ended, Order, StateSnapshot};
+use kernel_storage::StateSnapshot;
 
 /// Keys or versions that one step visits.
 const STEP_KEYS: usize = 16 << 10;
@@ -140,8 +140,8 @@ fn read_unchanged(
     Ok(resume)
 }
 
-/// A cursor is the time up to which versions count (u64). After the first step, the walk's place
-/// follows: a timestamp (u64) and a key. Returns the next cursor.
+/// A cursor is the time up to which versions count (u64). After the first step, the store's cursor
+/// follows. Returns the next cursor.
 fn read_replaced(
     state: &dyn StateSnapshot,
     ts: u64,
@@ -149,25 +149,23 @@ fn read_replaced(
     out: &mut Vec<u8>,
 ) -> Result<Option<Vec<u8>>> {
     let until = cursor.try_get_u64().map_err(|_| invalid("cursor"))?;
-    let end = cursor.try_get_u64().ok();
-    let mut last = end.map(|end| (end, Bytes::copy_from_slice(cursor)));
+    let mut last = Bytes::copy_from_slice(cursor);
     let (mut visited, mut limit) = (0, 1);
     while visited < STEP_KEYS && out.len() < STEP_BYTES {
         let mut versions = Vec::new();
-        let after = last.as_ref().map(|(end, key)| (*end, &key[..]));
-        let order = state.ended_after(ts, after, limit, &mut versions)?;
-        let is_behind = |version: &Ended| order == Order::ByEnd && version.end > until;
-        let is_last = versions.len() < limit || versions.iter().any(is_behind);
+        state.ended_after(ts, &last, limit, &mut versions)?;
+        let is_last = versions.len() < limit;
         let mut largest = 1;
-        for version in versions.into_iter().take_while(|v| !is_behind(v)) {
+        for version in versions {
             if out.len() >= STEP_BYTES {
-                return Ok(next_cursor(until, last));
+                return Ok(Some(next_cursor(until, &last)));
             }
             if version.row.ts <= ts && version.end <= until {
                 append(out, &version.key, &version.row.value);
             }
             largest = largest.max(version.key.len() + version.row.value.len());
-            (last, visited) = (Some(order.place_after(ts, &version)), visited + 1);
+            last = version.cursor(ts);
+            visited += 1;
         }
         if is_last {
             return Ok(None);
@@ -175,9 +173,9 @@ fn read_replaced(
         // The sizes of the next versions are unknown, so the limit grows gradually.
         limit = (STEP_BYTES / largest).clamp(1, VERSIONS_MAX.min(limit * 4));
     }
-    Ok(next_cursor(until, last))
+    Ok(Some(next_cursor(until, &last)))
 }
 
-fn next_cursor(until: u64, last: Option<(u64, Bytes)>) -> Option<Vec<u8>> {
-    last.map(|(end, key)| [&until.to_be_bytes()[..], &end.to_be_bytes(), &key].concat())
+fn next_cursor(until: u64, last: &[u8]) -> Vec<u8> {
+    [&until.to_be_bytes(), last].concat()
 }

@@ -13,16 +13,12 @@ use crate::protocol::{RangeDigest, Scrub, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_storage::StateStore;
 
-/// The protocol version that introduced the call.
-const SINCE: u32 = 14;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const CATCH_UP_STEP: Duration = Duration::from_millis(20);
 
 /// None if the node is down, lags, or runs no such replica.
 pub async fn ask(cluster: &Cluster, node: u64, request: Scrub) -> Option<RangeDigest> {
-    if cluster.event_loop.loops().versions.get().active < SINCE {
-        return None;
-    } else if node == cluster.config.node_id {
+    if node == cluster.config.node_id {
         return serve(cluster, request).await.ok();
     }
     let response = cluster

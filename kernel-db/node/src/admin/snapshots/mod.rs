@@ -14,8 +14,7 @@ use tokio::time::Instant;
 
 use crate::clock::wall_us;
 use crate::cluster::{
-    Cluster, HOLD_TIME, HOLDS_MAX, Kept, KeptList, MAINTENANCE_TIMEOUT, PINS_SINCE, Schedule,
-    Schema, Snapshots,
+    Cluster, HOLD_TIME, HOLDS_MAX, Kept, KeptList, MAINTENANCE_TIMEOUT, Schedule, Schema, Snapshots,
 };
 use crate::system_tables::ClusterStatus;
 use kernel_base::error::{Error, Result};
@@ -61,12 +60,6 @@ impl NamedSnapshots {
 
     pub(super) fn require_available(&self) -> Result<()> {
         let refusal = |message| Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-        if self.cluster.event_loop.loops().versions.get().active < PINS_SINCE {
-            return Err(
-                refusal("snapshots and branches need all nodes to run this release")
-                    .hint("finish the upgrade first"),
-            );
-        }
         if self.cluster.config.history_window_s == 0 {
             return Err(refusal("the cluster keeps no history")
                 .hint("set history_window_s above 0 in the nodes' configuration"));

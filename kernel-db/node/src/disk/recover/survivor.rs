@@ -38,15 +38,13 @@ impl Replica {
         if self.store.meta().last_ts <= ts {
             return Ok(keys);
         }
-        let mut place: Option<(u64, Bytes)> = None;
+        let mut cursor = Bytes::new();
         loop {
             let mut versions = Vec::new();
-            let after = place.as_ref().map(|(end, key)| (*end, &key[..]));
-            let order = self
-                .store
-                .ended_after(ts, after, STEP_ROWS, &mut versions)?;
+            self.store
+                .ended_after(ts, &cursor, STEP_ROWS, &mut versions)?;
             let Some(last) = versions.last() else { break };
-            place = Some(order.place_after(ts, last));
+            cursor = last.cursor(ts);
             keys.extend(
                 versions
                     .iter()
@@ -113,10 +111,11 @@ pub fn replay(
     })?;
     // A node with a damaged list of nodes does not start, so it must not count towards a majority.
     dir.topology()?;
-    let versions = StoredVersions::open(copy)?;
-    let rocks = open::shared(config).with_protocol(versions.shared_active());
-    let log = open::with_segments(open_log(config, &dir)?, &dir, &versions, &rocks)?;
-    let log: Arc<dyn LogStore> = open::with_overflow(log, config, &dir, &versions)?;
+    // Applying the log writes this program's formats, so the copy needs its floor first.
+    StoredVersions::open(copy)?;
+    let rocks = open::shared(config);
+    let log = open::with_segments(open_log(config, &dir)?, &dir, &rocks)?;
+    let log: Arc<dyn LogStore> = open::with_overflow(log, config, &dir)?;
     let mut replicas = Vec::new();
     for group in groups.filter(|group| state_dir(copy, *group).exists()) {
         let identity = Identity {

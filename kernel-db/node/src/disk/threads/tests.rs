@@ -144,9 +144,12 @@ fn stuck_in_a_vote(
 ) -> (Threads, UnboundedReceiver<Report>, Sender<()>) {
     let (gate, gated) = bounded(0);
     let inner = Arc::new(Gated(MemLog::new(), gated));
-    let log = OverflowLog::open(inner, &dir.join("overflow"), "boot", move || may_defer);
+    let mut log = OverflowLog::open(inner, &dir.join("overflow"), "boot").unwrap();
+    if !may_defer {
+        log = log.with_bound(0);
+    }
     let (sender, reports) = unbounded_channel();
-    let threads = Threads::start(Arc::new(log.unwrap()), Duration::ZERO, sender).unwrap();
+    let threads = Threads::start(Arc::new(log), Duration::ZERO, sender).unwrap();
     let mut vote = job(9, true);
     (vote.group, vote.write.group, vote.write.entries) = (2, 2, Vec::new());
     assert!(threads.write(vec![vote]).is_none());

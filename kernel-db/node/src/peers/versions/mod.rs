@@ -5,14 +5,14 @@
 //! nodes have raised their floors. Only then may it write the new formats.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
-use crate::disk::datadir::{io_error, write_durably};
-use crate::protocol::{PROTOCOL, PROTOCOL_OLDEST};
-use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
+use crate::disk::datadir::write_durably;
+use crate::protocol::{PROTOCOL, PROTOCOL_OLDEST, VersionFile};
+use kernel_base::error::{Error, Result};
 
-const FILE: &str = "PROTOCOL";
+/// The version of the first admin client that sends its floor. Its calls have not changed since.
+const ADMIN_PROTOCOL_OLDEST: u32 = 13;
 
 /// A row of `dbos.versions`. Always `active <= floor <= newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,17 +53,16 @@ impl Versions {
 pub struct StoredVersions {
     path: PathBuf,
     current: Mutex<Versions>,
-    /// A copy of `current.active`.
-    active: Arc<AtomicU32>,
     /// The directory had no file `PROTOCOL` when this program opened it.
     pub is_new: bool,
 }
 
 impl StoredVersions {
-    /// Refuses a directory that needs a newer program. Call it before anything else is opened.
+    /// Refuses a directory that needs a newer program, and durably moves an older one to
+    /// [`PROTOCOL_OLDEST`]. Call it before anything else is opened.
     pub fn open(data_dir: &Path) -> Result<Self> {
-        let path = data_dir.join(FILE);
-        let (floor, active) = read(data_dir)?;
+        let path = data_dir.join(VersionFile::NAME);
+        let VersionFile { floor, active } = VersionFile::read(data_dir)?;
         let current = Mutex::new(Versions {
             newest: PROTOCOL,
             floor,
@@ -72,7 +71,6 @@ impl StoredVersions {
         let stored = Self {
             path,
             current,
-            active: Arc::new(AtomicU32::new(active)),
             is_new: floor == 0,
         };
         stored.raise(PROTOCOL_OLDEST, PROTOCOL_OLDEST)?;
@@ -83,19 +81,13 @@ impl StoredVersions {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The active version, for the layers below the node.
-    pub fn shared_active(&self) -> Arc<AtomicU32> {
-        Arc::clone(&self.active)
-    }
-
     /// Neither value decreases. They are durable before `get` returns them.
     pub fn raise(&self, floor: u32, active: u32) -> Result<()> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (floor, active) = (current.floor.max(floor), current.active.max(active));
         if (floor, active) != (current.floor, current.active) {
-            write_durably(&self.path, &format!("floor {floor}\nactive {active}\n"))?;
+            write_durably(&self.path, &VersionFile { floor, active }.text())?;
             (current.floor, current.active) = (floor, active);
-            self.active.store(active, Ordering::Release);
         }
         Ok(())
     }
@@ -103,9 +95,9 @@ impl StoredVersions {
     /// Checks the versions in the handshake of node `from`, or of the admin client if that is 0.
     pub fn admit(&self, from: u64, newest: u32, floor: u32) -> Result<()> {
         let own = self.get();
-        // The admin client stores nothing, so that of the last release works after an upgrade too.
-        let is_adjacent_client = from == 0 && own.newest.abs_diff(newest) <= 1;
-        if is_adjacent_client || own.accepts(newest, floor) {
+        // The admin client stores nothing, so that of an earlier release works after an upgrade too.
+        let is_known_client = from == 0 && (ADMIN_PROTOCOL_OLDEST..=PROTOCOL + 1).contains(&newest);
+        if is_known_client || own.accepts(newest, floor) {
             return Ok(());
         }
         let message = format!(
@@ -116,52 +108,6 @@ impl StoredVersions {
             "install the newer dbos on all nodes; only adjacent versions run together, and only until every node has the newer one",
         ))
     }
-}
-
-/// Fails if this program could not take the place of the node that last used the directory, while
-/// that node's peers keep running.
-pub fn check(data_dir: &Path) -> Result<()> {
-    let (_, active) = read(data_dir)?;
-    if (1..PROTOCOL_OLDEST).contains(&active) {
-        let message = format!(
-            "the cluster is at protocol version {active}, but this dbos runs only beside version {PROTOCOL_OLDEST} or later"
-        );
-        let hint = "upgrade one version at a time, or stop all nodes first";
-        return Err(Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(hint));
-    }
-    Ok(())
-}
-
-/// The stored floor and active version, or zeros. Refuses a directory that needs a newer program.
-fn read(data_dir: &Path) -> Result<(u32, u32)> {
-    let path = data_dir.join(FILE);
-    let (floor, active) = match std::fs::read_to_string(&path) {
-        Ok(text) => parse(&text).ok_or_else(|| {
-            Error::new(
-                sqlstate::DATA_CORRUPTED,
-                format!("{} is damaged", path.display()),
-            )
-            .hint(REPLACE_NODE_HINT)
-        })?,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => (0, 0),
-        Err(error) => return Err(io_error("read", &path, &error)),
-    };
-    if floor > PROTOCOL {
-        let message = format!(
-            "data directory {} needs protocol version {floor}, but this dbos has version {PROTOCOL}",
-            data_dir.display()
-        );
-        let hint = "the cluster was upgraded: run the newer version of dbos";
-        return Err(Error::new(sqlstate::CONFIG_FILE_ERROR, message).hint(hint));
-    }
-    Ok((floor, active))
-}
-
-fn parse(text: &str) -> Option<(u32, u32)> {
-    let mut lines = text.lines();
-    let mut field = |name: &str| lines.next()?.strip_prefix(name)?.parse::<u32>().ok();
-    let (floor, active) = (field("floor ")?, field("active ")?);
-    (active <= floor).then_some((floor, active))
 }
 
 #[cfg(test)]

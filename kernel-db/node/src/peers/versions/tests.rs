@@ -27,6 +27,16 @@ fn only_adjacent_programs_at_the_older_version_are_peers() {
 }
 
 #[test]
+fn a_peer_that_has_only_raised_its_floor_learns_the_switch_from_a_newer_program() {
+    let behind = node(5, 5, 4);
+    let newer = node(6, 5, 5);
+    assert!(behind.accepts(newer.newest, newer.floor));
+    assert!(newer.accepts(behind.newest, behind.floor));
+    assert_eq!(behind.after(&[Some(newer), None]), node(5, 5, 5));
+    assert_eq!(newer.after(&[Some(behind), None]), newer);
+}
+
+#[test]
 fn a_silent_node_delays_the_switch_unless_it_has_happened() {
     let waiting = node(6, 5, 5);
     assert_eq!(waiting.after(&[Some(waiting), None]), waiting);
@@ -35,13 +45,15 @@ fn a_silent_node_delays_the_switch_unless_it_has_happened() {
 }
 
 #[test]
-fn the_admin_client_of_the_last_release_is_admitted_after_the_switch() {
+fn the_admin_client_of_a_release_is_admitted_after_the_switch() {
     let dir = tempfile::tempdir().unwrap();
     let stored = StoredVersions::open(dir.path()).unwrap();
     stored.raise(PROTOCOL, PROTOCOL).unwrap();
     let last = PROTOCOL - 1;
     assert!(stored.admit(0, last, last).is_ok());
-    assert!(stored.admit(0, last - 1, last - 1).is_err());
+    assert!(stored.admit(0, 13, 13).is_ok());
+    assert!(stored.admit(0, 12, 0).is_err());
+    assert!(stored.admit(0, PROTOCOL + 2, PROTOCOL + 1).is_err());
     assert!(stored.admit(2, last, last).is_err());
 }
 
@@ -94,14 +106,14 @@ fn a_directory_of_a_newer_cluster_or_with_a_damaged_file_is_refused() {
     assert_eq!(open().unwrap(), initial);
     let newer = format!("floor {}\nactive {PROTOCOL}\n", PROTOCOL + 1);
     for (text, sqlstate) in [(&*newer, "F0000"), ("floor 1\n", "XX001"), ("", "XX001")] {
-        std::fs::write(dir.path().join(FILE), text).unwrap();
+        std::fs::write(dir.path().join(VersionFile::NAME), text).unwrap();
         assert_eq!(open().unwrap_err().sqlstate(), sqlstate);
         assert_eq!(
-            std::fs::read_to_string(dir.path().join(FILE)).unwrap(),
+            std::fs::read_to_string(dir.path().join(VersionFile::NAME)).unwrap(),
             text
         );
     }
     // After a full stop, a program may skip versions.
-    std::fs::write(dir.path().join(FILE), "floor 2\nactive 1\n").unwrap();
+    std::fs::write(dir.path().join(VersionFile::NAME), "floor 2\nactive 1\n").unwrap();
     assert_eq!(open().unwrap(), initial);
 }

@@ -80,7 +80,7 @@ impl<S: StateStore> Executor<S> {
             staged: part.staged,
             patched: Vec::new(),
         };
-        if config.writes_formats_of(14) && !part.staged {
+        if !part.staged {
             record.shorten(&self.overlay)?;
         }
         let writes = std::mem::take(&mut record.writes);
@@ -169,12 +169,7 @@ impl<S: StateStore> Executor<S> {
         Ok(Step::Stamped(COMMITTED))
     }
 
-    pub(super) fn settle(
-        &mut self,
-        config: &ReplicaConfig,
-        now: Now,
-        settle: &Settle,
-    ) -> Result<Step> {
+    pub(super) fn settle(&mut self, now: Now, settle: &Settle) -> Result<Step> {
         let txn = settle.txn;
         let Some(prepared) = self.doubt.prepared(txn) else {
             self.release(txn);
@@ -185,7 +180,7 @@ impl<S: StateStore> Executor<S> {
             if self.is_ahead_of_apply() {
                 return Ok(Step::ApplyFirst);
             }
-            return self.settle_staged(config, now, settle);
+            return self.settle_staged(now, settle);
         }
         let coordinator = prepared.record.coordinator;
         let mut rows = Vec::new();

@@ -88,10 +88,6 @@ impl<S: StateStore> Executor<S> {
             );
         }
         match ask {
-            // An earlier leader could take over, which does not know the other functions.
-            LeaseAsk::Ranges { .. } if !config.writes_formats_of(14) => {
-                return Ok(Leased::Reply(reply, false));
-            }
             LeaseAsk::Reads { .. } | LeaseAsk::Ranges { .. } => {
                 next.answer = Some(self.leases.next())
             }

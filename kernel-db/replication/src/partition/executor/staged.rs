@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use prost::Message as _;
 
 use super::Executor;
@@ -212,21 +212,17 @@ impl<S: StateStore> Executor<S> {
     /// What was current then and is not any more, with its value.
     fn overwritten_since(&self, stage: &Stage, prepared_ts: u64, range: &Span) -> Result<Found> {
         let mut found = Found::default();
-        let mut place = match stage.after.is_empty() {
-            true => None,
-            false => Some(place_of(&stage.after)?),
-        };
+        let mut cursor = stage.after.clone();
         loop {
             let read_rows = next_rows(found.looked_at, found.bytes);
             let mut ended = Vec::new();
-            let after = place.as_ref().map(|(end, key)| (*end, &key[..]));
             let store = &self.overlay.store;
-            let order = store.ended_after(stage.to_ts, after, read_rows, &mut ended)?;
+            store.ended_after(stage.to_ts, &cursor, read_rows, &mut ended)?;
             let over = ended.len() < read_rows;
             for version in ended {
                 // What ended later is this transaction's own doing, if it is being settled already.
                 let wanted = version.row.ts <= stage.to_ts && version.end <= prepared_ts;
-                place = Some(order.place_after(stage.to_ts, &version));
+                cursor = version.cursor(stage.to_ts);
                 found.look_at(&version.key, &version.row);
                 let is_chosen = stage.tables.is_empty() || is_among(&stage.tables, &version.key);
                 if wanted && is_chosen && range.contains(&version.key) {
@@ -234,8 +230,7 @@ impl<S: StateStore> Executor<S> {
                     found.writes.push((version.key, value));
                 }
                 if found.is_full() {
-                    found.next =
-                        place.map(|(end, key)| [&end.to_be_bytes()[..], &key].concat().into());
+                    found.next = Some(cursor);
                     return Ok(found);
                 }
             }
@@ -285,12 +280,7 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Writes, or drops, the next of the staged writes; with the last of them the record goes.
-    pub(super) fn settle_staged(
-        &mut self,
-        config: &ReplicaConfig,
-        now: Now,
-        settle: &Settle,
-    ) -> Result<Step> {
+    pub(super) fn settle_staged(&mut self, now: Now, settle: &Settle) -> Result<Step> {
         let txn = settle.txn;
         self.keep(txn, now)?;
         let Some(prepared) = self.doubt.prepared(txn) else {
@@ -302,7 +292,7 @@ impl<S: StateStore> Executor<S> {
             self.observe_commit(now, prepared_ts, ts)?;
         }
         // The change log of a repartitioning needs each key.
-        let takes_runs = config.writes_formats_of(14) && !self.change_log.is_active();
+        let takes_runs = !self.change_log.is_active();
         let Unstaged {
             mut rows,
             runs,
@@ -437,15 +427,4 @@ fn unstage(at: &Bytes, row: Bytes, rows: &mut Vec<(Bytes, Option<Bytes>, bool)>)
         rows.push((key, value, fresh));
     }
     Ok(())
-}
-
-/// End and key of a version, as `Staged::next` tells them.
-fn place_of(after: &Bytes) -> Result<(u64, Bytes)> {
-    let mut rest = after.clone();
-    if rest.len() < 8 {
-        return Err(Error::invalid_parameter(
-            "invalid history position in a rollback request",
-        ));
-    }
-    Ok((rest.get_u64(), rest))
 }

@@ -130,10 +130,8 @@ impl<S: StateStore> Executor<S> {
                     && let Some(stored) = StoredResponse::of_request(&result, progress.asker)
                 {
                     self.record_outcome(session, progress.next, stored);
-                    if config.writes_formats_of(14) {
-                        let awaited = standing.awaited.load(Ordering::Relaxed);
-                        self.sessions.release(session, awaited, &mut self.batch);
-                    }
+                    let awaited = standing.awaited.load(Ordering::Relaxed);
+                    self.sessions.release(session, awaited, &mut self.batch);
                     rests = Rests::Effect;
                 }
                 let goes_on = self.count_result(&standing, id, &result, None);

@@ -85,7 +85,7 @@ impl<S: StateStore> Executor<S> {
             }
             Work::Settle(settle) => {
                 self.end_waits(settle.txn, out);
-                self.settle(config, now, settle)
+                self.settle(now, settle)
             }
             Work::Resolve(resolve) => self.resolve(now, resolve),
             Work::Forget(forget) => {

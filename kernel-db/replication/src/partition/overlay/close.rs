@@ -42,7 +42,7 @@ impl<S: StateStore> Overlay<S> {
     /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
     /// is as before yields nothing. Empty if the batch changed nothing.
     pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
-        self.close_at(index, (0, 0), &mut Vec::new(), None)
+        self.close_at(index, (0, 0), &mut Vec::new(), &mut HashMap::new())
     }
 
     /// As `close_batch`, for an entry with the timestamp `ts`. `replaced` gets the small versions up
@@ -52,7 +52,7 @@ impl<S: StateStore> Overlay<S> {
         index: u64,
         (ts, cold_ts): (u64, u64),
         replaced: &mut Vec<(Bytes, Versioned)>,
-        mut patches: Option<&mut HashMap<Bytes, Patch>>,
+        patches: &mut HashMap<Bytes, Patch>,
     ) -> Vec<Op> {
         std::mem::take(&mut self.batch_ts).store(ts, Ordering::Relaxed);
         let mut records = std::mem::take(&mut self.records);
@@ -91,9 +91,7 @@ impl<S: StateStore> Overlay<S> {
             }
             if let Some(own_ts) = self.stamped.get(&key).copied() {
                 self.set_version(&key, own_ts);
-            } else if let (Some(patches), Base::Known(Some(old)), Some(new), false) =
-                (&mut patches, &base, &value, dropped)
-            {
+            } else if let (Base::Known(Some(old)), Some(new), false) = (&base, &value, dropped) {
                 patches.extend(between(&key, old, new).map(|patch| (key.clone(), patch)));
             }
             if let Some(row) = cold.filter(|_| !dropped && replaced.len() < REPLACED_MAX) {

@@ -260,7 +260,8 @@ impl<S: StateStore> Bench<S> {
         self.overlay
             .stamped
             .extend(resolved.map(|key| (key, ts - 5)));
-        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced, None);
+        let patches = &mut Default::default();
+        let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced, patches);
         assert!(self.overlay.batch_is_empty());
         let mut base = self.closed.clone();
         let mut seen = std::collections::BTreeSet::new();

@@ -5,7 +5,7 @@
 //! I/O layer carries outputs out in the order in which they appear.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use raft::eraftpb::Message;
@@ -106,8 +106,6 @@ pub struct ReplicaConfig {
     pub seed: u64,
     /// Becomes `TxnEnv::clock`. Only a transaction reads it.
     pub clock: kernel_base::clock::Clock,
-    /// The active protocol version of the cluster, which says what formats an entry may use.
-    pub protocol: Arc<AtomicU32>,
     /// A bug injected by a test.
     pub injected: Injection,
 }
@@ -151,14 +149,8 @@ impl ReplicaConfig {
             snapshot_patience_ticks: 200,
             seed: 0,
             clock: Default::default(),
-            protocol: Arc::new(AtomicU32::new(u32::MAX)),
             injected: Injection::default(),
         }
-    }
-
-    /// True if entries may use the formats that protocol `version` has introduced.
-    pub fn writes_formats_of(&self, version: u32) -> bool {
-        self.protocol.load(Ordering::Acquire) >= version
     }
 }
 

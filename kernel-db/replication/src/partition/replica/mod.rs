@@ -250,10 +250,7 @@ impl<S: StateStore> Replica<S> {
         self.backlog = requests;
     }
 
-    fn request(&mut self, mut request: Request, out: &mut Vec<Output>) -> Result<()> {
-        if !self.config.writes_formats_of(14) {
-            request.awaits_from = 0;
-        }
+    fn request(&mut self, request: Request, out: &mut Vec<Output>) -> Result<()> {
         self.has_new_request = true;
         let load = Load {
             is_log_full: self.driver.log_bytes() >= self.config.log_bytes_max,
@@ -510,7 +507,7 @@ impl<S: StateStore> Replica<S> {
         self.flush = false;
         // I3: the batch ran on the entries in flight, which are all up to here; this is its place.
         let index = self.driver.view().last + 1;
-        let cold_ts = (self.config.writes_formats_of(14)).then(|| self.store.cold_ts());
+        let cold_ts = self.store.cold_ts();
         let data = executor.seal(self.now, index, self.driver.held_by_all(), cold_ts);
         if self.config.injected.is(InjectedBug::ReplyBeforeCommit) {
             executor.reply_early(out);

@@ -1,5 +1,4 @@
 //! A statement of an explicit transaction that goes to a leader on another node, and the response.
-//! Both belong to protocol 14.
 
 use bytes::Bytes;
 

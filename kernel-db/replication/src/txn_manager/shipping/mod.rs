@@ -168,8 +168,7 @@ pub(super) fn leader_for(
     };
     let is_small =
         work.owned.is_empty() && !work.buffer.is_large() && work.known.room_for_locks() > 0;
-    let is_reachable = manager.env.leads(group) || manager.env.may_forward();
-    (suits_view && is_small && !holds.requester.implicit && is_reachable).then_some(group)
+    (suits_view && is_small && !holds.requester.implicit).then_some(group)
 }
 
 /// Runs `job` at the leader of `group`. None: the gateway must run it. A failed request leaves

@@ -59,7 +59,6 @@ pub struct State {
     slow: bool,
     /// As in `Plan`.
     pub ships_statements: bool,
-    forwards_statements: bool,
     config: Config,
     pub relocks: bool,
     pub has_savepoints: bool,
@@ -91,7 +90,6 @@ impl SimEnv {
             leaders: RefCell::new(vec![node; plan.all_groups() as usize]),
             slow: plan.slow_readers() && node == 1,
             ships_statements: plan.ships_statements(),
-            forwards_statements: plan.forwards_statements(),
             config,
             relocks: plan.relocks(),
             has_savepoints: plan.has_savepoints(),
@@ -208,10 +206,6 @@ impl Env for SimEnv {
                 heard => Err(unexpected(&heard)),
             }
         })
-    }
-
-    fn may_forward(&self) -> bool {
-        self.forwards_statements
     }
 
     fn forward(&self, group: u32, statement: Bytes) -> Task<Result<Bytes>> {
