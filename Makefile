@@ -283,6 +283,7 @@ long-upgrade: setup-long rocksdb $(RELEASED)
 	cp "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/release/dbos-next-version"
 	cp "$(RELEASED)" "$(CARGO_TARGET_DIR)/release/dbos-released"
 	$(LONG) --test commands -- --ignored live_upgrade::long_
+	$(LONG) --test upgrade -- --ignored long_
 
 long-boot: long-build
 	$(LONG) --test commands -- --ignored boot::long_ boot::systemd::long_

@@ -253,6 +253,7 @@ pub(crate) async fn restart_rolling(spec: &ClusterSpec, report: Report<'_>) -> R
     nodes
         .iter()
         .try_for_each(|node| spec.check_startable(*node))?;
+    spec.check_runs_beside(spec.ids())?;
     nodes.sort_by_cached_key(|node| process::running(spec, *node).is_some());
     for node in nodes {
         let started = Instant::now();

@@ -3,6 +3,7 @@
 use std::fs;
 
 use dbos_operation::{Failure, Result};
+use kernel_api::protocol::VersionFile;
 use kernel_api::{Durability, NodeConfig};
 
 use crate::home::{ClusterSpec, NEW_NODE};
@@ -120,6 +121,18 @@ impl ClusterSpec {
                 let (path, log) = (path.display(), log.display());
                 Failure::new(format!("{path}: cannot write log_file {log}: {error}"))
             })
+    }
+
+    /// Fails if this program could not run beside those of `nodes` that are running. A node that it
+    /// started anyway would refuse them, and its data would refuse their program.
+    pub(crate) fn check_runs_beside(&self, nodes: impl IntoIterator<Item = u16>) -> Result<()> {
+        for node in nodes {
+            if process::running(self, node).is_some() {
+                let file = VersionFile::read(&self.data_dir(node)).map_err(node_failure)?;
+                file.check_rolling_restart().map_err(node_failure)?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if `cluster.toml` contradicts the configuration of a node. Skips unreadable files.

@@ -27,6 +27,9 @@ pub(crate) fn nodes(spec: &ClusterSpec) -> Result<Vec<u16>> {
     if !obstacles.is_empty() && !spec.have_majority(&usable) {
         return Err(obstacles.remove(0));
     }
+    if !startable.is_empty() {
+        spec.check_runs_beside(spec.ids())?;
+    }
     obstacles.into_iter().for_each(report_not_started);
     Ok(startable)
 }

@@ -76,6 +76,7 @@ async fn on_machines(spec: &ClusterSpec, node: Option<u16>, report: Report<'_>) 
 fn start_process(spec: &ClusterSpec, node: u16) -> Result<()> {
     spec.check_node(node)?;
     spec.check_startable(node)?;
+    spec.check_runs_beside(spec.ids().into_iter().filter(|other| *other != node))?;
     process::stop(spec, [node].into_iter())?;
     ports::check_ports(spec, &[node])?;
     process::start(spec, node).map(drop)

@@ -4,6 +4,7 @@
 //! `scripts/build/upgrade-fixture.sh`. Its nodes were killed, so part of the data is only in the Raft log.
 
 mod all_services;
+mod protocol_13;
 mod release_26a52e5f;
 
 use std::path::Path;
@@ -28,7 +29,7 @@ fn unpack(archive: &str) -> Home {
     let nodes = (1..=3).map(|node| format!("node-{node}/config.toml"));
     for file in nodes.chain(["cluster.toml".to_string()]) {
         let path = home.path().join("dbos/default").join(file);
-        // Later archives have one node.
+        // Some archives have one node.
         let Ok(text) = std::fs::read_to_string(&path) else {
             continue;
         };
