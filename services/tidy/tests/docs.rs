@@ -200,3 +200,22 @@ fn tables_and_functions_are_found_and_indexes_are_not() {
                CREATE OR REPLACE FUNCTION c(k int4)\n-- CREATE TABLE d";
     assert_eq!(created_objects(sql), ["a", "c"]);
 }
+
+#[test]
+fn the_table_of_formats_has_each_variant_with_its_protocol_version() {
+    let source = read(&root().join("kernel-db/base/src/format.rs"));
+    let arms = source.lines().filter_map(|line| {
+        let arm = line.trim().strip_prefix("Self::")?;
+        arm.trim_end_matches(',').split_once(" => ")
+    });
+    let variants = BTreeSet::from_iter(arms);
+    let page = read(&root().join("docs/internals/upgrades.md"));
+    let rows = page.lines().filter_map(|line| {
+        let mut cells = line.strip_prefix('|')?.split('|').map(str::trim);
+        let version = cells.next().filter(|cell| cell.parse::<u32>().is_ok())?;
+        let name = cells.next()?.strip_prefix('`')?.strip_suffix('`')?;
+        Some((name, version))
+    });
+    assert!(!variants.is_empty());
+    assert_eq!(BTreeSet::from_iter(rows), variants);
+}
