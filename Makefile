@@ -333,7 +333,7 @@ check: setup-history setup-check any-rocksdb
 	$(STEP) 'Compiling the workspace with clippy'
 	$(NO_WARNINGS) $(CI_TEST) --no-run
 	$(NO_WARNINGS) $(CI_TEST) --no-run --benches
-	$(CI_TEST) --test build --test docs --test licences --test rules
+	$(CI_TEST) --test build --test docs --test imports --test licences --test procedures --test rules
 
 fuzz: setup
 	@CARGO="$(CARGO)" scripts/build/fuzz.sh "$(CARGO_TARGET_DIR)/fuzz" "$(FUZZ_SECONDS)" $(ONLY)

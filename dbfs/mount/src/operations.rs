@@ -3,8 +3,6 @@
 //! Linux checks permissions and most argument errors itself (`default_permissions`). A request that
 //! changes nothing is [`killable`]. A change is not, because it could take effect after later ones.
 
-mod steps;
-
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -12,24 +10,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume, fresh_number};
 use fuser::asynchronous::{
     AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, ReadResponse,
     RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
-    Errno, FallocateFlags, FileHandle, FileType, INodeNo, InitFlags, KernelConfig, LockOwner,
-    LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
+    Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
+    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
 };
 
 use crate::attributes::xattr_name;
 use crate::callers::acting;
 use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
-use crate::reply::{statfs, stored_name};
+use crate::reply::{statfs, stored_name, type_bits};
 use crate::state::State;
 use crate::{acl, lock};
-use steps::{new_inode, opened, range_lock};
 
 pub(crate) struct Operations(pub Arc<State>);
 
@@ -565,5 +562,74 @@ impl AsyncFilesystem for Operations {
             self.0.changing(inode, change).await
         })
         .await
+    }
+}
+
+impl Operations {
+    /// Runs a request for the job of its caller.
+    fn serve<F: Future>(
+        &self,
+        context: &RequestContext,
+        request: F,
+    ) -> impl Future<Output = F::Output> {
+        acting(self.0.callers.of(context.pid()), request)
+    }
+
+    /// Creates an inode and returns it as stored.
+    async fn make(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        new: NewInode<'_>,
+        umask: Mode,
+    ) -> Result<Inode> {
+        let entry = (self.0.number(parent), Some(&*stored_name(name)?));
+        self.0.create_in(entry, new, umask.bits().into()).await
+    }
+
+    async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
+        let entry = (self.0.number(parent), &*stored_name(name)?);
+        if !as_directory && self.0.remove_locally(entry).await.is_some() {
+            return Ok(());
+        }
+        let change =
+            |volume: Volume| async move { volume.unlink(entry.0, entry.1, as_directory).await };
+        let entries = [entry];
+        self.0
+            .changing_entries(Touched::entries(&entries), change, |()| Outcome::Removed)
+            .await
+    }
+}
+
+fn new_inode(state: &State, kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {
+    NewInode {
+        number: fresh_number(),
+        mode: type_bits(kind) | u32::from(mode.bits()),
+        uid: state.owner.is_none().then_some(owner.uid),
+        gid: state.owner.is_none().then_some(owner.gid),
+        ..NewInode::default()
+    }
+}
+
+fn opened((handle, flags): (u64, FopenFlags)) -> OpenResponse {
+    OpenResponse::new(FileHandle(handle), flags)
+}
+
+fn range_lock(
+    inode: i64,
+    owner: LockOwner,
+    (start, end): (u64, u64),
+    kind: LockType,
+    pid: u32,
+) -> Lock {
+    Lock {
+        inode,
+        is_flock: false,
+        mount: 0,
+        owner: owner.0 as i64,
+        first: start.min(i64::MAX as u64) as i64,
+        last: end.min(i64::MAX as u64) as i64,
+        exclusive: (kind != LockType::Unlock).then_some(kind == LockType::Write),
+        pid,
     }
 }

@@ -8,7 +8,7 @@
 #![no_main]
 
 // A dependency on the node's crate would build RocksDB.
-#[path = "../../node/src/peers/fuzz.rs"]
+#[path = "../../host/src/peers/fuzz.rs"]
 mod peers;
 
 use std::path::Path;

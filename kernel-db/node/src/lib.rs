@@ -17,7 +17,7 @@
 //! 4. `Gateway::attempt` calls `Gateway::target` (`gateway/target.rs`), which computes the slot of
 //!    `$1`, and from it the partition.
 //! 5. `Gateway::attempt_group` (`gateway/forward.rs`) asks `Cluster::leader_of` (`cluster/mod.rs`)
-//!    for the partition's leader. If that is on another node, `Peers::call_leader` (`peers/mod.rs`)
+//!    for the partition's leader. If that is on another node, `Peers::call_leader` (`kernel-host`)
 //!    sends the statement there. That node's `Parts::call` (`parts/peer_calls.rs`) passes it to
 //!    `Gateway::run_forwarded`, which plans it again.
 //! 6. On the leader's node, `EventLoop::request` (`event_loop/mod.rs`) puts the request into
@@ -26,7 +26,7 @@
 //!    `kernel-replication`. The replica runs the statement on its overlay and holds the response.
 //!    At the end of the turn it proposes all new writes as one Raft entry.
 //! 8. `EventLoop::carry_out` (`event_loop/mod.rs`) performs the replica's outputs. It sends the
-//!    entry to the followers, and queues it for the log writer thread (`disk/threads/mod.rs`).
+//!    entry to the followers, and queues it for the log writer thread (`kernel-host`).
 //! 9. The log writer's report and the followers' acknowledgements (`peers/server.rs`) arrive in a
 //!    later turn, and commit the entry. `EventLoop::reply` returns the response to the gateway, and
 //!    the apply thread writes the rows to the state store.
@@ -38,7 +38,7 @@
 //! | Statement | Continues in |
 //! |---|---|
 //! | a prepared call whose leader is on this node | `Calls::submit` (`gateway/direct.rs`), then step 7 |
-//! | a read of several partitions | `Gateway::read` (`gateway/reads.rs`) |
+//! | a read of several partitions | `Gateway::read` (`gateway/snapshot/mod.rs`) |
 //! | a write to several partitions | `Gateway::run_at_gateway` (`gateway/txn/implicit.rs`) |
 //! | DDL or dynamic SQL | `Gateway::run_dynamic` (`gateway/txn/dynamic.rs`) |
 //! | one in an explicit transaction | `GatewayTxn::run` (`gateway/txn/explicit.rs`) |
@@ -46,48 +46,44 @@
 //!
 //! # The folders
 //!
-//! [`run()`] opens the data directory, starts the event loops, and stops them in order.
+//! Each module imports only modules above it in this table, and a test in `services/tidy` checks
+//! that. A job for another event loop names the part that it needs by its type (`Loops::ask`).
 //!
-//! | Folder | Holds |
+//! | Module | Holds |
 //! |---|---|
-//! | `parts` | the construction of one loop's parts, and the dispatch of requests to them |
-//! | `admin` | one type for each administrative job |
-//! | `clients` | logins, the audit log, notifications and temporary schemas |
+//! | `event_loop` | the thread that steps replicas, and its periodic maintenance |
+//! | `peers` | the serving of other nodes' connections |
+//! | `cluster` | the way to each group's leader, snapshots and the catalogue |
 //! | `gateway` | the planning, routing and retrying of statements |
 //! | `system_tables` | the tables of the schema `dbos` that are gathered from all nodes |
-//! | `cluster` | the way to each group's leader, snapshots and the catalogue |
-//! | `event_loop` | the thread that steps replicas, and its periodic maintenance |
-//! | `peers` | the connections between nodes, placement and protocol versions |
-//! | `disk` | the data directory, the log writer and the apply threads |
-//! | `resources` | the memory budget, and the roles' shares of memory and processors |
-//! | `monitor` | events, samples, metrics and the log file |
+//! | `clients` | logins, the audit log, notifications and temporary schemas |
+//! | `admin` | one type for each administrative job |
+//! | `parts` | the construction of one loop's parts, and the dispatch of requests to them |
+//! | `samples` | what the monitor and the metrics read from each loop |
+//! | `open` | the opening of each loop's replicas |
+//! | `running` | the tasks and the thread of one loop |
+//! | `run` | the start of a node, and its stop |
 //!
-//! The settings, the peer protocol's messages and the admin client are in `kernel-api`.
+//! The disk, the links to other nodes, memory and the monitor are in `kernel-host`. The settings, the
+//! peer protocol's messages and the admin client are in `kernel-api`.
 
 pub mod admin;
 mod clients;
-mod clock;
 mod cluster;
-mod disk;
 mod event_loop;
 mod gateway;
-mod huge_pages;
-mod monitor;
+mod open;
 mod parts;
 mod peers;
-mod resources;
-mod restart;
 mod run;
-mod steady_time;
+mod running;
+mod samples;
 mod system_tables;
-mod timer;
 
-pub use disk::{recover, threads};
-pub use huge_pages::do_without_huge_pages;
 pub use kernel_api::{Durability, NodeAddress, NodeConfig, WhenFull, protocol};
-pub use resources::CountingAllocator;
-pub use restart::{Preflight, Stopped, check};
+pub use kernel_host::disk::threads;
+pub use kernel_host::huge_pages::do_without_huge_pages;
+pub use kernel_host::recover;
+pub use kernel_host::resources::CountingAllocator;
+pub use kernel_host::restart::{Preflight, Stopped, check};
 pub use run::{run, run_on, run_restartable, terminated};
-
-/// The state store of a real node.
-type State = kernel_storage::replaceable::ReplaceableState;

@@ -6,24 +6,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::monitor::Recorder;
-use super::restart::{Preflight, Stopped};
-use super::{NodeConfig, do_without_huge_pages};
-use crate::disk::datadir::DataDir;
-use crate::disk::open::{open, open_log};
 use crate::event_loop::loops::Loops;
-use crate::event_loop::tasks::{LoopThreads, RunningLoop, block_on};
-use crate::monitor::logging;
-use crate::monitor::metrics::Metrics;
-use crate::monitor::vitals;
-use crate::peers::disks::Disks;
-use crate::resources::memory;
-use crate::resources::space::{self, SpaceGauge};
-use crate::steady_time::Timekeeper;
+use crate::open::plan_loops;
+use crate::running::{LoopThreads, RunningLoop, block_on};
+use crate::samples::{self, sampler};
+use crate::{NodeConfig, Preflight, Stopped, do_without_huge_pages};
 use kernel_base::error::{Error, Result};
+use kernel_host::disk::datadir::DataDir;
+use kernel_host::monitor::Recorder;
+use kernel_host::monitor::logging;
+use kernel_host::monitor::metrics::Metrics;
+use kernel_host::monitor::vitals;
+use kernel_host::peers::disks::Disks;
+use kernel_host::resources::memory;
+use kernel_host::resources::space::{self, SpaceGauge};
+use kernel_host::storage::{OpenLog, open, open_log};
+use kernel_host::tasks::spawn_local;
+use kernel_host::timekeeper::Timekeeper;
 use kernel_pg_server as pg;
 use kernel_storage::LogStore;
 use kernel_storage::format::Identity;
@@ -53,7 +56,7 @@ where
 {
     let own = config.clone();
     let log = move |dir: &Path, identity| open_log(&own, dir, identity);
-    run_with(config, shutdown, log, Some(preflight))
+    run_with(config, Box::pin(shutdown), Box::new(log), Some(preflight))
 }
 
 /// As `run`, with a log store that `log` opens, given its directory and whose it is: tests break the disk under it.
@@ -62,19 +65,16 @@ where
     F: Future<Output = ()> + 'static,
     L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
 {
-    run_with(config, shutdown, log, None).map(drop)
+    run_with(config, Box::pin(shutdown), Box::new(log), None).map(drop)
 }
 
-fn run_with<F, L>(
+/// Not generic, so that the node is compiled once, and in this crate.
+fn run_with(
     mut config: NodeConfig,
-    shutdown: F,
-    log: L,
+    shutdown: LocalBoxFuture<'static, ()>,
+    log: OpenLog<'_>,
     preflight: Option<Preflight>,
-) -> Result<Stopped>
-where
-    F: Future<Output = ()> + 'static,
-    L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
-{
+) -> Result<Stopped> {
     config.validate()?;
     memory::apply_budget(&mut config);
     kernel_sql::install();
@@ -89,16 +89,12 @@ where
     result
 }
 
-async fn node<F, L>(
+async fn node(
     mut config: NodeConfig,
-    shutdown: F,
-    log: L,
+    shutdown: LocalBoxFuture<'static, ()>,
+    log: OpenLog<'_>,
     preflight: Option<Preflight>,
-) -> Result<Stopped>
-where
-    F: Future<Output = ()> + 'static,
-    L: FnOnce(&Path, Identity) -> Result<Arc<dyn LogStore>>,
-{
+) -> Result<Stopped> {
     let own = config.own()?.clone();
     // Ports first: a second start of the same node says so before it touches anything.
     let mut clients = pg::Listener::from(bind(own.sql, "sql").await?);
@@ -111,10 +107,10 @@ where
     space::prepare_start(&mut config);
     let time = Timekeeper::start(&config);
     let disks = Disks::open(dir.path())?;
-    let (storage, planned) = open(&config, &dir, log)?;
-    let loops = Arc::clone(&storage.loops);
+    let storage = Arc::new(open(&config, &dir, log)?);
+    let (loops, planned) = plan_loops(&storage)?;
     if let Some(preflight) = preflight {
-        loops.restart.preflight.get_or_init(|| preflight);
+        loops.node.restart.preflight.get_or_init(|| preflight);
     }
     let limits = limits(&config, &loops);
     let stop = CancellationToken::new();
@@ -134,21 +130,34 @@ where
     threads.start().await?;
     storage.remove_orphans();
     let gauge = SpaceGauge::new(&config, storage.rocks.clone());
-    let _vitals = vitals::watch(own.id, Arc::clone(&loops), gauge, time)?;
+    let history = &loops.node.history;
+    let problems = &loops.node.problems;
+    let _vitals = vitals::watch(
+        own.id,
+        Arc::clone(history),
+        Arc::clone(problems),
+        gauge,
+        time,
+    )?;
     let first = RunningLoop::start(first, server);
-    let recorder = Recorder::start(&config, &first);
-    tokio::task::spawn_local(Rc::clone(&first.server).run(peers, disks, owner_only));
+    let seconds = sampler(&loops, samples::end_second);
+    let recorder = Recorder::start(&config, Arc::clone(history), &first.peers, seconds);
+    spawn_local(Rc::clone(&first.server).run(peers, disks, owner_only));
     if let Some(listener) = metrics {
         let metrics = Metrics {
-            loops: Arc::clone(&loops),
+            samples: sampler(&loops, samples::metrics),
+            history: Arc::clone(history),
+            problems: Arc::clone(problems),
+            unsent: Arc::clone(&loops.node.unsent),
+            certificates: loops.node.certificates.clone(),
             requests: limits.requests,
             shared: storage.rocks.clone(),
         };
-        tokio::task::spawn_local(metrics.serve(listener));
+        metrics.spawn(listener);
     }
     let cores = loops.count();
     tracing::info!(node = own.id, sql = %own.sql, peer = %own.peer, cores, "node started");
-    let stopped = until_stopped(shutdown, loops.restart.due.clone()).await?;
+    let stopped = until_stopped(shutdown, loops.node.restart.due.clone()).await?;
     tracing::info!("stopping");
     stop.cancel();
     recorder.stop().await;
@@ -176,14 +185,14 @@ async fn until_stopped(
 
 /// On a secure node, requires logins of the clients and starts to watch the certificates.
 fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::Listener {
-    let Some(certificates) = loops.certificates.clone() else {
+    let Some(certificates) = loops.node.certificates.clone() else {
         tracing::warn!(
             "every Unix user of this machine may connect as a superuser; to prevent that, set \
              allow_local_users = false on all nodes"
         );
         return clients;
     };
-    tokio::task::spawn_local(Arc::clone(&certificates).watch());
+    spawn_local(Arc::clone(&certificates).watch());
     clients.with_security(pg::Security {
         acceptor: Box::new(move || certificates.acceptor()),
         secret: config.cluster_number(),
@@ -194,27 +203,26 @@ fn secure(clients: pg::Listener, config: &NodeConfig, loops: &Loops) -> pg::List
 /// Returns true if no replica is in crash recovery.
 async fn stop_loops(loops: &Loops, data_dir: &Path) -> Result<bool> {
     let all = || 0..loops.count();
-    let complete = loops.ask_each(all(), RunningLoop::drain).await;
-    loops.ask_each(all(), RunningLoop::hand_over).await;
-    let stop = |running: &RunningLoop| {
+    let complete = loops
+        .ask_each(all(), |running: Rc<RunningLoop>| running.drain())
+        .await;
+    loops
+        .ask_each(all(), |running: Rc<RunningLoop>| running.hand_over())
+        .await;
+    let stop = |running: Rc<RunningLoop>| {
         running.stop();
         std::future::ready(())
     };
     loops.ask_each(all(), stop).await;
-    let flushed = loops.ask_each(all(), RunningLoop::flush).await;
+    let flushed = loops
+        .ask_each(all(), |running: Rc<RunningLoop>| running.flush())
+        .await;
     flushed.into_iter().collect::<Result<()>>()?;
-    loops.changes.save(data_dir, loops.versions.get().active);
+    loops
+        .node
+        .changes
+        .save(data_dir, loops.node.versions.get().active);
     Ok(!complete.contains(&false))
-}
-
-/// The calling thread is on the way of every commit, and mostly asleep: it should run as soon as it is woken.
-pub(super) fn shorten_slices(thread: &str) {
-    if let Err(error) = timeslice::shorten_own() {
-        tracing::warn!(
-            thread,
-            "cannot shorten the scheduler time slice, so a busy machine may delay commits by milliseconds: {error}"
-        );
-    }
 }
 
 /// Bounds of the client side.
@@ -227,7 +235,7 @@ fn limits(config: &NodeConfig, loops: &Loops) -> pg::Limits {
         message_bytes: config.message_bytes_max as usize,
         requests: pg::Budget::within(request_bytes as usize, memory::check_room),
         kept: pg::Budget::within(kept_bytes as usize, memory::check_room),
-        unsent: Arc::clone(&loops.unsent),
+        unsent: Arc::clone(&loops.node.unsent),
         drain: DRAIN,
         ..pg::Limits::default()
     };
@@ -246,7 +254,7 @@ fn add_memory_uses(config: &NodeConfig, loops: &Loops, limits: &pg::Limits) {
     ] {
         let budget = Arc::clone(budget);
         let bound_bytes = bound_bytes.min(config.memory_bytes_max);
-        (loops.memory_uses).add(name, bound_bytes, move || budget.used());
+        (loops.node.memory_uses).add(name, bound_bytes, move || budget.used());
     }
 }
 

@@ -144,7 +144,12 @@ impl Server {
 
     /// Serves clients until `stop` is cancelled, then waits for their connections to end, at most
     /// `limits.drain`.
-    pub async fn serve(mut self, backend: Rc<dyn Backend>) {
+    pub fn serve(self, backend: Rc<dyn Backend>) -> futures::future::LocalBoxFuture<'static, ()> {
+        // Boxed, so that the connections' code is compiled in this crate.
+        Box::pin(self.accept_all(backend))
+    }
+
+    async fn accept_all(mut self, backend: Rc<dyn Backend>) {
         let security = self.listener.as_mut().and_then(|own| own.security.take());
         let shared = Rc::new(Shared {
             gate: security.map(|security| Gate::new(security, Rc::clone(&backend))),

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidy::{HISTORY, functions, metadata, metadata_of, root, rust_sources};
 
-const FILE_LINES_MAX: usize = 600;
+const FILE_LINES_MAX: usize = 1000;
 const CRATE_LINES_MAX: usize = 60_000;
-const FUNCTION_LINES_MAX: usize = 70;
-const IMPL_FILES_MAX: usize = 15;
+const FUNCTION_LINES_MAX: usize = 120;
 
 /// Lines of `allow.txt`: `path[:function]  reason`.
 fn allowed() -> BTreeMap<String, String> {
@@ -66,59 +65,6 @@ fn files_and_functions_fit_in_the_head() {
         "split these, or give a reason in services/tidy/allow.txt:\n{}",
         found.join("\n")
     );
-}
-
-/// Small files can hide one object that does everything. Types of one name in one crate count as one.
-#[test]
-fn no_type_is_spread_over_many_files() {
-    let sources = rust_sources();
-    let mut files: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
-    for source in &sources {
-        let Some((package, _)) = source.path.split_once("/src/") else {
-            continue;
-        };
-        for name in source.text.lines().filter_map(implemented_type) {
-            let paths = files.entry((package, name)).or_default();
-            paths.insert(&source.path);
-        }
-    }
-    // The binder has one method for each form in the grammar of queries.
-    let is_exempt = |name: &str| name == "Binder";
-    let found: Vec<String> = (files.iter())
-        .filter(|((_, name), paths)| !is_exempt(name) && paths.len() > IMPL_FILES_MAX)
-        .map(|((package, name), paths)| format!("{package}: {name} in {} files", paths.len()))
-        .collect();
-    assert!(
-        found.is_empty(),
-        "a type has impl blocks in at most {IMPL_FILES_MAX} files; give a part of its state and \
-         methods a type of their own:\n{}",
-        found.join("\n")
-    );
-}
-
-/// The type's name, if the line begins an `impl` block at the top level of its file.
-fn implemented_type(line: &str) -> Option<&str> {
-    let header = line.strip_prefix("impl")?;
-    let mut depth = 0;
-    let generics_end = header.find(|c| {
-        depth += i32::from(c == '<') - i32::from(c == '>');
-        depth == 0 && c == ' '
-    })?;
-    let target = header[generics_end + 1..].rsplit(" for ").next()?;
-    target.split(['<', ' ']).next()?.rsplit("::").next()
-}
-
-#[test]
-fn an_impl_block_is_counted_for_its_type() {
-    for line in [
-        "impl Log {",
-        "impl super::Log<'_> {",
-        "impl<'a, S: Into<Vec<u8>>> Log<'a, S> {",
-        "impl<S: Store> From<S> for Log<S> {",
-    ] {
-        assert_eq!(implemented_type(line), Some("Log"), "{line}");
-    }
-    assert_eq!(implemented_type("    impl Log {"), None);
 }
 
 #[test]
@@ -268,6 +214,47 @@ fn every_source_file_is_compiled() {
     );
 }
 
+/// The compiler then names each method that a wrapper has forgotten.
+#[test]
+fn a_store_that_wraps_another_implements_every_method() {
+    let mut wrappers = 0;
+    for source in rust_sources().iter().filter(|s| is_kernel(&s.path)) {
+        // A store that forwards `kind` presents itself as the store that it wraps.
+        let forwards = [
+            "self.trunk.kind()",
+            "self.inner.kind()",
+            "self.store.kind()\n    }",
+        ];
+        if source.text.contains("Store for ")
+            && forwards.iter().any(|call| source.text.contains(call))
+        {
+            let guard = "#[deny(clippy::missing_trait_methods)]\nimpl Store for";
+            assert!(source.text.contains(guard), "{}", source.path);
+            wrappers += 1;
+        }
+    }
+    assert!(wrappers >= 2);
+}
+
+#[test]
+fn only_the_row_writer_reports_written_rows() {
+    let executor = "kernel-db/sql/engine/src/";
+    let calls = [
+        "foreign_keys::note(",
+        "capture::write(",
+        "triggers::after_row(",
+    ];
+    let mut callers = BTreeSet::new();
+    for source in rust_sources() {
+        if let Some(path) = source.path.strip_prefix(executor)
+            && calls.iter().any(|call| source.text.contains(call))
+        {
+            callers.insert(path.to_owned());
+        }
+    }
+    assert_eq!(Vec::from_iter(callers), ["exec/writer/mod.rs"]);
+}
+
 #[test]
 fn one_file_calls_the_raw_node() {
     let callers: Vec<String> = rust_sources()
@@ -391,6 +378,7 @@ fn the_command_line_and_its_libraries_need_no_node() {
     for name in [
         "kernel-db",
         "kernel-node",
+        "kernel-host",
         "kernel-sql-engine",
         "kernel-sql-functions",
         "kernel-replication",

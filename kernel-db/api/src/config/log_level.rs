@@ -56,7 +56,7 @@ fn filter(log_level: &str) -> Result<EnvFilter> {
         return Err(invalid(format!("{word:?} is not a log level")));
     }
     let translated = directives.iter().flat_map(|d| translate(d));
-    let translated: Vec<String> = translated.collect();
+    let translated: Vec<String> = translated.flat_map(with_host).collect();
     EnvFilter::try_new(translated.join(",")).map_err(|e| invalid(e.to_string()))
 }
 
@@ -85,6 +85,13 @@ fn translate(directive: &str) -> Vec<String> {
     translated.chain([directive.to_owned()]).collect()
 }
 
+/// A directive for the node also selects the same modules of the crate below it.
+fn with_host(directive: String) -> impl Iterator<Item = String> {
+    let below = directive.strip_prefix("kernel_node");
+    let host = below.map(|rest| format!("kernel_host{rest}"));
+    host.into_iter().chain([directive])
+}
+
 #[cfg(test)]
 mod tests {
     use tracing::Level;
@@ -100,6 +107,15 @@ mod tests {
                 tracing::enabled!(target: "kernel_pg_server::server", Level::DEBUG),
             ]
         })
+    }
+
+    #[test]
+    fn a_directive_for_the_node_covers_both_of_its_crates() {
+        for log_level in ["kernel_node::peers=debug", "kernel_db::node::peers=debug"] {
+            let filter = filter(log_level).unwrap().to_string();
+            assert!(filter.contains("kernel_host::peers=debug"), "{filter}");
+            assert!(filter.contains("kernel_node::peers=debug"), "{filter}");
+        }
     }
 
     #[test]

@@ -18,9 +18,6 @@ pub(crate) mod steps;
 mod upgrade;
 
 use std::rc::Rc;
-use std::sync::Arc;
-
-use tokio::task::spawn_local;
 
 use crate::clients::AuditLog;
 use crate::cluster::{Cluster, Schema, Snapshots};
@@ -35,6 +32,7 @@ use journals::Journals;
 pub use kernel_api::admin::*;
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::SYSTEM;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::TxnManager;
 use membership::Membership;
 use purge::Purges;
@@ -78,7 +76,6 @@ impl Jobs {
         spawn_local(Rc::clone(&named).run());
         spawn_local(Rc::clone(&membership).run());
         spawn_local(Rc::clone(&repartitioning).run());
-        spawn_local(Rc::clone(&journals).record_reads(Arc::clone(&status.view.reads)));
         spawn_local(Rc::clone(&journals).trim_all());
         spawn_local(scrub::run(Rc::clone(cluster)));
         if cluster.event_loop.owns(SYSTEM) {

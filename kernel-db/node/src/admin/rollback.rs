@@ -17,12 +17,13 @@ use tokio::time::Instant;
 
 use super::repartition::check_not_growing;
 use super::snapshots::{NamedSnapshots, after};
-use crate::clock::wall_us;
 use crate::cluster::{Cluster, Schema, Snapshots, schema_guard};
-use crate::monitor::EventKind;
-use crate::peers::placement::SYSTEM;
 use kernel_api::admin::{RestoredTable, RollbackFailure, RollbackProgress, RollbackStage};
 use kernel_base::error::{Error, Result};
+use kernel_host::clock::wall_us;
+use kernel_host::monitor::EventKind;
+use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::txn::messages::{COUNT_PREFIX, Count, Span};
 use kernel_replication::txn_manager::TxnManager;
 use kernel_replication::txn_manager::gone;
@@ -104,7 +105,7 @@ impl Rollbacks {
         progress.borrow_mut().to = to;
         *running = Some(Rc::clone(&progress));
         let rollbacks = Rc::clone(self);
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let result = rollbacks.roll_back_holding(to, &chosen, &progress).await;
             let mut progress = progress.borrow_mut();
             progress.stage = RollbackStage::Done;
@@ -256,7 +257,7 @@ impl Rollbacks {
             }
             Ok((way, rows))
         };
-        let planned = tokio::task::spawn_blocking(plan).await;
+        let planned = spawn_blocking(plan).await;
         planned.unwrap_or_else(|_| Err(gone()))
     }
 }

@@ -13,6 +13,7 @@ use crate::cluster::Schedule;
 use crate::gateway::statement_timeout;
 use kernel_api::records::Step;
 use kernel_base::error::{Error, Result};
+use kernel_host::tasks::spawn_blocking;
 use kernel_pg_server::{self as pg, Access, Bound, ConnInfo, Failed, Outcome};
 use kernel_sql::Value;
 use kernel_sql::audit::AuditEvent;
@@ -232,6 +233,6 @@ pub(super) fn invalid(what: &str) -> Error {
 pub(super) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(work).await;
     done.unwrap_or_else(|_| Err(kernel_replication::txn_manager::gone()))
 }

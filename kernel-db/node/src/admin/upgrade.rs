@@ -1,16 +1,16 @@
 //! Switches the node to its program's protocol version when all nodes have that program.
-//! `crate::peers::versions` has the rules.
+//! `kernel_host::peers::versions` has the rules.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::membership::Membership;
 use crate::cluster::Cluster;
-use crate::monitor::EventKind;
-use crate::peers::versions::Versions;
 use crate::protocol::PROTOCOL;
 use crate::system_tables::{ClusterStatus, VERSIONS};
 use kernel_base::error::Result;
+use kernel_host::monitor::EventKind;
+use kernel_host::peers::versions::Versions;
 use kernel_sql::Value;
 
 /// The pause between polls doubles from the first to the last. A new cluster starts at the older
@@ -40,7 +40,7 @@ impl Upgrade {
 
     /// Runs on the first loop, and ends when the program's version is active.
     pub async fn run(self: Rc<Self>) {
-        let stored = &self.cluster.event_loop.loops().versions;
+        let stored = &self.cluster.event_loop.loops().node.versions;
         let mut pause = PAUSE_MIN;
         while stored.get().active < PROTOCOL {
             let before = stored.get();
@@ -59,7 +59,7 @@ impl Upgrade {
     async fn poll_versions(&self) -> Result<()> {
         let (own, stored) = (
             self.cluster.config.node_id,
-            &self.cluster.event_loop.loops().versions,
+            &self.cluster.event_loop.loops().node.versions,
         );
         // A node that is added after this read meets the floors that the poll finds.
         let topology = self.membership.read_topology().await?;

@@ -12,9 +12,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::clock::wall_us;
 use crate::gateway::InternalSql;
 use kernel_base::error::Error;
+use kernel_host::clock::wall_us;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::audit::{self, AuditEvent, AuditRecord};
 
@@ -104,7 +104,7 @@ impl AuditLog {
             }
             // The audit table may use the disk's reserve, but a flood of logins must not.
             if kernel_base::disk_space::shortage().is_some() {
-                crate::event_loop::pause(PAUSE).await;
+                kernel_host::metronome::pause(PAUSE).await;
                 continue;
             }
             match sql.run_as_auditor(&audit::insert(&rows)).await {
@@ -119,7 +119,7 @@ impl AuditLog {
                 }
                 expiry_due = Instant::now() + EXPIRY_INTERVAL;
             }
-            crate::event_loop::pause(PAUSE).await;
+            kernel_host::metronome::pause(PAUSE).await;
         }
     }
 }

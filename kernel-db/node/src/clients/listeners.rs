@@ -9,6 +9,7 @@ use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::notifications::Page;
 use kernel_base::transaction::DEFAULT_USER;
+use kernel_host::tasks::spawn_local;
 use kernel_pg_server::{Bound, ConnInfo, read_outcomes};
 use kernel_sql::Value;
 
@@ -42,7 +43,7 @@ impl Listeners {
             return Ok(position.max(head));
         }
         self.position.set(Some(head));
-        tokio::task::spawn_local(self.follow_notifications());
+        spawn_local(self.follow_notifications());
         Ok(head)
     }
 

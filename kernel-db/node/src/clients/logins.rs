@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::audit::{self, AuditLog};
-use crate::clock::wall_us;
 use crate::cluster::{Cluster, Schema};
 use crate::gateway::BranchGateways;
-use crate::resources::accounts::ConnectionPermit;
 use kernel_base::branch::{BRANCH, BRANCH_STAMP};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Notice, Result};
 use kernel_base::transaction::DEFAULT_USER;
+use kernel_host::clock::wall_us;
+use kernel_host::resources::accounts::ConnectionPermit;
 use kernel_pg_server::{Admission, Login, Method};
 use kernel_sql::audit::{AuditEvent, AuditRecord};
 use kernel_sql::catalog::{Actor, Catalog, DEFAULT_DATABASE, Database};

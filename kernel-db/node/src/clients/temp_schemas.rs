@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Schema};
 use crate::event_loop::loops::FIRST;
-use crate::event_loop::tasks::RunningLoop;
 use crate::gateway::{Connections, InternalSql};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
@@ -83,8 +82,7 @@ impl TempSchemas {
         if schemas.is_empty() {
             return Vec::new();
         }
-        let of_other =
-            |other: &RunningLoop| std::future::ready(live_schemas(&other.parts.connections));
+        let of_other = |other: Rc<Connections>| std::future::ready(live_schemas(&other));
         let others = self
             .cluster
             .event_loop

@@ -1,5 +1,6 @@
 //! One event loop's way to the registry of branches, and what it remembers of their bases.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -7,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use lru::LruCache;
 use tokio::time::Instant;
 
@@ -17,6 +19,7 @@ use kernel_base::branch::reads::ReadLog;
 use kernel_base::branch::registry::{Kind, Record};
 use kernel_base::error::Result;
 use kernel_base::transaction::{Budget, Store};
+use kernel_host::tasks::unbox;
 use kernel_replication::txn_manager::{Body, Isolation, Job, may_pass};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::exec::branch::{Base, OwnObjects};
@@ -48,19 +51,19 @@ pub enum Reach {
     All,
 }
 
-struct Work<F>(Arc<F>);
+/// Work with a boxed result, so that the transaction manager is compiled once for all of it.
+type AnyWork = dyn Fn(&mut dyn Store, Budget) -> Result<Box<dyn Any + Send>> + Send + Sync;
 
-impl<T: Send + 'static, F> Body for Work<F>
-where
-    F: Fn(&mut dyn Store, Budget) -> Result<T> + Send + Sync + 'static,
-{
-    type Output = T;
+struct Work(Arc<AnyWork>);
+
+impl Body for Work {
+    type Output = Box<dyn Any + Send>;
 
     fn writes(&self) -> bool {
         true
     }
 
-    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<T> {
+    fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {
         self.0(store, budget)
     }
 }
@@ -80,31 +83,43 @@ impl Branches {
         (reach, deadline): (Reach, Instant),
         work: impl Fn(&mut dyn Store, Budget) -> Result<T> + Send + Sync + 'static,
     ) -> Result<T> {
-        let (work, bounds) = (Arc::new(work), bounds(deadline));
-        let last = match reach {
-            Reach::Registry => 1,
-            Reach::All => self.snapshots.cluster.placement.partitions(),
-        };
-        loop {
-            let job = Job {
-                body: Work(Arc::clone(&work)),
-                scope: (1..=last).collect(),
-                read_only: false,
-                bounds: bounds.clone(),
+        let work: Arc<AnyWork> = Arc::new(move |store, budget| Ok(Box::new(work(store, budget)?)));
+        self.transact_any(reach, deadline, work).await.map(unbox)
+    }
+
+    fn transact_any(
+        &self,
+        reach: Reach,
+        deadline: Instant,
+        work: Arc<AnyWork>,
+    ) -> LocalBoxFuture<'_, Result<Box<dyn Any + Send>>> {
+        Box::pin(async move {
+            let bounds = bounds(deadline);
+            let last = match reach {
+                Reach::Registry => 1,
+                Reach::All => self.snapshots.cluster.placement.partitions(),
             };
-            let mut txn = self.snapshots.txns.begin(0);
-            let done = match txn.run(job, Isolation::ReadCommitted).await {
-                Ok(output) => txn.commit(&[], &bounds).await.map(|_| output),
-                Err(error) => {
-                    drop(txn);
-                    Err(error)
+            loop {
+                let job = Job {
+                    body: Work(Arc::clone(&work)),
+                    scope: (1..=last).collect(),
+                    read_only: false,
+                    bounds: bounds.clone(),
+                };
+                let mut txn = self.snapshots.txns.begin(0);
+                let done = match txn.run(job, Isolation::ReadCommitted).await {
+                    Ok(output) => txn.commit(&[], &bounds).await.map(|_| output),
+                    Err(error) => {
+                        drop(txn);
+                        Err(error)
+                    }
+                };
+                if !done.as_ref().is_err_and(may_pass) || Instant::now() >= deadline {
+                    return done;
                 }
-            };
-            if !done.as_ref().is_err_and(may_pass) || Instant::now() >= deadline {
-                return done;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+        })
     }
 
     pub async fn find(&self, name: &str, deadline: Instant) -> Result<Record> {

@@ -14,8 +14,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::{HOLD_TIME, HOLDS_MAX, KeptList, MAINTENANCE_TIMEOUT, Snapshots};
-use crate::clock::wall_us;
 use kernel_base::error::Result;
+use kernel_host::clock::wall_us;
+use kernel_host::tasks::spawn_local;
 
 /// The other holds stay free for mounts, restores and rollbacks.
 const STREAM_HOLDS_MAX: usize = HOLDS_MAX / 2;
@@ -30,7 +31,7 @@ impl SnapshotHold {
     pub fn new(snapshots: &Rc<Snapshots>) -> Self {
         let (sender, stamps) = watch::channel(None);
         if snapshots.cluster.config.history_window_s > 0 {
-            tokio::task::spawn_local(follow(Rc::clone(snapshots), stamps));
+            spawn_local(follow(Rc::clone(snapshots), stamps));
         }
         Self(sender)
     }

@@ -16,16 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use lru::LruCache;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{Leader, RETRY_PAUSE, Snapshots};
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
+use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone, may_pass};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
@@ -204,9 +206,11 @@ async fn lock(
 
 impl Snapshots {
     /// The list with all changes that were committed before this call.
-    pub async fn kept(&self, deadline: Instant) -> Result<Rc<KeptList>> {
-        let txn = self.txns.begin(0);
-        self.remember(lock(&txn, (SYSTEM, KEY), LockMode::Share, deadline).await?)
+    pub fn kept(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<Rc<KeptList>>> {
+        Box::pin(async move {
+            let txn = self.txns.begin(0);
+            self.remember(lock(&txn, (SYSTEM, KEY), LockMode::Share, deadline).await?)
+        })
     }
 
     /// The list in this node's replica of the system group, which may lag.
@@ -310,7 +314,7 @@ impl Snapshots {
         let mut store = self.open(&[SYSTEM], ts, Arc::default(), deadline).await?;
         let mut env = self.cluster.txn_env(None);
         let read = move || stored_catalog(&mut store.only(SYSTEM), &mut env).map(Arc::new);
-        let read = tokio::task::spawn_blocking(read).await;
+        let read = spawn_blocking(read).await;
         read.unwrap_or_else(|_| Err(gone()))
     }
 

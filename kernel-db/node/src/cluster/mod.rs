@@ -12,6 +12,7 @@
 mod branches;
 mod hold;
 mod kept;
+pub mod reclaim;
 mod replicas;
 mod scans;
 mod schema;
@@ -34,9 +35,6 @@ use tokio::time::Instant;
 
 use crate::NodeConfig;
 use crate::event_loop::EventLoop;
-use crate::monitor::{Event, EventKind};
-use crate::peers::placement::{Placement, SYSTEM};
-use crate::peers::{OnLoss, Peers};
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
 pub use branches::{Branches, Reach};
 pub use hold::SnapshotHold;
@@ -44,6 +42,10 @@ pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, Schedule};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Transaction, TxnEnv};
+use kernel_host::monitor::{Event, EventKind};
+use kernel_host::peers::placement::{Placement, SYSTEM};
+use kernel_host::peers::{OnLoss, Peers};
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::{Answer, Work};
 use kernel_replication::txn_manager::{Far, Source, gone, is_routing};
@@ -102,20 +104,20 @@ impl Cluster {
             version_heard: Cell::default(),
             fetches,
         });
-        tokio::task::spawn_local(Rc::clone(&cluster).serve_fetches(jobs));
+        spawn_local(Rc::clone(&cluster).serve_fetches(jobs));
         cluster
     }
 
     /// Adds a row to `dbos.events`.
     pub fn record_event(&self, kind: EventKind, node: u64, detail: &str) {
-        let history = &self.event_loop.loops().history;
+        let history = &self.event_loop.loops().node.history;
         history.record(Event::now(kind, node, detail));
     }
 
     /// Surroundings of work that runs in no partition.
     pub fn txn_env(&self, context: Option<Arc<Context>>) -> TxnEnv {
         TxnEnv {
-            wall_us: crate::clock::wall_us(),
+            wall_us: kernel_host::clock::wall_us(),
             seed: rand::random(),
             partition: 0,
             partitions: self.placement.partitions(),
@@ -123,7 +125,7 @@ impl Cluster {
                 .with_results(self.config.result_bytes_max),
             wait: None,
             lease: None,
-            clock: crate::timer::statement_clock(),
+            clock: kernel_host::timer::statement_clock(),
             context,
         }
     }

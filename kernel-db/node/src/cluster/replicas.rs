@@ -13,11 +13,13 @@ use tokio::time::Instant;
 
 use super::schema::stored_version;
 use super::store::spawn_slice;
+use crate::NodeConfig;
 use crate::event_loop::EventLoop;
 use crate::protocol::{Advance, Page, RunSlice, SnapshotAt, SnapshotScan, answer, call};
-use crate::{NodeConfig, State};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
+use kernel_host::State;
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::membership::{Step, Stepper};
 use kernel_replication::partition::Input;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
@@ -43,8 +45,8 @@ impl LocalReplicas {
     pub fn answer(&self, body: call::Body) -> LocalBoxFuture<'static, Result<answer::Body>> {
         if let Some(group) = replica_of(&body).filter(|group| !self.event_loop.owns(*group)) {
             let loops = self.event_loop.loops();
-            let response = loops.ask(loops.owner(group), |owner| {
-                owner.parts.cluster.replicas.answer(body)
+            let response = loops.ask(loops.owner(group), |owner: Rc<super::Cluster>| {
+                owner.replicas.answer(body)
             });
             return async move { response.await.unwrap_or_else(|_| Err(gone())) }.boxed_local();
         }
@@ -85,7 +87,7 @@ impl LocalReplicas {
 
     fn scan(&self, scan: SnapshotScan) -> LocalBoxFuture<'static, Result<answer::Body>> {
         self.read_replica(scan, async |store, scan| {
-            let work = tokio::task::spawn_blocking(move || -> Result<Page> {
+            let work = spawn_blocking(move || -> Result<Page> {
                 let mut page = page(&store, &scan)?;
                 page.schema_version = stored_version(&store)?;
                 Ok(page)

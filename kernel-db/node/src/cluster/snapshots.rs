@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::kept::{Caches, Kept};
 use super::{Cluster, ClusterStore};
-use crate::clock::wall_us;
 use kernel_base::error::{Error, Result};
+use kernel_host::clock::wall_us;
 use kernel_replication::txn_manager::{Source, TxnManager};
 use kernel_sql::settings::{AS_OF_HINT, Moment};
 

@@ -9,13 +9,14 @@ use bytes::Bytes;
 use futures::FutureExt;
 
 use super::{Cluster, Leader};
-use crate::clock::wall_us;
-use crate::monitor::metrics::Counters;
-use crate::peers::OnLoss;
 use crate::protocol::{SnapshotScan, Transact, answer, call};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 use kernel_base::scratch::Scratch;
+use kernel_host::clock::wall_us;
+use kernel_host::monitor::metrics::Counters;
+use kernel_host::peers::OnLoss;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::{Answer, Work};
@@ -35,7 +36,7 @@ pub fn start_transactions(cluster: &Rc<Cluster>) -> Rc<TxnManager> {
     let (config, event_loop) = (&cluster.config, &cluster.event_loop);
     let env = NodeEnv {
         cluster: Rc::clone(cluster),
-        scratch: crate::disk::scratch::on_disk(config),
+        scratch: kernel_host::disk::scratch::on_disk(config),
     };
     let config = Config {
         node: config.node_id,
@@ -56,7 +57,7 @@ pub fn start_transactions(cluster: &Rc<Cluster>) -> Rc<TxnManager> {
     let (recoveries, mut wanted) = tokio::sync::mpsc::unbounded_channel();
     event_loop.set_recoveries(recoveries);
     let recovering = Rc::clone(&txns);
-    tokio::task::spawn_local(async move {
+    spawn_local(async move {
         while let Some(recovery) = wanted.recv().await {
             recovering.recover(recovery);
         }
@@ -185,11 +186,11 @@ impl Env for NodeEnv {
     }
 
     fn spawn(&self, task: Task<()>) {
-        tokio::task::spawn_local(task);
+        spawn_local(task);
     }
 
     fn run_on_thread(&self, work: Box<dyn FnOnce() + Send>) {
-        tokio::task::spawn_blocking(work);
+        spawn_blocking(work);
     }
 }
 

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::{Request, Task};
-use crate::resources::RoundRobin;
+use kernel_host::resources::RoundRobin;
 
 /// The lane of the requests that are no client's single-partition transaction.
 const NO_ROLE: u32 = u32::MAX;

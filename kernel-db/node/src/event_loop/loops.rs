@@ -7,7 +7,8 @@
 //! A loop reaches another through that loop's mailbox. The mailbox has no bound of its own: each
 //! item stands for a request or a Raft message that its sender has already admitted.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crossbeam::utils::CachePadded;
@@ -15,16 +16,14 @@ use futures::channel::oneshot;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::tasks::RunningLoop;
+use super::EventLoop;
 use crate::NodeConfig;
-use crate::disk::change_buffer::ChangeBuffer;
-use crate::monitor::History;
-use crate::peers::versions::StoredVersions;
-use kernel_replication::partition::{Input, SLOTS, Unsent};
-use pg_wire::tls::Certificates;
+use kernel_host::shared::Shared;
+use kernel_host::tasks::spawn_local;
+use kernel_replication::partition::{Input, SLOTS};
 
 /// Work that one loop hands to another. Jobs start in the order of their posting.
-pub type Job = Box<dyn FnOnce(&RunningLoop) + Send>;
+pub type Job = Box<dyn FnOnce(&EventLoop) + Send>;
 
 /// The loop that accepts connections, holds the system group and serves metrics.
 pub const FIRST: usize = 0;
@@ -33,10 +32,6 @@ pub struct Loops {
     /// The loop of each group.
     owners: Vec<usize>,
     mailboxes: Vec<CachePadded<Mailbox>>,
-    /// The highest timestamp that any loop has seen.
-    pub seen: Arc<CachePadded<AtomicU64>>,
-    /// Memory of results that wait for the node's clients.
-    pub unsent: Arc<Unsent>,
     /// The last time that named a transaction or a temporary schema, in microseconds.
     last_unique_us: AtomicI64,
     /// One permit for each loop that may poll at a time.
@@ -45,18 +40,7 @@ pub struct Loops {
     pub recovering: AtomicUsize,
     /// The standing calls of the node's clients.
     pub standing_calls: AtomicUsize,
-    /// Held while a loop writes the file `TOPOLOGY`.
-    pub topology_file: Mutex<()>,
-    pub history: Arc<History>,
-    /// Only a secure node has them.
-    pub certificates: Option<Arc<Certificates>>,
-    pub versions: Arc<StoredVersions>,
-    pub holds: crate::disk::holds::HistoryHolds,
-    pub changes: Arc<ChangeBuffer>,
-    pub journal_indexes: Arc<kernel_base::journal::TermIndexes>,
-    pub restart: crate::restart::Restart,
-    pub problems: Arc<crate::monitor::Problems>,
-    pub memory_uses: crate::resources::uses::Uses,
+    pub node: Arc<Shared>,
 }
 
 struct Mailbox {
@@ -72,8 +56,7 @@ impl Loops {
     pub fn new(
         config: &NodeConfig,
         nodes: usize,
-        certificates: Option<Arc<Certificates>>,
-        versions: StoredVersions,
+        node: Arc<Shared>,
     ) -> (Arc<Self>, Vec<UnboundedReceiver<Job>>) {
         let machine = std::thread::available_parallelism().map_or(1, usize::from);
         let count = loop_count(config, nodes, machine);
@@ -93,23 +76,12 @@ impl Loops {
         let loops = Self {
             owners,
             mailboxes,
-            seen: Arc::default(),
-            unsent: Unsent::new(config.unsent_bytes_max as usize),
             last_unique_us: AtomicI64::new(0),
             // The other half of the machine is left to the clients and the log writer.
             pollers: Semaphore::new((machine / 2).max(1)),
             recovering: AtomicUsize::new(count),
             standing_calls: AtomicUsize::new(0),
-            topology_file: Mutex::default(),
-            history: Arc::new(History::new(config.node_id)),
-            certificates,
-            versions: Arc::new(versions),
-            holds: Default::default(),
-            changes: Arc::new(ChangeBuffer::new(config.backup_buffer_bytes as usize)),
-            journal_indexes: Arc::default(),
-            problems: Arc::default(),
-            memory_uses: Default::default(),
-            restart: Default::default(),
+            node,
         };
         (Arc::new(loops), receivers)
     }
@@ -121,7 +93,7 @@ impl Loops {
     /// The time in microseconds, strictly increasing on this node.
     pub fn unique_us(&self) -> i64 {
         let last = &self.last_unique_us;
-        last.fetch_max(crate::clock::wall_us() - 1, Ordering::Relaxed);
+        last.fetch_max(kernel_host::clock::wall_us() - 1, Ordering::Relaxed);
         last.fetch_add(1, Ordering::Relaxed) + 1
     }
 
@@ -135,39 +107,48 @@ impl Loops {
         &self.owners[1..]
     }
 
-    /// Runs `job` on a loop. A loop that has ended drops it.
-    pub fn post(&self, index: usize, job: impl FnOnce(&RunningLoop) + Send + 'static) {
+    /// Runs `job` with a loop's part of type `P`, which [`EventLoop::attach`] has made known. A loop
+    /// that has ended drops the job.
+    pub fn post<P: 'static>(&self, index: usize, job: impl FnOnce(Rc<P>) + Send + 'static) {
+        let job = |event_loop: &EventLoop| {
+            if let Some(part) = event_loop.part() {
+                job(part);
+            }
+        };
         let _ = self.mailboxes[index].jobs.send(Box::new(job));
     }
 
-    /// Starts `work` on a loop. The receiver is cancelled if that loop ends first.
-    pub fn ask<W, F>(&self, index: usize, work: W) -> oneshot::Receiver<F::Output>
+    /// Starts `work` with a loop's part. The receiver is cancelled if that loop ends first.
+    pub fn ask<P: 'static, W, F>(&self, index: usize, work: W) -> oneshot::Receiver<F::Output>
     where
-        W: FnOnce(&RunningLoop) -> F + Send + 'static,
+        W: FnOnce(Rc<P>) -> F + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
         let (sender, receiver) = oneshot::channel();
-        self.post(index, move |running| {
-            let work = work(running);
+        self.post(index, move |part| {
+            let work = work(part);
             // The caller may have stopped waiting.
-            tokio::task::spawn_local(async move { drop(sender.send(work.await)) });
+            spawn_local(async move { drop(sender.send(work.await)) });
         });
         receiver
     }
 
     /// Starts `work` on each of these loops, and returns the results of those that have not ended.
-    pub async fn ask_each<W, F>(
+    pub async fn ask_each<P: 'static, W, F>(
         &self,
         indexes: impl Iterator<Item = usize>,
         work: W,
     ) -> Vec<F::Output>
     where
-        W: FnOnce(&RunningLoop) -> F + Clone + Send + 'static,
+        W: FnOnce(Rc<P>) -> F + Clone + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
-        let asked = indexes.map(|index| self.ask(index, work.clone()));
-        let results = futures::future::join_all(asked).await;
-        results.into_iter().flatten().collect()
+        let asked: Vec<_> = indexes.map(|index| self.ask(index, work.clone())).collect();
+        let mut results = Vec::with_capacity(asked.len());
+        for result in asked {
+            results.extend(result.await);
+        }
+        results
     }
 
     /// Queues an input for the loop of `group`.
@@ -179,7 +160,9 @@ impl Loops {
         let is_first = !mailbox.has_inputs.swap(true, Ordering::AcqRel);
         drop(inputs);
         if is_first {
-            self.post(owner, |running| running.event_loop.collect_inputs());
+            self.post(owner, |event_loop: Rc<EventLoop>| {
+                event_loop.collect_inputs()
+            });
         }
     }
 

@@ -15,13 +15,15 @@ use tokio::time::Instant;
 
 use super::EventLoop;
 use super::handback::Handback;
-use super::metronome::{Metronome, pause};
-use crate::clock::wall_us;
-use crate::disk::datadir;
-use crate::peers::Peers;
-use crate::peers::placement::Placement;
 use crate::{Durability, NodeConfig};
 use kernel_base::error::Error;
+use kernel_host::clock::wall_us;
+use kernel_host::disk::datadir;
+use kernel_host::metronome::Metronome;
+use kernel_host::metronome::pause;
+use kernel_host::peers::Peers;
+use kernel_host::peers::placement::Placement;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition::apply::AppliedReport;
 use kernel_replication::partition::{Input, ReplicaStatus, Role};
 use kernel_storage::StateStore;
@@ -118,7 +120,7 @@ impl Maintenance {
         }
         let dir = self.config.data_dir.clone();
         let memory = self.config.durability == Durability::Memory;
-        let noted = tokio::task::spawn_blocking(move || datadir::recovered(&dir, memory)).await;
+        let noted = spawn_blocking(move || datadir::recovered(&dir, memory)).await;
         if let Ok(Err(error)) = noted {
             tracing::warn!(
                 "cannot record that crash recovery is complete, so the next start repeats it: {error}"
@@ -134,7 +136,7 @@ impl Maintenance {
             self.retire_damaged();
             self.withdraw();
             for group in self.event_loop.groups().values() {
-                crate::steady_time::note_stored(&group.store.meta());
+                kernel_host::steady_time::note_stored(&group.store.meta());
             }
             if self.config.history_window_s == 0 {
                 self.keep_no_history();
@@ -259,7 +261,7 @@ impl Maintenance {
             let _work = disk.state_work.begin();
             work.flush()
         };
-        match tokio::task::spawn_blocking(flush).await {
+        match spawn_blocking(flush).await {
             Ok(Ok(())) => self
                 .event_loop
                 .send(number, Input::Applied(flush_report(&*store))),
@@ -344,9 +346,8 @@ impl Maintenance {
             }
             offered.remove(&number);
             let (store, event_loop) = (Arc::clone(&group.store), Rc::clone(&self.event_loop));
-            tokio::task::spawn_local(async move {
-                if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.withdraw()).await
-                {
+            spawn_local(async move {
+                if let Ok(Err(error)) = spawn_blocking(move || store.withdraw()).await {
                     tracing::warn!(group = number, "cannot remove a checkpoint: {error}");
                 }
                 event_loop.send(number, Input::CheckpointGone);
@@ -370,6 +371,7 @@ impl Maintenance {
     fn oldest_hold(&self) -> Option<u64> {
         self.event_loop
             .loops()
+            .node
             .holds
             .oldest(std::time::Instant::now())
     }
@@ -387,7 +389,7 @@ impl Maintenance {
             .filter(|group| group.role.get().leader.is_some());
         let stores = Vec::from_iter(led.map(|group| Arc::downgrade(&group.store)));
         // One thread for all replicas, because each thread keeps memory of its own.
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             for store in stores.iter().filter_map(std::sync::Weak::upgrade) {
                 let last_ts = store.meta().last_ts;
                 let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);

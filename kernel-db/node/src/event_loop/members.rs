@@ -8,10 +8,11 @@ use futures::channel::oneshot;
 use tokio::task::JoinHandle;
 
 use super::{EventLoop, Group, Groups, Waiter};
-use crate::State;
-use crate::disk::threads::WriteJob;
-use crate::monitor::metrics::Counters;
 use kernel_base::error::{Error, Result};
+use kernel_host::State;
+use kernel_host::disk::threads::WriteJob;
+use kernel_host::monitor::metrics::Counters;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::partition::{Input, MemberChange};
 use kernel_replication::raft::member_id;
 use kernel_storage::{LogWrite, StateStore};
@@ -116,7 +117,7 @@ impl EventLoop {
     pub(super) fn checkpoint(&self, number: u32, group: &Group, members: Bytes) {
         Counters::add(&self.counters.checkpoints, 1);
         let (store, this) = (Arc::clone(&group.store), Weak::clone(&self.this));
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let made = tokio::task::spawn_blocking(move || store.checkpoint(&members)).await;
             let made = made.unwrap_or_else(|e| {
                 Err(Error::internal(format!("the checkpoint task failed: {e}")))

@@ -5,26 +5,23 @@
 //! together share a batch, and carries the outputs out: messages of all groups for one node leave in one frame.
 
 mod backlog;
-mod busy_poll;
+pub mod busy_poll;
 mod handback;
 pub mod loops;
 pub mod maintenance;
 mod members;
-mod metronome;
 mod partial_failures;
 mod postponed;
 mod quarantine;
 mod shrink;
 mod siblings;
 mod streams;
-pub mod tasks;
 #[cfg(test)]
 mod tests;
 mod turn;
 mod waiters;
 
 use members::Leaving;
-pub use metronome::pause;
 pub use quarantine::Quarantined;
 pub use siblings::Siblings;
 pub use waiters::ReplySink;
@@ -32,7 +29,6 @@ use waiters::{Waiter, Waiters};
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -44,16 +40,19 @@ use protobuf::Message as _;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
-use crate::State;
-use crate::clock::{NodeClock, wall_us};
-use crate::disk::threads::{Report, Threads, WriteJob, panicked};
-use crate::monitor::Leadership;
-use crate::monitor::metrics::Counters;
-use crate::peers::Peers;
-use crate::peers::placement::{Placement, SYSTEM};
 use crate::protocol::GroupMessage;
 use busy_poll::Activity;
 use kernel_base::error::{Error, Result};
+use kernel_host::State;
+use kernel_host::clock::{NodeClock, wall_us};
+use kernel_host::disk::threads::{Report, Threads, WriteJob, panicked};
+use kernel_host::monitor::Leadership;
+use kernel_host::monitor::metrics::Counters;
+use kernel_host::peers::Peers;
+use kernel_host::peers::placement::{Placement, SYSTEM};
+use kernel_host::process::fatal;
+use kernel_host::storage::step_replica;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition::{
     Input, MemoryUse, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
     Waited,
@@ -63,9 +62,6 @@ use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
 use kernel_replication::txn_manager::RecoveryTask;
 use kernel_storage::LogStore;
-
-/// Exit code of a node that stopped itself because it could not keep its promises (sysexits: internal error).
-const EXIT_FATAL: i32 = 70;
 
 /// Requests begin only so long after a turn's beginning: ticks, peers and other connections do not wait for one client's heavy work.
 const TURN: Duration = Duration::from_millis(10);
@@ -414,7 +410,7 @@ impl EventLoop {
     }
 
     fn step(&self, number: u32, group: &Group, now: Now, input: Input, outputs: &mut Vec<Output>) {
-        if let Err(error) = group.replica.borrow_mut().step(now, input, outputs) {
+        if let Err(error) = step_replica(&mut group.replica.borrow_mut(), now, input, outputs) {
             fatal(&error);
         }
         self.carry_out(number, group, outputs);
@@ -484,7 +480,7 @@ impl EventLoop {
         if number != SYSTEM
             && let Some(event) = leadership.observe(number - 1, group.role.get())
         {
-            self.loops().history.record(event);
+            self.loops().node.history.record(event);
         }
     }
 
@@ -552,8 +548,8 @@ impl EventLoop {
     /// Off the event loop: the log engine may rewrite files. I10 was the replica's to keep.
     fn truncate(&self, group: u32, index: u64) {
         let log = Arc::clone(&self.log);
-        let work = tokio::task::spawn_blocking(move || log.truncate(group, index));
-        tokio::task::spawn_local(async move {
+        let work = spawn_blocking(move || log.truncate(group, index));
+        spawn_local(async move {
             match work.await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::error!(group, index, "cannot truncate the log: {error}"),
@@ -571,12 +567,4 @@ impl EventLoop {
     pub fn stop(&self) {
         self.threads.borrow_mut().stop();
     }
-}
-
-/// Ends the process: it cannot keep its promises any more.
-pub fn fatal(error: &Error) -> ! {
-    tracing::error!("stopping: {error}");
-    // It may be closed, which must not keep the process from its exit code.
-    let _ = writeln!(std::io::stderr(), "dbos node: stopping: {error}");
-    std::process::exit(EXIT_FATAL)
 }

@@ -13,12 +13,13 @@ use kernel_api::NodeProblem;
 use kernel_replication::partition::Input;
 use tokio::task::{JoinHandle, spawn_blocking};
 
+use super::EventLoop;
 use super::loops::FIRST;
-use super::{EventLoop, pause};
 use crate::NodeConfig;
-use crate::disk::datadir;
-use crate::disk::stalls::{DiskState, DiskWatch, SAMPLE_INTERVAL};
-use crate::peers::Peers;
+use kernel_host::disk::datadir;
+use kernel_host::disk::stalls::{DiskState, DiskWatch, SAMPLE_INTERVAL};
+use kernel_host::metronome::pause;
+use kernel_host::peers::Peers;
 
 /// A disk has stalled when one write takes this long, and at least two election timeouts.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
@@ -84,7 +85,7 @@ impl Watcher<'_> {
         if self.disk.is_stalled() == was_stalled {
             return;
         }
-        let problems = &self.event_loop.loops().problems;
+        let problems = &self.event_loop.loops().node.problems;
         let (node, directory) = (config.node_id, config.data_dir.display());
         let subject = format!("node {node}");
         if was_stalled {
@@ -102,7 +103,7 @@ impl Watcher<'_> {
     }
 
     fn report_links(&mut self) {
-        let (own, problems) = (self.config.node_id, &self.event_loop.loops().problems);
+        let (own, problems) = (self.config.node_id, &self.event_loop.loops().node.problems);
         let subject = |node| format!("node {own} to node {node}");
         let relayed = self.event_loop.peers.relayed();
         for &(node, _) in self.relayed.iter().filter(|link| !relayed.contains(link)) {
@@ -125,7 +126,7 @@ impl Watcher<'_> {
     fn report_dropped_packets(&mut self) {
         const KIND: NodeProblem = NodeProblem::LinkDropsPackets;
         let node = self.config.node_id;
-        let problems = &self.event_loop.loops().problems;
+        let problems = &self.event_loop.loops().node.problems;
         let subject = |peer: u64| format!("node {node} to node {peer}");
         let dropping = self.event_loop.peers.dropping_large_packets();
         for (peer, _) in self.dropping.iter().filter(|link| !dropping.contains(link)) {

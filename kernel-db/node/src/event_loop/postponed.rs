@@ -12,6 +12,7 @@ use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use super::{EventLoop, Group, Input, Output, WriteJob};
+use kernel_host::tasks::spawn_local;
 
 /// What one event loop holds back. Each list names a group at most once.
 #[derive(Default)]
@@ -120,7 +121,7 @@ impl EventLoop {
         {
             self.postponed.timer.set(Some(deadline));
             let this = self.this.clone();
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 tokio::time::sleep_until(deadline.into()).await;
                 if let Some(event_loop) = this.upgrade() {
                     let timer = &event_loop.postponed.timer;

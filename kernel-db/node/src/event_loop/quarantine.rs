@@ -6,8 +6,9 @@
 
 use std::rc::Rc;
 
-use super::{EventLoop, Group, Groups, fatal};
+use super::{EventLoop, Group, Groups};
 use kernel_base::error::{Error, Result};
+use kernel_host::process::fatal;
 
 pub enum Quarantined {
     /// A read has found the damage.

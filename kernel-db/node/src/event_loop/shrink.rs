@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{EventLoop, fatal};
+use super::EventLoop;
 use kernel_base::error::{Error, Result};
+use kernel_host::process::fatal;
+use kernel_host::tasks::spawn_blocking;
 use kernel_storage::LogStore;
 
 impl EventLoop {
@@ -38,10 +40,11 @@ impl EventLoop {
     }
 
     async fn rewrite_log(&self, rewrite: fn(&dyn LogStore, u64) -> Result<()>) -> Result<()> {
-        let others = self.ask_others(|other| std::future::ready(other.event_loop.live_log_bytes()));
+        let others =
+            self.ask_others(|other: std::rc::Rc<Self>| std::future::ready(other.live_log_bytes()));
         let live_bytes = others.await.into_iter().sum::<u64>() + self.live_log_bytes();
         let log = Arc::clone(&self.log);
-        let work = tokio::task::spawn_blocking(move || rewrite(&*log, live_bytes));
+        let work = spawn_blocking(move || rewrite(&*log, live_bytes));
         match work.await {
             Ok(result) => result,
             // The log engine panics when it cannot sync, and the log's contents are then unknown.

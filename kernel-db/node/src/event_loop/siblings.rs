@@ -4,17 +4,18 @@
 //! another loop's group goes to that loop's mailbox, with the sender in the high bits of its id.
 //! The owner returns the responses at the end of its turn.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::EventLoop;
 use super::loops::Loops;
-use super::tasks::RunningLoop;
-use crate::State;
 use kernel_base::error::Result;
+use kernel_host::State;
 use kernel_replication::partition::{Input, Request, RoleChange};
 
 /// The bits of a request id from here on hold the index of the sending loop plus one. They are zero
@@ -32,6 +33,8 @@ pub struct Siblings {
     replicas: RefCell<BTreeMap<u32, (Arc<State>, RoleChange)>>,
     /// This turn's responses, by the loop that waits for them.
     responses: RefCell<BTreeMap<usize, Vec<Response>>>,
+    /// What the jobs of other loops may ask for.
+    parts: RefCell<Vec<Weak<dyn Any>>>,
 }
 
 impl Siblings {
@@ -42,6 +45,7 @@ impl Siblings {
             index,
             replicas: RefCell::default(),
             responses: RefCell::default(),
+            parts: RefCell::default(),
         }
     }
 
@@ -68,9 +72,9 @@ impl Siblings {
             return;
         }
         for (sender, responses) in self.responses.take() {
-            self.loops.post(sender, |running| {
+            self.loops.post(sender, |event_loop: Rc<EventLoop>| {
                 for (id, result) in responses {
-                    running.event_loop.reply(id, result);
+                    event_loop.reply(id, result);
                 }
             });
         }
@@ -80,6 +84,22 @@ impl Siblings {
 impl EventLoop {
     pub fn loops(&self) -> &Arc<Loops> {
         &self.siblings.loops
+    }
+
+    /// Offers a part of this loop to the jobs of other loops.
+    pub fn attach<P: 'static>(&self, part: &Rc<P>) {
+        let part = Rc::downgrade(part);
+        self.siblings.parts.borrow_mut().push(part);
+    }
+
+    /// The attached part of type `P`.
+    pub fn part<P: 'static>(&self) -> Option<Rc<P>> {
+        let parts = self.siblings.parts.borrow();
+        let found = parts
+            .iter()
+            .find_map(|part| part.upgrade()?.downcast().ok());
+        debug_assert!(found.is_some(), "a job names a part that is not attached");
+        found
     }
 
     /// Which of the node's loops this is.
@@ -111,16 +131,16 @@ impl EventLoop {
     }
 
     /// Runs `job` on every other loop.
-    pub fn tell_others(&self, job: impl FnOnce(&RunningLoop) + Clone + Send + 'static) {
+    pub fn tell_others<P: 'static>(&self, job: impl FnOnce(Rc<P>) + Clone + Send + 'static) {
         for index in self.other_loops() {
             self.loops().post(index, job.clone());
         }
     }
 
     /// Runs `work` on every other loop, and returns the results.
-    pub async fn ask_others<W, F>(&self, work: W) -> Vec<F::Output>
+    pub async fn ask_others<P: 'static, W, F>(&self, work: W) -> Vec<F::Output>
     where
-        W: FnOnce(&RunningLoop) -> F + Clone + Send + 'static,
+        W: FnOnce(Rc<P>) -> F + Clone + Send + 'static,
         F: Future<Output: Send> + 'static,
     {
         self.loops().ask_each(self.other_loops(), work).await
@@ -156,8 +176,7 @@ impl EventLoop {
     /// Tells the other loops that the replica of `group` has come, gone or changed its role.
     pub fn announce(&self, group: u32) {
         let replica = (self.group(group)).map(|g| (Arc::clone(&g.store), g.role.get()));
-        self.tell_others(move |running| {
-            let event_loop = &running.event_loop;
+        self.tell_others(move |event_loop: Rc<EventLoop>| {
             let mut replicas = event_loop.siblings.replicas.borrow_mut();
             match replica {
                 Some((store, role)) => {

@@ -17,16 +17,16 @@ use tokio::task::{JoinHandle, LocalSet};
 use super::EventLoop;
 use super::maintenance::Maintenance;
 use crate::cluster::{Cluster, start_transactions};
-use crate::disk::datadir::DataDir;
-use crate::disk::open::{open, open_log};
 use crate::parts::Parts;
-use crate::peers::Peers;
 use crate::peers::arrivals::Arrivals;
-use crate::peers::disks::Disks;
 use crate::peers::server::{Calls, PeerServer};
 use crate::protocol::{answer, call};
 use crate::{Durability, NodeConfig};
 use kernel_base::error::{Error, Result};
+use kernel_host::disk::datadir::DataDir;
+use kernel_host::peers::Peers;
+use kernel_host::peers::disks::Disks;
+use kernel_host::storage::{open, open_log};
 use kernel_replication::partition::{Input, Store, Transaction, TxnEnv};
 use kernel_replication::txn::messages::{Answer, Commit, Part, Prepare, TxnId, Work, Write};
 use kernel_replication::txn_manager::TxnManager;
@@ -76,12 +76,9 @@ impl Node {
         let config = Rc::new(NodeConfig { cores: 1, ..config });
         let dir = DataDir::open(&config).unwrap();
         let log = |dir: &Path, identity| open_log(&config, dir, identity);
-        let open = open(&config, &dir, log)
-            .unwrap()
-            .1
-            .remove(0)
-            .open()
-            .unwrap();
+        let storage = Arc::new(open(&config, &dir, Box::new(log)).unwrap());
+        let (_, mut planned) = crate::open::plan_loops(&storage).unwrap();
+        let open = planned.remove(0).open().unwrap();
         let (event_loop, peers, reports) = (open.event_loop, open.peers, open.reports);
         let listener = TcpListener::bind(config.own().unwrap().peer).await.unwrap();
         let server = Rc::new(PeerServer {

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
 use super::backlog::{Next, account_of};
-use super::{EventLoop, Input, Now, Output, Report, TURN, fatal, panicked};
-use crate::resources::loop_share;
+use super::{EventLoop, Input, Now, Output, Report, TURN, panicked};
+use kernel_host::process::fatal;
+use kernel_host::resources::loop_share;
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]

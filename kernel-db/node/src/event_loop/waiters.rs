@@ -11,8 +11,8 @@ use futures::channel::oneshot;
 
 use super::streams::Stream;
 use super::{EventLoop, Siblings};
-use crate::monitor::metrics::Counters;
 use kernel_base::error::{Error, Result};
+use kernel_host::monitor::metrics::Counters;
 use kernel_replication::partition::{Input, Request};
 use kernel_replication::txn::busy::BusyTables;
 

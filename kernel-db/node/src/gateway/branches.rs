@@ -15,7 +15,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{FutureExt, LocalBoxFuture};
 use tokio::sync::OnceCell;
-use tokio::task::spawn_local;
 use tokio::time::Instant;
 
 use super::Gateway;
@@ -27,6 +26,7 @@ use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::branch::{BRANCH, ended};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
+use kernel_host::tasks::spawn_local;
 use kernel_sql::exec::branch::require_owner;
 
 /// A branch is closed when it was unused between two such checks.

@@ -14,10 +14,9 @@ use super::order::Order;
 use super::txn::{OpenTxn, SessionLocks};
 use super::{Gateway, StatementCounter};
 use crate::cluster::Cluster;
-use crate::event_loop::tasks::RunningLoop;
-use crate::peers::OnLoss;
 use crate::protocol::{SignalBackend, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::OnLoss;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::catalog::{Catalog, Object};
 use kernel_sql::cluster::Signal;
@@ -213,8 +212,7 @@ impl Connections {
         if self.signal_here(&request) {
             return true;
         }
-        let signal =
-            move |other: &RunningLoop| ready(other.parts.connections.signal_here(&request));
+        let signal = move |other: Rc<Self>| ready(other.signal_here(&request));
         self.cluster
             .event_loop
             .ask_others(signal)

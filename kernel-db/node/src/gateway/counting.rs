@@ -1,4 +1,4 @@
-//! Reports the statements of clients to the loop's [`crate::monitor::Usage`].
+//! Reports the statements of clients to the loop's [`kernel_host::monitor::Usage`].
 
 use std::cell::RefCell;
 
@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use super::plans::CachedPlan;
 use super::submit::Txn;
-use crate::monitor::{Answered, Usage};
 use kernel_base::error::Result;
+use kernel_host::monitor::{Answered, Usage};
 use kernel_pg_server::{ConnInfo, Outcome};
 use kernel_sql::Value;
 use kernel_sql::transaction::SqlTransaction;

@@ -33,6 +33,7 @@ use super::target::{Target, runs_at_gateway};
 use super::{Gateway, StatementCounter, lock_wait, statement_timeout};
 use crate::event_loop::ReplySink;
 use kernel_base::error::{Error, Result};
+use kernel_host::tasks::spawn_local;
 use kernel_pg_server::{ConnInfo, DirectCalls, DirectReply, Lane, Outcome, Statement};
 use kernel_replication::partition::{Request, Task, Waited};
 use kernel_replication::txn_manager::Overtime;
@@ -259,7 +260,7 @@ impl Calls {
         self.alarm_changed.notify_one();
         self.watchdog.borrow_mut().get_or_insert_with(|| {
             let watch = watch(Weak::clone(&self.this), Rc::clone(&self.alarm_changed));
-            AbortOnDropHandle::new(tokio::task::spawn_local(watch))
+            AbortOnDropHandle::new(spawn_local(watch))
         });
     }
 

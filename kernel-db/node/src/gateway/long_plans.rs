@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::plans::{CachedPlan, param_types};
-use crate::resources::statement::{on_thread, weighed};
 use kernel_base::error::Result;
 use kernel_base::meter::Meter;
+use kernel_host::resources::statement::{on_thread, weighed};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::prepare::{Prepared, prepare};
 

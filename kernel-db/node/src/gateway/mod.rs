@@ -22,6 +22,7 @@ mod snapshot;
 mod sorted_index;
 mod standing;
 mod submit;
+mod system_view;
 mod target;
 mod txn;
 
@@ -38,10 +39,6 @@ use tokio::time::Instant;
 use crate::NodeConfig;
 use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::event_loop::EventLoop;
-use crate::peers::Peers;
-use crate::peers::placement::Placement;
-use crate::resources::statement as metering;
-use crate::system_tables::ClusterStatus;
 pub use branches::BranchGateways;
 use connections::Connection;
 pub use connections::{Connections, pids_of};
@@ -50,6 +47,9 @@ pub use internal::InternalSql;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::meter::Meter;
+use kernel_host::peers::Peers;
+use kernel_host::peers::placement::Placement;
+use kernel_host::resources::statement as metering;
 use kernel_pg_server::{self as pg, ConnInfo, Effect};
 use kernel_replication::txn_manager::{Overtime, TxnManager};
 use kernel_sql::catalog::{Actor, Catalog, NameScope};
@@ -58,6 +58,7 @@ use kernel_sql::functions::is_missing_built_in;
 use kernel_sql::transaction::schema_changed;
 use plans::{CachedPlan, PlanCache};
 pub use standing::stand;
+pub use system_view::{Gathered, SystemView, SystemViews};
 pub use txn::encoded::row_encoder;
 
 /// See the module's documentation.
@@ -72,7 +73,7 @@ pub struct Gateway {
     txns: Rc<TxnManager>,
     schema: Rc<Schema>,
     snapshots: Rc<Snapshots>,
-    status: Rc<ClusterStatus>,
+    views: Rc<SystemViews>,
     connections: Rc<Connections>,
     counter: Rc<StatementCounter>,
     plans: Rc<RefCell<PlanCache>>,
@@ -86,7 +87,7 @@ impl Gateway {
         txns: &Rc<TxnManager>,
         schema: &Rc<Schema>,
         snapshots: &Rc<Snapshots>,
-        status: &Rc<ClusterStatus>,
+        views: SystemViews,
         connections: &Rc<Connections>,
         counter: &Rc<StatementCounter>,
     ) -> Rc<Self> {
@@ -99,7 +100,7 @@ impl Gateway {
             txns: Rc::clone(txns),
             schema: Rc::clone(schema),
             snapshots: Rc::clone(snapshots),
-            status: Rc::clone(status),
+            views: Rc::new(views),
             connections: Rc::clone(connections),
             counter: Rc::clone(counter),
             plans: Rc::new(RefCell::new(PlanCache::new(cluster.config.plan_cache_max))),

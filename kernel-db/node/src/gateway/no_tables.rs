@@ -8,11 +8,11 @@ use futures::future::LocalBoxFuture;
 
 use super::Gateway;
 use super::submit::{Txn, respond};
-use crate::resources::statement::on_thread;
-use crate::system_tables::cluster_view::ClusterView;
+use crate::gateway::SystemView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{Budget, Scan, Slot, Store, TxnEnv};
+use kernel_host::resources::statement::on_thread;
 use kernel_pg_server::Outcome;
 use kernel_sql::exec::StatementResult;
 use kernel_sql::run::{Run, Time};
@@ -47,7 +47,7 @@ impl Gateway {
         txn: &Txn,
     ) -> LocalBoxFuture<'static, Result<Vec<Outcome>>> {
         let mut env = self.cluster.txn_env(Some(txn.context()));
-        let on_loop = || run(&txn.work, env.clone(), &self.status.view, None);
+        let on_loop = || run(&txn.work, env.clone(), &*self.views.plain, None);
         match respond(&self.peers.unsent, on_loop) {
             Err(error) if error.is_restart(Restart::TooLong) => {}
             done => return std::future::ready(done).boxed_local(),
@@ -56,9 +56,9 @@ impl Gateway {
         env.budget = budget.with_results(self.config.result_bytes_max);
         let work = Arc::clone(&txn.work);
         let unsent = Arc::clone(&self.peers.unsent);
-        let view = Arc::clone(&self.status.view);
-        let scratch = crate::disk::scratch::for_reads(&self.config);
-        let job = move || respond(&unsent, || run(&work, env, &view, Some(scratch)));
+        let view = Arc::clone(&self.views.plain);
+        let scratch = kernel_host::disk::scratch::for_reads(&self.config);
+        let job = move || respond(&unsent, || run(&work, env, &*view, Some(scratch)));
         on_thread(self.meter(&txn.context(), &txn.cancel), job).boxed_local()
     }
 }
@@ -66,7 +66,7 @@ impl Gateway {
 fn run(
     work: &SqlTransaction,
     mut env: TxnEnv,
-    view: &ClusterView,
+    view: &dyn SystemView,
     scratch: Option<Scratch>,
 ) -> Result<Vec<StatementResult>> {
     let Some((first, params)) = work.statements.first() else {

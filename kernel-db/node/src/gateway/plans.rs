@@ -11,11 +11,11 @@ use lru::LruCache;
 use super::long_plans::Charge;
 
 use super::submit::Txn;
-use crate::monitor::StatementKey;
-use crate::resources::statement::weighed;
-use crate::resources::{lock, memory};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_host::monitor::StatementKey;
+use kernel_host::resources::statement::weighed;
+use kernel_host::resources::{lock, memory};
 use kernel_sql::catalog::{Catalog, NameScope};
 use kernel_sql::errors::result_type_changed;
 use kernel_sql::fingerprint::text_hash;

@@ -17,6 +17,7 @@ use crate::cluster::MAINTENANCE_TIMEOUT;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::Pushdown;
 use kernel_base::transaction::Budget;
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::partition::chunk_codec::{ChunkWriter, EncodedChunk};
 use kernel_replication::txn::busy::LargeCommits;
 use kernel_replication::txn_manager::{Bounds, Fresh, Overtime, SortedLoad, gone};
@@ -109,7 +110,7 @@ impl Build<'_> {
             }
             std::iter::from_fn(|| writer.pop()).try_for_each(send)
         };
-        (tokio::task::spawn_blocking(sort).await).map_err(|_| gone())?
+        (spawn_blocking(sort).await).map_err(|_| gone())?
     }
 
     async fn load(&self, mut chunks: Receiver<EncodedChunk>) -> Result<()> {

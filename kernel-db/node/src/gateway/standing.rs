@@ -25,10 +25,10 @@ use super::submit::plan_of;
 use super::target::Target;
 use super::txn::REPEATED_WITHIN;
 use crate::cluster::{Leader, reply_of};
-use crate::peers::OnLoss;
 use crate::protocol::{self as peer, Execute, call, encode_values};
 use kernel_base::context::Context;
 use kernel_base::error::{Class, Error, Restart, Result};
+use kernel_host::peers::OnLoss;
 use kernel_pg_server::{
     Bound, ConnInfo, Registration, StandingCall, StandingStart, cannot_stand, has_rows,
 };

@@ -506,16 +506,10 @@ fn is_recoverable(error: &Error) -> bool {
 pub(super) fn plan_of(bound: &Bound) -> Result<Arc<CachedPlan>> {
     Arc::clone(&bound.statement.handle)
         .downcast::<CachedPlan>()
-        .map_err(|_| match crate::admin::steps::step_of(bound) {
-            Some(_) => Error::new(
-                sqlstate::ACTIVE_SQL_TRANSACTION,
-                "a step of a backup, snapshot or purge cannot run inside a transaction",
-            ),
-            None if crate::admin::repartition::is_statement(bound) => Error::new(
-                sqlstate::ACTIVE_SQL_TRANSACTION,
-                "REPARTITION cannot run inside a transaction",
-            ),
-            None => Error::internal("a statement of another backend"),
+        // Only administrative statements have handles of another type.
+        .map_err(|_| {
+            let message = "REPARTITION and the steps of a backup, snapshot or purge cannot run inside a transaction";
+            Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message)
         })
 }
 

@@ -9,10 +9,10 @@ use futures::future::LocalBoxFuture;
 use super::Parts;
 use crate::admin::{repartition, steps};
 use crate::gateway;
-use crate::resources::loop_share;
 use kernel_base::error::{Error, Result};
 use kernel_base::meter::Meter;
 use kernel_base::scratch::Scratch;
+use kernel_host::resources::loop_share;
 use kernel_pg_server::{
     self as pg, Backend, Bound, ConnInfo, ExplicitTxn, Failed, Lane, Outcome, TxnMode,
 };
@@ -135,7 +135,7 @@ impl Backend for Parts {
     }
 
     fn scratch(&self) -> Scratch {
-        crate::disk::scratch::for_reads(&self.cluster.config)
+        kernel_host::disk::scratch::for_reads(&self.cluster.config)
     }
 
     fn row_encoder(

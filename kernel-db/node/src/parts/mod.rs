@@ -4,20 +4,22 @@
 //! tasks hold their parts until the event loop drops its `LocalSet`.
 
 mod client_calls;
+mod cluster_view;
 mod peer_calls;
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use tokio::task::spawn_local;
-
 use crate::admin::Jobs;
 use crate::clients::{AuditLog, Listeners, Logins, TempSchemas, watch_storage};
-use crate::clock::NodeClock;
 use crate::cluster::{Cluster, Schema, Snapshots};
-use crate::gateway::{BranchGateways, Connections, Gateway, InternalSql, StatementCounter};
+use crate::gateway::{
+    BranchGateways, Connections, Gateway, InternalSql, StatementCounter, SystemViews,
+};
 use crate::system_tables::ClusterStatus;
-use crate::system_tables::cluster_view::{self, ClusterView};
+use cluster_view::ClusterView;
+use kernel_host::clock::NodeClock;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::TxnManager;
 
 /// See the module's documentation.
@@ -44,7 +46,8 @@ impl Parts {
         let schema = Schema::new(&cluster, txns, &snapshots);
         let counter = Rc::default();
         let connections = Connections::new(&cluster, &counter);
-        let (view, view_jobs) = ClusterView::new(Arc::clone(&cluster.event_loop.loops().history));
+        let (view, view_jobs) =
+            ClusterView::new(Arc::clone(&cluster.event_loop.loops().node.history));
         let status = ClusterStatus::new(
             &cluster,
             txns,
@@ -52,14 +55,16 @@ impl Parts {
             &snapshots,
             &connections,
             &counter,
-            view,
+            view.clone(),
         );
+        let reads = Arc::clone(&view.reads);
+        let views = system_views(view, Rc::clone(&status));
         let gateway = Gateway::new(
             &cluster,
             txns,
             &schema,
             &snapshots,
-            &status,
+            views,
             &connections,
             &counter,
         );
@@ -96,7 +101,30 @@ impl Parts {
             audit,
             temp_schemas,
         });
+        spawn_local(Rc::clone(&parts.admin.journals).record_reads(reads));
+        parts.attach_all();
         spawn_local(cluster_view::serve(Rc::clone(&parts), view_jobs));
         parts
+    }
+
+    fn attach_all(self: &Rc<Self>) {
+        let event_loop = &self.cluster.event_loop;
+        event_loop.attach(self);
+        event_loop.attach(&self.cluster);
+        event_loop.attach(&self.schema);
+        event_loop.attach(&self.connections);
+        event_loop.attach(&self.status);
+        event_loop.attach(&self.admin.membership);
+        event_loop.attach(&self.admin.purges);
+    }
+}
+
+fn system_views(plain: Arc<ClusterView>, status: Rc<ClusterStatus>) -> SystemViews {
+    SystemViews {
+        plain,
+        gather: Box::new(move |tables| {
+            let status = Rc::clone(&status);
+            Box::pin(async move { status.gather(&tables).await })
+        }),
     }
 }

@@ -71,17 +71,17 @@ impl Calls for Parts {
                 respond(async move { jobs.serve(request.work).await })
             }
             Body::PullHistory(pull) => {
-                let page = loops.history.page(&pull).encode_to_vec();
+                let page = loops.node.history.page(&pull).encode_to_vec();
                 respond(std::future::ready(Ok(page)))
             }
             Body::BackupScan(request) => self.admin.backups.backup_scan(request),
             Body::BackupChanges(request) => self.admin.backups.serve_changes(&request),
             Body::HoldHistory(ts) => {
-                loops.holds.renew(ts, std::time::Instant::now());
+                loops.node.holds.renew(ts, std::time::Instant::now());
                 empty_reply()
             }
             Body::ReleaseHistory(ts) => {
-                loops.holds.release(ts, std::time::Instant::now());
+                loops.node.holds.release(ts, std::time::Instant::now());
                 empty_reply()
             }
             Body::Purge(request) => self.admin.purges.answer(request),

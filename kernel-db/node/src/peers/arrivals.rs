@@ -20,11 +20,12 @@ use bytes::Bytes;
 use raft::eraftpb::Message;
 use tokio::time::Instant;
 
-use super::{OnLoss, Peers};
-use crate::State;
 use crate::event_loop::EventLoop;
 use crate::protocol::{FetchPiece, SnapshotDone, answer, call};
 use kernel_base::error::{Class, Error, Result};
+use kernel_host::State;
+use kernel_host::peers::{OnLoss, Peers};
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition::Input;
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::busy::LargeCommits;
@@ -80,7 +81,7 @@ impl Arrivals {
             // Raft answers that by itself.
             self.event_loop.send(group, Input::Message(message));
         } else if self.begins(group, &message) {
-            tokio::task::spawn_local(Rc::clone(self).bring(group, store, message));
+            spawn_local(Rc::clone(self).bring(group, store, message));
         }
     }
 
@@ -267,7 +268,7 @@ async fn write(incoming: Incoming, piece: Missing, bytes: Bytes) -> Result<Incom
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = spawn_blocking(work).await;
     done.unwrap_or_else(|e| {
         Err(Error::internal(format!(
             "the checkpoint transfer task failed: {e}"

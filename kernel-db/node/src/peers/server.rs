@@ -19,15 +19,16 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::arrivals::Arrivals;
-use super::disks::Disks;
-use super::tls;
-use crate::clock::NodeClock;
 use crate::event_loop::EventLoop;
 use crate::protocol::{
     Answer, Call, FetchPiece, FrameReader, Hello, PROTOCOL, RaftBatch, answer, call, encode_frame,
     frame, to_failure, write_frames,
 };
 use kernel_base::error::{Error, Result};
+use kernel_host::clock::NodeClock;
+use kernel_host::peers::disks::Disks;
+use kernel_host::peers::tls;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition::Input;
 use kernel_storage::transfer::read_piece;
 use pg_wire::login::{Guest, Lobby};
@@ -75,7 +76,7 @@ impl PeerServer {
                     // Without it small frames wait for the peer's acknowledgement.
                     let _ = stream.set_nodelay(true);
                     let (server, disks) = (Rc::clone(&self), Rc::clone(&disks));
-                    let is_secure = self.event_loop.loops().certificates.is_some();
+                    let is_secure = self.event_loop.loops().node.certificates.is_some();
                     let guest = (is_secure || owner_only).then(|| lobby.enter());
                     connections.spawn_local(async move {
                         if let Some(socket) = server.authenticate(stream, guest).await
@@ -96,7 +97,7 @@ impl PeerServer {
 
     /// Returns the connection if it may come from a node. Without `guest`, any connection may.
     async fn authenticate(&self, stream: TcpStream, guest: Option<Guest>) -> Option<Socket> {
-        let accepted = match (&self.event_loop.loops().certificates, guest) {
+        let accepted = match (&self.event_loop.loops().node.certificates, guest) {
             (Some(certificates), guest) => tls::accept(certificates, stream, guest?).await,
             (None, Some(guest)) => tls::accept_local(stream, guest).await,
             (None, None) => Ok(Socket::Tcp(stream)),
@@ -137,12 +138,9 @@ impl PeerServer {
             )
         };
         let stream = stream.into_std().map_err(not_moved)?;
-        let served = loops.ask(index, move |running| {
-            let server = Rc::clone(&running.server);
-            async move {
-                let stream = stream.register().map_err(not_moved)?;
-                server.serve(from, stream, buffered).await
-            }
+        let served = loops.ask(index, move |server: Rc<Self>| async move {
+            let stream = stream.register().map_err(not_moved)?;
+            server.serve(from, stream, buffered).await
         });
         served.await.unwrap_or(Ok(()))
     }
@@ -161,7 +159,7 @@ impl PeerServer {
     }
 
     fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {
-        let versions = &self.event_loop.loops().versions;
+        let versions = &self.event_loop.loops().node.versions;
         versions.admit(hello.from, hello.protocol, hello.floor)?;
         if hello.cluster[..] != self.cluster.to_be_bytes() || hello.to != self.own {
             return Err(Error::new(
@@ -208,7 +206,7 @@ impl PeerServer {
 
     fn raft(&self, batch: RaftBatch) -> Result<()> {
         #[cfg(feature = "next-version")]
-        let batch = super::next_version::decode(batch);
+        let batch = kernel_host::peers::next_version::decode(batch);
         let frame: usize = batch.messages.iter().map(|m| m.message.len()).sum();
         for message in batch.messages {
             let mut decoded =
@@ -227,8 +225,8 @@ impl PeerServer {
             if self.event_loop.owns(group) {
                 self.deliver(group, decoded);
             } else {
-                loops.post(loops.owner(group), move |to| {
-                    to.server.deliver(group, decoded)
+                loops.post(loops.owner(group), move |server: Rc<Self>| {
+                    server.deliver(group, decoded)
                 });
             }
         }
@@ -269,7 +267,7 @@ impl PeerServer {
         };
         self.event_loop
             .send(ask.group, Input::SnapshotProgress { to: from });
-        let work = tokio::task::spawn_blocking(move || {
+        let work = spawn_blocking(move || {
             let limit = ask.limit.min(PIECE_BYTES_MAX);
             read_piece(store.dir(), ask.checkpoint, &ask.file, ask.offset, limit)
         });
@@ -324,7 +322,7 @@ impl PeerServer {
             body => self.calls.call(from, body, cancel),
         };
         let answers = Rc::clone(answers);
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let result = work.await;
             answers.open.set(answers.open.get() - 1);
             answers.cancels.borrow_mut().remove(&id);

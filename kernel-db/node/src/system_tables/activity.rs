@@ -51,7 +51,7 @@ impl ClusterStatus {
 
     /// The cluster's rows of [`kernel_sql::cluster::LOCKS`]. A lock that a transaction holds in
     /// several partitions has one row.
-    pub(super) async fn lock_rows(&self) -> Vec<Vec<Value>> {
+    pub async fn lock_rows(&self) -> Vec<Vec<Value>> {
         let (mut rows, mut listed) = (Vec::new(), HashSet::new());
         for lock in self.txns.locks().await {
             let is_exclusive = !matches!(lock.mode, LockMode::KeyShare | LockMode::Share);
@@ -75,7 +75,7 @@ impl ClusterStatus {
     }
 
     /// The cluster's rows of [`kernel_sql::cluster::BLOCKERS`].
-    pub(super) async fn blocker_rows(&self) -> Vec<Vec<Value>> {
+    pub async fn blocker_rows(&self) -> Vec<Vec<Value>> {
         let locks = self.txns.locks().await;
         let pairs = locks.iter().flat_map(|lock| {
             let row = |(_, pid): &(u64, i32)| vec![Value::Int4(lock.pid), Value::Int4(*pid)];

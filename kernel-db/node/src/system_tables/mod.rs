@@ -4,7 +4,6 @@
 //! of its partitions is shown all the same.
 
 mod activity;
-pub mod cluster_view;
 mod statistics;
 
 use std::collections::{BTreeMap, HashMap};
@@ -13,17 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::{join, join_all};
+use tokio::time::Instant;
 
 use crate::cluster::stored_version;
 use crate::cluster::{Cluster, Schema, Snapshots};
 use crate::event_loop::loops::FIRST;
-use crate::event_loop::tasks::RunningLoop;
-use crate::gateway::{Connections, StatementCounter};
-use crate::monitor::metrics::resident_bytes;
-use crate::peers::OnLoss;
+use crate::gateway::{Connections, StatementCounter, SystemView};
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
-use cluster_view::ClusterView;
+use kernel_host::peers::OnLoss;
+use kernel_host::resources::resident::resident_bytes;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::Value;
@@ -48,7 +47,7 @@ pub struct ClusterStatus {
     connections: Rc<Connections>,
     counter: Rc<StatementCounter>,
     /// For statements that name no system table.
-    pub view: Arc<ClusterView>,
+    view: Arc<dyn SystemView>,
 }
 
 impl ClusterStatus {
@@ -59,7 +58,7 @@ impl ClusterStatus {
         snapshots: &Rc<Snapshots>,
         connections: &Rc<Connections>,
         counter: &Rc<StatementCounter>,
-        view: Arc<ClusterView>,
+        view: Arc<dyn SystemView>,
     ) -> Rc<Self> {
         Rc::new(Self {
             cluster: Rc::clone(cluster),
@@ -72,84 +71,109 @@ impl ClusterStatus {
         })
     }
 
+    /// A snapshot without a row limit. Its reader's own budget notices a cancel.
+    pub async fn unbounded_snapshot(
+        &self,
+        past: Option<u64>,
+    ) -> kernel_base::Result<crate::cluster::ClusterStore> {
+        let groups: Vec<u32> = self.cluster.placement.partition_groups().collect();
+        let deadline = Instant::now() + Duration::from_millis(self.cluster.config.leader_wait_ms);
+        let ts = self
+            .snapshots
+            .read_ts(past, &groups, kernel_host::clock::wall_us(), deadline)
+            .await?;
+        let mut store = self
+            .snapshots
+            .open(&groups, ts, Arc::default(), deadline)
+            .await?;
+        self.cluster.add_followers(&mut store);
+        Ok(store)
+    }
+
     /// Asks every node for its part of `tables`.
-    async fn gather(&self, tables: &[&str]) -> HashMap<String, Vec<Vec<Value>>> {
-        let deadline = tokio::time::Instant::now() + STATUS_TIMEOUT;
-        let tables: Vec<String> = tables.iter().map(|&table| table.into()).collect();
-        let others = self.cluster.peers.nodes().into_iter().map(|node| {
-            let ask = Status {
-                tables: tables.clone(),
+    pub fn gather<'a>(
+        &'a self,
+        tables: &'a [&'a str],
+    ) -> LocalBoxFuture<'a, HashMap<String, Vec<Vec<Value>>>> {
+        Box::pin(async move {
+            let deadline = tokio::time::Instant::now() + STATUS_TIMEOUT;
+            let tables: Vec<String> = tables.iter().map(|&table| table.into()).collect();
+            let others = self.cluster.peers.nodes().into_iter().map(|node| {
+                let ask = Status {
+                    tables: tables.clone(),
+                };
+                let answer = self
+                    .cluster
+                    .peers
+                    .call(node, call::Body::Status(ask), OnLoss::Retry);
+                async move { (node, tokio::time::timeout(STATUS_TIMEOUT, answer).await) }
+            });
+            let own = self.node_status(tables.clone()).await;
+            let mut statuses = BTreeMap::from([(self.cluster.config.node_id, own)]);
+            let stamp = async {
+                // Not for nothing: where nothing is written it makes an entry in each partition.
+                match tables.iter().any(|table| table == "clock") {
+                    true => self.snapshots.fresh_stamp(deadline).await.ok(),
+                    false => None,
+                }
             };
-            let answer = self
-                .cluster
-                .peers
-                .call(node, call::Body::Status(ask), OnLoss::Retry);
-            async move { (node, tokio::time::timeout(STATUS_TIMEOUT, answer).await) }
-        });
-        let own = self.node_status(tables.clone()).await;
-        let mut statuses = BTreeMap::from([(self.cluster.config.node_id, own)]);
-        let stamp = async {
-            // Not for nothing: where nothing is written it makes an entry in each partition.
-            match tables.iter().any(|table| table == "clock") {
-                true => self.snapshots.fresh_stamp(deadline).await.ok(),
-                false => None,
+            let (stamp, answers) = join(stamp, join_all(others)).await;
+            for (node, answer) in answers {
+                if let Ok(Ok(Ok(answer::Body::Status(status)))) = answer {
+                    statuses.insert(node, status);
+                }
             }
-        };
-        let (stamp, answers) = join(stamp, join_all(others)).await;
-        for (node, answer) in answers {
-            if let Ok(Ok(Ok(answer::Body::Status(status)))) = answer {
-                statuses.insert(node, status);
+            let mut rows: HashMap<String, Vec<Vec<Value>>> = HashMap::new();
+            for status in statuses.values() {
+                for table in &status.tables {
+                    let decoded = table
+                        .rows
+                        .iter()
+                        .filter_map(|r| decode_values(r.clone()).ok());
+                    rows.entry(table.table.clone()).or_default().extend(decoded);
+                }
             }
-        }
-        let mut rows: HashMap<String, Vec<Vec<Value>>> = HashMap::new();
-        for status in statuses.values() {
-            for table in &status.tables {
-                let decoded = table
-                    .rows
-                    .iter()
-                    .filter_map(|r| decode_values(r.clone()).ok());
-                rows.entry(table.table.clone()).or_default().extend(decoded);
+            let leaders = rows.remove(LEADERS).unwrap_or_default();
+            // No row while a partition has no leader: nobody can say then what is newest.
+            let clock = stamp.and_then(|s| i64::try_from(s).ok());
+            let clock = clock.map(|s| vec![Value::Int8(s), Value::Timestamptz(s)]);
+            rows.insert("clock".into(), clock.into_iter().collect());
+            rows.insert("partitions".into(), self.partitions(&leaders));
+            let mut nodes = rows.remove("nodes").unwrap_or_default();
+            let known = self.cluster.placement.nodes();
+            for node in known.iter().filter(|n| !statuses.contains_key(&n.id)) {
+                nodes.push(self.node_row(node, false));
             }
-        }
-        let leaders = rows.remove(LEADERS).unwrap_or_default();
-        // No row while a partition has no leader: nobody can say then what is newest.
-        let clock = stamp.and_then(|s| i64::try_from(s).ok());
-        let clock = clock.map(|s| vec![Value::Int8(s), Value::Timestamptz(s)]);
-        rows.insert("clock".into(), clock.into_iter().collect());
-        rows.insert("partitions".into(), self.partitions(&leaders));
-        let mut nodes = rows.remove("nodes").unwrap_or_default();
-        let known = self.cluster.placement.nodes();
-        for node in known.iter().filter(|n| !statuses.contains_key(&n.id)) {
-            nodes.push(self.node_row(node, false));
-        }
-        // A node of an earlier version does not know the last.
-        nodes
-            .iter_mut()
-            .for_each(|r| r.resize(NODE_COLUMNS, Value::Null));
-        nodes.sort_by_key(|r| number(&r[0]));
-        rows.insert("nodes".into(), nodes);
-        if let Some(activity) = rows.get_mut(ACTIVITY) {
-            activity.sort_by_key(|r| number(&r[0]));
-        }
-        if let Some(replicas) = rows.get_mut("replicas") {
-            replicas.sort_by_key(|r| (number(&r[0]), number(&r[1])));
-            set_lags(replicas);
-        }
-        rows
+            // A node of an earlier version does not know the last.
+            nodes
+                .iter_mut()
+                .for_each(|r| r.resize(NODE_COLUMNS, Value::Null));
+            nodes.sort_by_key(|r| number(&r[0]));
+            rows.insert("nodes".into(), nodes);
+            if let Some(activity) = rows.get_mut(ACTIVITY) {
+                activity.sort_by_key(|r| number(&r[0]));
+            }
+            if let Some(replicas) = rows.get_mut("replicas") {
+                replicas.sort_by_key(|r| (number(&r[0]), number(&r[1])));
+                set_lags(replicas);
+            }
+            rows
+        })
     }
 
     /// This node's part of `tables`; of all if none is named, as nodes of an earlier version ask.
-    pub async fn node_status(&self, tables: Vec<String>) -> NodeStatus {
-        let mut status = self.loop_status(&tables);
-        status.tables.extend(self.node_statistics(&tables).await);
-        let of_other =
-            move |other: &RunningLoop| std::future::ready(other.parts.status.loop_status(&tables));
-        // A table may occur several times: `gather` joins its parts.
-        let others = self.cluster.event_loop.ask_others(of_other).await;
-        status
-            .tables
-            .extend(others.into_iter().flat_map(|other| other.tables));
-        status
+    pub fn node_status(&self, tables: Vec<String>) -> LocalBoxFuture<'_, NodeStatus> {
+        Box::pin(async move {
+            let mut status = self.loop_status(&tables);
+            status.tables.extend(self.node_statistics(&tables).await);
+            let of_other = move |other: Rc<Self>| std::future::ready(other.loop_status(&tables));
+            // A table may occur several times: `gather` joins its parts.
+            let others = self.cluster.event_loop.ask_others(of_other).await;
+            status
+                .tables
+                .extend(others.into_iter().flat_map(|other| other.tables));
+            status
+        })
     }
 
     /// This loop's part of `tables`. The first loop describes the node itself.

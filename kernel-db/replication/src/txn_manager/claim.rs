@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use kernel_base::error::Result;
 use kernel_base::transaction::RowLock;
 
@@ -25,16 +26,22 @@ pub struct Claim {
 
 impl Claim {
     /// 55P03 if the name is claimed already.
-    pub async fn take(manager: &Rc<TxnManager>, name: &str, bounds: &Bounds) -> Result<Self> {
-        let holds = manager.open(Requester::default());
-        let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
-        let request = Lock {
-            keys: vec![Bytes::from([KEY_PREFIX, name.as_bytes()].concat())],
-            ..lock_request(&holds, RowLock { mode, wait })
-        };
-        manager
-            .within(bounds, manager.lock(&holds, SYSTEM_GROUP, request, bounds))
-            .await?;
-        Ok(Self { _holds: holds })
+    pub fn take<'a>(
+        manager: &'a Rc<TxnManager>,
+        name: &'a str,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Self>> {
+        Box::pin(async move {
+            let holds = manager.open(Requester::default());
+            let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
+            let request = Lock {
+                keys: vec![Bytes::from([KEY_PREFIX, name.as_bytes()].concat())],
+                ..lock_request(&holds, RowLock { mode, wait })
+            };
+            manager
+                .within(bounds, manager.lock(&holds, SYSTEM_GROUP, request, bounds))
+                .await?;
+            Ok(Self { _holds: holds })
+        })
     }
 }

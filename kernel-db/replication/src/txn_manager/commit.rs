@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::{FutureExt, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 
@@ -51,59 +52,63 @@ impl Ended {
 
 impl TxnManager {
     /// Commits what `work` has written. On an error nothing happened, unless its class is Unknown.
-    pub(super) async fn commit(
-        self: &Rc<Self>,
-        holds: &Holds,
-        work: &Work,
-        guards: &[Guard],
+    pub(super) fn commit<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a Holds,
+        work: &'a Work,
+        guards: &'a [Guard],
         record: Option<Recorded>,
-    ) -> Result<Ended> {
-        if holds.lost.get() || work.lost {
-            return Err(lost());
-        }
-        // An INSERT that was taken back has told whether its key was free: what was read must have been so at that time too.
-        let wrote =
-            !work.buffer.is_empty() || !work.extra.is_empty() || work.known.may_have_met_newer();
-        if !wrote {
-            self.still_locked(holds).await?;
-        }
-        if !wrote && record.is_none() {
-            return Ok(Ended::Committed(0));
-        }
-        let mut parts = parts(holds, work, wrote)?;
-        if work.buffer.is_large() {
-            return Box::pin(self.commit_large(holds, work.staged_chunks(), parts, record)).await;
-        }
-        let coordinator = match &record {
-            Some(record) => record.home,
-            None => self.coordinator(&parts),
-        };
-        if !guards.is_empty() {
-            // A prepared guard would be a lock in the way of every schema change.
-            let part = parts.entry(coordinator).or_default();
-            (part.txn, part.guards) = (holds.id, guards.to_vec());
-        }
-        let one_step = parts.keys().all(|group| *group == coordinator);
-        let waits = one_step || parts.values().all(|part| part.reads.is_empty());
-        for part in parts.values_mut() {
-            part.waits_for_readers = waits;
-        }
-        let deadline_ts = self.deadline_ts(DECIDE_WITHIN);
-        let mut commit = TwoPhase::new(holds.id, coordinator, parts, deadline_ts);
-        if let Some(record) = record {
-            commit.record(record.request, record.outcome);
-        }
-        if self.env.is_only_voter(coordinator) {
-            commit.share_sync(self.config.node);
-        }
-        if wrote {
-            // From here on two-phase commit ends the locks.
-            holds.forget();
-        }
-        self.prepare_all(&mut commit).await?;
-        let ended = self.decide(&mut commit).await;
-        self.tell_all(&commit, &ended);
-        ended
+    ) -> LocalBoxFuture<'a, Result<Ended>> {
+        Box::pin(async move {
+            if holds.lost.get() || work.lost {
+                return Err(lost());
+            }
+            // An INSERT that was taken back has told whether its key was free: what was read must have been so at that time too.
+            let wrote = !work.buffer.is_empty()
+                || !work.extra.is_empty()
+                || work.known.may_have_met_newer();
+            if !wrote {
+                self.still_locked(holds).await?;
+            }
+            if !wrote && record.is_none() {
+                return Ok(Ended::Committed(0));
+            }
+            let mut parts = parts(holds, work, wrote)?;
+            if work.buffer.is_large() {
+                return Box::pin(self.commit_large(holds, work.staged_chunks(), parts, record))
+                    .await;
+            }
+            let coordinator = match &record {
+                Some(record) => record.home,
+                None => self.coordinator(&parts),
+            };
+            if !guards.is_empty() {
+                // A prepared guard would be a lock in the way of every schema change.
+                let part = parts.entry(coordinator).or_default();
+                (part.txn, part.guards) = (holds.id, guards.to_vec());
+            }
+            let one_step = parts.keys().all(|group| *group == coordinator);
+            let waits = one_step || parts.values().all(|part| part.reads.is_empty());
+            for part in parts.values_mut() {
+                part.waits_for_readers = waits;
+            }
+            let deadline_ts = self.deadline_ts(DECIDE_WITHIN);
+            let mut commit = TwoPhase::new(holds.id, coordinator, parts, deadline_ts);
+            if let Some(record) = record {
+                commit.record(record.request, record.outcome);
+            }
+            if self.env.is_only_voter(coordinator) {
+                commit.share_sync(self.config.node);
+            }
+            if wrote {
+                // From here on two-phase commit ends the locks.
+                holds.forget();
+            }
+            self.prepare_all(&mut commit).await?;
+            let ended = self.decide(&mut commit).await;
+            self.tell_all(&commit, &ended);
+            ended
+        })
     }
 
     /// In the partitions' time, which goes on when the wall clock is set back.
@@ -158,11 +163,13 @@ impl TxnManager {
     }
 
     /// Without writes nothing else says whether the locks were there to the end.
-    pub(super) async fn still_locked(&self, holds: &Holds) -> Result<()> {
-        let questions = holds.epochs(|epochs| epochs.questions(holds.id));
-        let ask = |(group, work)| self.env.call(group, work).map(still_there);
-        let asked = questions.into_iter().map(ask);
-        try_join_all(asked).await.map(drop)
+    pub(super) fn still_locked<'a>(&'a self, holds: &'a Holds) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let questions = holds.epochs(|epochs| epochs.questions(holds.id));
+            let ask = |(group, work)| self.env.call(group, work).map(still_there);
+            let asked = questions.into_iter().map(ask);
+            try_join_all(asked).await.map(drop)
+        })
     }
 
     /// One that is led from here, and of those the partition with the most bytes to write: its part costs no round of its own,

@@ -220,7 +220,7 @@ impl TxnManager {
             holds.failure = locked.await.err();
         }
         if ran.is_ok() && holds.failure.is_none() && work.buffer.is_large() {
-            let owned = Box::pin(self.own_large_tables(holds, work, &job.bounds)).await;
+            let owned = self.own_large_tables(holds, work, &job.bounds).await;
             holds.failure = owned.err();
         }
         match holds.failure.take() {

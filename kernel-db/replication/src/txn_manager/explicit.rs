@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 
 use super::drive::{Failure, Work};
 use super::fetch::lock_request;
@@ -104,7 +105,7 @@ impl Explicit {
                 Err(Failure::Body(error)) => return Err(error),
                 Err(Failure::Fetch(error)) => error,
             };
-            if self.holds.lost.get() && Box::pin(self.relock(&job.bounds)).await {
+            if self.holds.lost.get() && self.relock(&job.bounds).await {
                 continue;
             }
             if self.work.lost || self.holds.lost.get() || manager.is_over(&job.bounds) {
@@ -148,24 +149,26 @@ impl Explicit {
 
     /// Locks keys and ranges in any group, and returns the newest rows of the keys. It takes no
     /// table lock.
-    pub async fn lock(
-        &self,
+    pub fn lock<'a>(
+        &'a self,
         group: u32,
         keys: Vec<Bytes>,
         ranges: Vec<Span>,
         lock: RowLock,
-        bounds: &Bounds,
-    ) -> Result<Vec<Option<Bytes>>> {
-        // The cache has no record of these locks.
-        self.relocks_left.set(0);
-        let request = Lock {
-            keys,
-            ranges,
-            ..lock_request(&self.holds, lock)
-        };
-        let locked = self.manager.lock(&self.holds, group, request, bounds);
-        let (rows, _) = self.manager.within(bounds, Box::pin(locked)).await?;
-        Ok(rows.into_iter().map(|row| row.value).collect())
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Vec<Option<Bytes>>>> {
+        Box::pin(async move {
+            // The cache has no record of these locks.
+            self.relocks_left.set(0);
+            let request = Lock {
+                keys,
+                ranges,
+                ..lock_request(&self.holds, lock)
+            };
+            let locked = self.manager.lock(&self.holds, group, request, bounds);
+            let (rows, _) = self.manager.within(bounds, Box::pin(locked)).await?;
+            Ok(rows.into_iter().map(|row| row.value).collect())
+        })
     }
 
     /// `bounds`, with the `lock_timeout` that the last run has set for itself.
@@ -188,24 +191,26 @@ impl Explicit {
     }
 
     /// The last step before the commit. It locks the head of the log, so the log is in commit order.
-    pub async fn append_notifications(
-        &mut self,
+    pub fn append_notifications<'a>(
+        &'a mut self,
         pending: Vec<Notification>,
-        bounds: &Bounds,
-    ) -> Result<()> {
-        let config = &self.manager.config;
-        let group = u32::from(notifications::SLOT) % self.manager.partitions() + 1;
-        let mode = match config.injected.is(InjectedBug::LogHeadShared) {
-            true => LockMode::KeyShare,
-            false => LockMode::Update,
-        };
-        let (keys, wait) = (vec![notifications::head_key()], WaitPolicy::Wait);
-        let locked = self.lock(group, keys, Vec::new(), RowLock { mode, wait }, bounds);
-        let head = locked.await?.pop().flatten();
-        for (key, value) in notifications::rows_to_append(head.as_deref(), pending)? {
-            self.write(group, key, Some(value));
-        }
-        Ok(())
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let config = &self.manager.config;
+            let group = u32::from(notifications::SLOT) % self.manager.partitions() + 1;
+            let mode = match config.injected.is(InjectedBug::LogHeadShared) {
+                true => LockMode::KeyShare,
+                false => LockMode::Update,
+            };
+            let (keys, wait) = (vec![notifications::head_key()], WaitPolicy::Wait);
+            let locked = self.lock(group, keys, Vec::new(), RowLock { mode, wait }, bounds);
+            let head = locked.await?.pop().flatten();
+            for (key, value) in notifications::rows_to_append(head.as_deref(), pending)? {
+                self.write(group, key, Some(value));
+            }
+            Ok(())
+        })
     }
 
     /// The highest schema version that a leader has reported along with locks or rows.
@@ -263,33 +268,41 @@ impl Explicit {
 
     /// Returns the commit timestamp, or 0 if nothing was written. After an error nothing has
     /// happened, unless its class is Unknown.
-    pub async fn commit(mut self, guards: &[Guard], bounds: &Bounds) -> Result<u64> {
-        self.lock_writes(bounds).await?;
-        self.commit_or_relock(guards, None, bounds)
-            .await?
-            .timestamp()
+    pub fn commit<'a>(
+        mut self,
+        guards: &'a [Guard],
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            self.lock_writes(bounds).await?;
+            self.commit_or_relock(guards, None, bounds)
+                .await?
+                .timestamp()
+        })
     }
 
     /// As `commit_locked`. After a commit that has failed for lost locks, it takes them again if
     /// that is allowed, and repeats the commit.
-    pub async fn commit_or_relock(
+    pub fn commit_or_relock<'a>(
         mut self,
-        guards: &[Guard],
+        guards: &'a [Guard],
         record: Option<Recorded>,
-        bounds: &Bounds,
-    ) -> Result<Ended> {
-        loop {
-            let ended = (self.manager).commit(&self.holds, &self.work, guards, record.clone());
-            match ended.await {
-                Err(error) if error.is_retry(sqlstate::SERIALIZATION_FAILURE) => {
-                    if !Box::pin(self.relock(bounds)).await {
-                        return Err(error);
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Ended>> {
+        Box::pin(async move {
+            loop {
+                let ended = (self.manager).commit(&self.holds, &self.work, guards, record.clone());
+                match ended.await {
+                    Err(error) if error.is_retry(sqlstate::SERIALIZATION_FAILURE) => {
+                        if !self.relock(bounds).await {
+                            return Err(error);
+                        }
                     }
+                    ended => return ended,
                 }
-                ended => return ended,
+                self.lock_writes(bounds).await?;
             }
-            self.lock_writes(bounds).await?;
-        }
+        })
     }
 
     /// The rest of `commit` after `lock_writes`. It can store the response to a request (I11).
@@ -299,13 +312,15 @@ impl Explicit {
 
     /// Locks the keys that were written without a lock, such as index entries. A commit does not
     /// wait for other transactions, so it would fail on the range lock of a concurrent scan.
-    pub async fn lock_writes(&mut self, bounds: &Bounds) -> Result<()> {
-        loop {
-            let locked = self.try_lock_writes(bounds).await;
-            if locked.is_ok() || !self.holds.lost.get() || !Box::pin(self.relock(bounds)).await {
-                return locked;
+    pub fn lock_writes<'a>(&'a mut self, bounds: &'a Bounds) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            loop {
+                let locked = self.try_lock_writes(bounds).await;
+                if locked.is_ok() || !self.holds.lost.get() || !self.relock(bounds).await {
+                    return locked;
+                }
             }
-        }
+        })
     }
 
     async fn try_lock_writes(&mut self, bounds: &Bounds) -> Result<()> {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 
 use super::env::before;
@@ -55,26 +56,28 @@ impl Drop for Queued<'_> {
 
 impl TxnManager {
     /// Fetches all of `needs`. The first error is kept in `holds`.
-    pub(super) async fn fetch(
-        self: &Rc<Self>,
-        holds: &mut Holds,
-        view: &View,
-        scope: &[u32],
-        needs: &[Need],
-        bounds: &Bounds,
-    ) -> Result<Vec<Got>> {
-        // After a failure the statement is over. No exception handler catches this error.
-        if holds.failure.is_some() {
-            return Err(Error::cancelled());
-        }
-        let fetched = self.fetch_all(holds, view, scope, needs, bounds);
-        let result = self.within(bounds, pin!(fetched)).await;
-        let changed = |got: &Got| matches!(got, Got::Locked(_, true));
-        holds.failure = match &result {
-            Err(error) => Some(error.clone()),
-            Ok(all) => all.iter().any(changed).then(changed_since),
-        };
-        result
+    pub(super) fn fetch<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a mut Holds,
+        view: &'a View,
+        scope: &'a [u32],
+        needs: &'a [Need],
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Vec<Got>>> {
+        Box::pin(async move {
+            // After a failure the statement is over. No exception handler catches this error.
+            if holds.failure.is_some() {
+                return Err(Error::cancelled());
+            }
+            let fetched = self.fetch_all(holds, view, scope, needs, bounds);
+            let result = self.within(bounds, pin!(fetched)).await;
+            let changed = |got: &Got| matches!(got, Got::Locked(_, true));
+            holds.failure = match &result {
+                Err(error) => Some(error.clone()),
+                Ok(all) => all.iter().any(changed).then(changed_since),
+            };
+            result
+        })
     }
 
     async fn fetch_all(
@@ -293,28 +296,30 @@ impl TxnManager {
     }
 
     /// Sends one lock request. Returns the rows of its keys, and `Locked::changed`.
-    pub(super) async fn lock(
-        self: &Rc<Self>,
-        holds: &Holds,
+    pub(super) fn lock<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a Holds,
         group: u32,
         mut request: Lock,
-        bounds: &Bounds,
-    ) -> Result<(Vec<LockedRow>, bool)> {
-        let requester = self.requester(holds);
-        request.requester = requester;
-        request.kept.clone_from(&holds.kept_leases);
-        let (keys, tables) = (request.keys.len(), request.tables.clone());
-        let work = Work::Lock(request);
-        let locked = match self.request(holds, group, work, requester, bounds).await? {
-            Answer::Locked(locked) if locked.rows.len() == keys => locked,
-            _ => return Err(unexpected(group)),
-        };
-        // Where everything was skipped there is no lock to lose.
-        if locked.epoch > 0 {
-            holds.given(group, (locked.term, locked.epoch))?;
-        }
-        holds.note(&tables, locked.schema_version);
-        Ok((locked.rows, locked.changed))
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<(Vec<LockedRow>, bool)>> {
+        Box::pin(async move {
+            let requester = self.requester(holds);
+            request.requester = requester;
+            request.kept.clone_from(&holds.kept_leases);
+            let (keys, tables) = (request.keys.len(), request.tables.clone());
+            let work = Work::Lock(request);
+            let locked = match self.request(holds, group, work, requester, bounds).await? {
+                Answer::Locked(locked) if locked.rows.len() == keys => locked,
+                _ => return Err(unexpected(group)),
+            };
+            // Where everything was skipped there is no lock to lose.
+            if locked.epoch > 0 {
+                holds.given(group, (locked.term, locked.epoch))?;
+            }
+            holds.note(&tables, locked.schema_version);
+            Ok((locked.rows, locked.changed))
+        })
     }
 
     async fn read(

@@ -271,15 +271,17 @@ impl TxnManager {
     }
 
     /// The response that any partition has stored for `request` (I11).
-    pub async fn stored_anywhere(
+    pub fn stored_anywhere(
         &self,
         request: (u128, u64),
         asker: Option<Fingerprint>,
         deadline: std::time::Instant,
-    ) -> Result<Option<Bytes>> {
-        let groups = 1..=self.partitions();
-        let asked = groups.map(|group| self.look_up(group, request, asker, deadline));
-        Ok(try_join_all(asked).await?.into_iter().flatten().next())
+    ) -> LocalBoxFuture<'_, Result<Option<Bytes>>> {
+        Box::pin(async move {
+            let groups = 1..=self.partitions();
+            let asked = groups.map(|group| self.look_up(group, request, asker, deadline));
+            Ok(try_join_all(asked).await?.into_iter().flatten().next())
+        })
     }
 
     /// The body has failed. A request with an id gets the response of its first execution. If there

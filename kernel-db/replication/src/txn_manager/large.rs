@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::buffer::Written;
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kernel_base::error::{Class, Error, Result};
@@ -126,32 +127,36 @@ impl TxnManager {
 
     /// After a statement of a large transaction: takes its largest tables, until the writes to the
     /// others fit into a prepare.
-    pub(super) async fn own_large_tables(
-        self: &Rc<Self>,
-        holds: &Holds,
-        work: &mut Work,
-        bounds: &Bounds,
-    ) -> Result<()> {
-        let tables = work
-            .buffer
-            .tables()
-            .filter(|(table, _)| !work.known.owns(*table));
-        let mut tables: Vec<_> = tables.collect();
-        tables.sort_by_key(|(_, writes)| writes.bytes);
-        let limits = work.buffer.limits();
-        let (mut count_left, mut bytes_left) = (limits.entry_writes / 2, limits.memory_bytes / 4);
-        for (table, writes) in tables {
-            if writes.count <= count_left && writes.bytes <= bytes_left {
-                (count_left, bytes_left) = (count_left - writes.count, bytes_left - writes.bytes);
-                continue;
+    pub(super) fn own_large_tables<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a Holds,
+        work: &'a mut Work,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let tables = work
+                .buffer
+                .tables()
+                .filter(|(table, _)| !work.known.owns(*table));
+            let mut tables: Vec<_> = tables.collect();
+            tables.sort_by_key(|(_, writes)| writes.bytes);
+            let limits = work.buffer.limits();
+            let (mut count_left, mut bytes_left) =
+                (limits.entry_writes / 2, limits.memory_bytes / 4);
+            for (table, writes) in tables {
+                if writes.count <= count_left && writes.bytes <= bytes_left {
+                    (count_left, bytes_left) =
+                        (count_left - writes.count, bytes_left - writes.bytes);
+                    continue;
+                }
+                let mode = LockMode::Update;
+                let locked = self.lock_whole_table(holds, (table, mode), &work.known.view, bounds);
+                let got = self.within(bounds, locked).await?;
+                work.known
+                    .learn(vec![Need::Table { table, mode }], vec![got])?;
             }
-            let mode = LockMode::Update;
-            let locked = self.lock_whole_table(holds, (table, mode), &work.known.view, bounds);
-            let got = self.within(bounds, locked).await?;
-            work.known
-                .learn(vec![Need::Table { table, mode }], vec![got])?;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Returns when all partitions have applied the writes, so that the client's next statement

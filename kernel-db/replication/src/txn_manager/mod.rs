@@ -62,6 +62,8 @@ pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, has_base, rest};
 pub use sorted_load::SortedLoad;
 
+use futures::future::LocalBoxFuture;
+
 use crate::txn::messages::{Answer, TxnId, Work};
 use kernel_base::error::{Class, Error, Result};
 use kernel_base::injected_bugs::Injection;
@@ -148,15 +150,22 @@ impl TxnManager {
     }
 
     /// Repeats `work` until the group's leader has done it, an error rules that out, or time is up.
-    pub async fn call_until(&self, group: u32, work: Work, deadline: Instant) -> Result<Answer> {
-        loop {
-            match self.env.call(group, work.clone()).await {
-                Err(error) if may_ask_again(&error, &work) && self.now() < deadline => {
-                    self.env.pause(group, &error).await;
+    pub fn call_until(
+        &self,
+        group: u32,
+        work: Work,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Answer>> {
+        Box::pin(async move {
+            loop {
+                match self.env.call(group, work.clone()).await {
+                    Err(error) if may_ask_again(&error, &work) && self.now() < deadline => {
+                        self.env.pause(group, &error).await;
+                    }
+                    result => return result,
                 }
-                result => return result,
             }
-        }
+        })
     }
 }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::{join_all, try_join_all};
 
 use super::fetch::lock_request;
@@ -102,42 +103,50 @@ type Observer<'a> = &'a dyn Fn(RollbackEvent<'_>);
 
 impl TxnManager {
     /// Returns the commit timestamp. After an error nothing has happened, unless its class is Unknown.
-    pub async fn roll_back(self: &Rc<Self>, plan: &Rollback, observe: Observer<'_>) -> Result<u64> {
-        let groups: Vec<u32> = (1..=self.partitions()).collect();
-        let holds = self.registry.open(TxnId::OLDEST, Requester::default());
-        self.lock_everywhere(&holds, &groups, &plan.range).await?;
-        self.roll_back_locked(&holds, plan, None, observe).await
+    pub fn roll_back<'a>(
+        self: &'a Rc<Self>,
+        plan: &'a Rollback,
+        observe: Observer<'a>,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let groups: Vec<u32> = (1..=self.partitions()).collect();
+            let holds = self.registry.open(TxnId::OLDEST, Requester::default());
+            self.lock_everywhere(&holds, &groups, &plan.range).await?;
+            self.roll_back_locked(&holds, plan, None, observe).await
+        })
     }
 
     /// As `roll_back`, of what `scope` returns. That is called when the range is locked, and so is
     /// `names` in the coordinator, which keeps all other schema changes out.
-    pub async fn roll_back_scoped(
-        self: &Rc<Self>,
-        plan: &Rollback,
-        names: &Span,
-        scope: impl Future<Output = Result<RollbackScope>>,
-        observe: Observer<'_>,
-    ) -> Result<u64> {
-        let groups: Vec<u32> = (1..=self.partitions()).collect();
-        let holds = self.registry.open(TxnId::OLDEST, Requester::default());
-        (self.lock_everywhere(&holds, &[plan.coordinator], names)).await?;
-        self.lock_everywhere(&holds, &groups, &plan.range).await?;
-        let scope = scope.await?;
-        if let Some(schema) = &scope.schema {
-            let version = Lock {
-                keys: vec![schema_version_key()],
-                ..lock_request(&holds, EXCLUSIVE)
-            };
-            let mut required = version.clone();
-            required.keys.extend_from_slice(&schema.required);
-            let rows = self.lock_in(&holds, &[plan.coordinator], required).await?;
-            if rows.iter().skip(1).any(|row| row.value.is_none()) {
-                let message = "snapshot too old: the rows of a dropped table were just removed";
-                return Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message));
+    pub fn roll_back_scoped<'a>(
+        self: &'a Rc<Self>,
+        plan: &'a Rollback,
+        names: &'a Span,
+        scope: impl Future<Output = Result<RollbackScope>> + 'a,
+        observe: Observer<'a>,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let groups: Vec<u32> = (1..=self.partitions()).collect();
+            let holds = self.registry.open(TxnId::OLDEST, Requester::default());
+            (self.lock_everywhere(&holds, &[plan.coordinator], names)).await?;
+            self.lock_everywhere(&holds, &groups, &plan.range).await?;
+            let scope = scope.await?;
+            if let Some(schema) = &scope.schema {
+                let version = Lock {
+                    keys: vec![schema_version_key()],
+                    ..lock_request(&holds, EXCLUSIVE)
+                };
+                let mut required = version.clone();
+                required.keys.extend_from_slice(&schema.required);
+                let rows = self.lock_in(&holds, &[plan.coordinator], required).await?;
+                if rows.iter().skip(1).any(|row| row.value.is_none()) {
+                    let message = "snapshot too old: the rows of a dropped table were just removed";
+                    return Err(Error::new(sqlstate::SNAPSHOT_TOO_OLD, message));
+                }
+                self.lock_in(&holds, &groups, version).await?;
             }
-            self.lock_in(&holds, &groups, version).await?;
-        }
-        (self.roll_back_locked(&holds, plan, Some(&scope), observe)).await
+            (self.roll_back_locked(&holds, plan, Some(&scope), observe)).await
+        })
     }
 
     async fn roll_back_locked(

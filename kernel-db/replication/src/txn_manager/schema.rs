@@ -9,6 +9,7 @@
 //!   row to every group, so a partition's rows and its version always change together.
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 
 use super::{Bounds, Explicit};
@@ -30,26 +31,34 @@ impl Explicit {
     }
 
     /// `KeyShare` excludes schema changes, `Share` also writers, and `Update` all other lockers.
-    pub async fn lock_tables(&self, tables: &[u32], lock: RowLock, bounds: &Bounds) -> Result<()> {
-        let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
-        let injected = (self.manager.config.injected).is(InjectedBug::TableLockedInOnePartition);
-        if lock.mode == LockMode::Update && !injected {
-            self.lock_everywhere(&keys, &[], lock, bounds).await?;
-        } else {
-            let shared = RowLock {
-                mode: LockMode::KeyShare,
-                ..lock
-            };
-            self.lock(1, keys, Vec::new(), shared, bounds).await?;
-        }
-        self.holds.note(tables, 0);
-        if lock.mode == LockMode::KeyShare {
-            return Ok(());
-        }
-        let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
-        let range = |&table: &u32| Span::range(start(table), start(table + 1));
-        let ranges: Vec<Span> = tables.iter().map(range).collect();
-        self.lock_everywhere(&[], &ranges, lock, bounds).await
+    pub fn lock_tables<'a>(
+        &'a self,
+        tables: &'a [u32],
+        lock: RowLock,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let keys: Vec<Bytes> = tables.iter().map(|table| table_lock_key(*table)).collect();
+            let injected =
+                (self.manager.config.injected).is(InjectedBug::TableLockedInOnePartition);
+            if lock.mode == LockMode::Update && !injected {
+                self.lock_everywhere(&keys, &[], lock, bounds).await?;
+            } else {
+                let shared = RowLock {
+                    mode: LockMode::KeyShare,
+                    ..lock
+                };
+                self.lock(1, keys, Vec::new(), shared, bounds).await?;
+            }
+            self.holds.note(tables, 0);
+            if lock.mode == LockMode::KeyShare {
+                return Ok(());
+            }
+            let start = |table: u32| Bytes::copy_from_slice(&table.to_be_bytes());
+            let range = |&table: &u32| Span::range(start(table), start(table + 1));
+            let ranges: Vec<Span> = tables.iter().map(range).collect();
+            self.lock_everywhere(&[], &ranges, lock, bounds).await
+        })
     }
 
     /// Waits for this transaction's turn to commit a schema change. Returns the current version row.

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use prost::Message;
 
@@ -86,12 +87,18 @@ impl Explicit {
     }
 
     /// Locks all copied tables exclusively, in the order of [`Explicit::lock_tables`].
-    pub async fn freeze(&self, copy: &SlotCopy, bounds: &Bounds) -> Result<()> {
-        for ranges in [copy.spans(table_lock_key), copy.ranges()] {
-            let lock = |group| self.lock(group, Vec::new(), ranges.clone(), EXCLUSIVE, bounds);
-            try_join_all((1..=copy.sources).map(lock)).await?;
-        }
-        Ok(())
+    pub fn freeze<'a>(
+        &'a self,
+        copy: &'a SlotCopy,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for ranges in [copy.spans(table_lock_key), copy.ranges()] {
+                let lock = |group| self.lock(group, Vec::new(), ranges.clone(), EXCLUSIVE, bounds);
+                try_join_all((1..=copy.sources).map(lock)).await?;
+            }
+            Ok(())
+        })
     }
 
     async fn lock_cursor(&self, group: u32, bounds: &Bounds) -> Result<Option<CopyCursor>> {
@@ -118,70 +125,75 @@ impl TxnManager {
 
     /// One step in one source partition. `relocate` turns its writes into those of the copy, each
     /// with its group.
-    pub async fn copy_step(
-        self: &Rc<Self>,
-        copy: &SlotCopy,
+    pub fn copy_step<'a>(
+        self: &'a Rc<Self>,
+        copy: &'a SlotCopy,
         group: u32,
-        relocate: &impl AsyncFn(Vec<Write>) -> Result<Vec<(u32, Write)>>,
-        bounds: &Bounds,
-    ) -> Result<Copied> {
-        let mut txn = self.begin(0);
-        let cursor = txn.lock_cursor(group, bounds).await?;
-        let Some(mut cursor) = cursor.filter(|cursor| cursor.ranges == copy.ranges()) else {
-            return Err(Error::retry(
-                sqlstate::LOCK_NOT_AVAILABLE,
-                "the slot move has ended",
-            ));
-        };
-        if !std::mem::replace(&mut cursor.started, true) {
-            txn.write_cursor(group, &cursor);
-            return txn.commit(&[], bounds).await.map(|_| Copied::Behind);
-        }
-        let export = Work::Export(Export {
-            cursor: cursor.clone(),
-            keys_max: copy.step_keys,
-        });
-        let Answer::Exported(exported) = self.call_until(group, export, bounds.end()).await? else {
-            return Err(unexpected(group));
-        };
-        if exported.cursor != cursor {
-            for (owner, write) in relocate(exported.writes).await? {
-                txn.write(owner, write.key, write.value);
+        relocate: &'a impl AsyncFn(Vec<Write>) -> Result<Vec<(u32, Write)>>,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Copied>> {
+        Box::pin(async move {
+            let mut txn = self.begin(0);
+            let cursor = txn.lock_cursor(group, bounds).await?;
+            let Some(mut cursor) = cursor.filter(|cursor| cursor.ranges == copy.ranges()) else {
+                return Err(Error::retry(
+                    sqlstate::LOCK_NOT_AVAILABLE,
+                    "the slot move has ended",
+                ));
+            };
+            if !std::mem::replace(&mut cursor.started, true) {
+                txn.write_cursor(group, &cursor);
+                return txn.commit(&[], bounds).await.map(|_| Copied::Behind);
             }
-            txn.write_cursor(group, &exported.cursor);
-        }
-        // Even without writes, this proves that one leader has served the whole step.
-        txn.commit(&[], bounds).await?;
-        Ok(match (exported.caught_up, exported.cursor.scan_from) {
-            _ if exported.complete => Copied::All,
-            (false, _) => Copied::Behind,
-            (true, Some(_)) => Copied::Scanning,
-            (true, None) => Copied::Nearly,
+            let export = Work::Export(Export {
+                cursor: cursor.clone(),
+                keys_max: copy.step_keys,
+            });
+            let Answer::Exported(exported) = self.call_until(group, export, bounds.end()).await?
+            else {
+                return Err(unexpected(group));
+            };
+            if exported.cursor != cursor {
+                for (owner, write) in relocate(exported.writes).await? {
+                    txn.write(owner, write.key, write.value);
+                }
+                txn.write_cursor(group, &exported.cursor);
+            }
+            // Even without writes, this proves that one leader has served the whole step.
+            txn.commit(&[], bounds).await?;
+            Ok(match (exported.caught_up, exported.cursor.scan_from) {
+                _ if exported.complete => Copied::All,
+                (false, _) => Copied::Behind,
+                (true, Some(_)) => Copied::Scanning,
+                (true, None) => Copied::Nearly,
+            })
         })
     }
 
     /// Runs steps until the copy is complete. A transaction of the caller has frozen the tables.
-    pub async fn drain_copy(
-        self: &Rc<Self>,
-        copy: &SlotCopy,
-        relocate: &impl AsyncFn(Vec<Write>) -> Result<Vec<(u32, Write)>>,
-        bounds: &Bounds,
-    ) -> Result<()> {
-        let drain = |group: u32| async move {
-            while !self.is_over(bounds) {
-                // A snapshot makes the leader apply its last entries at once.
-                self.snapshot(&[group], LargeCommits::Await, bounds.end())
-                    .await?;
-                match self.copy_step(copy, group, relocate, bounds).await {
-                    Ok(Copied::All) => return Ok(()),
-                    Err(error) if !may_pass(&error) => return Err(error),
-                    _ => self.sleep(DRAIN_PAUSE).await,
+    pub fn drain_copy<'a>(
+        self: &'a Rc<Self>,
+        copy: &'a SlotCopy,
+        relocate: &'a impl AsyncFn(Vec<Write>) -> Result<Vec<(u32, Write)>>,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let drain = |group: u32| async move {
+                while !self.is_over(bounds) {
+                    // A snapshot makes the leader apply its last entries at once.
+                    self.snapshot(&[group], LargeCommits::Await, bounds.end())
+                        .await?;
+                    match self.copy_step(copy, group, relocate, bounds).await {
+                        Ok(Copied::All) => return Ok(()),
+                        Err(error) if !may_pass(&error) => return Err(error),
+                        _ => self.sleep(DRAIN_PAUSE).await,
+                    }
                 }
-            }
-            Err(Error::cancelled())
-        };
-        try_join_all((1..=copy.sources).map(drain)).await?;
-        Ok(())
+                Err(Error::cancelled())
+            };
+            try_join_all((1..=copy.sources).map(drain)).await?;
+            Ok(())
+        })
     }
 
     /// The rows and index entries that the scans of these source partitions have read.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 
 use super::known::{Range, Snapshot, View};
@@ -74,16 +75,18 @@ impl TxnManager {
     }
 
     /// Where each of `groups` can be read at `ts`.
-    pub async fn promised(
-        &self,
-        groups: &[u32],
+    pub fn promised<'a>(
+        &'a self,
+        groups: &'a [u32],
         ts: u64,
         deadline: Instant,
-    ) -> Result<BTreeMap<u32, Source>> {
-        Ok(self
-            .promises(groups, ts, LargeCommits::Await, deadline)
-            .await?
-            .0)
+    ) -> LocalBoxFuture<'a, Result<BTreeMap<u32, Source>>> {
+        Box::pin(async move {
+            Ok(self
+                .promises(groups, ts, LargeCommits::Await, deadline)
+                .await?
+                .0)
+        })
     }
 
     /// A table that was busy in the first round stays so: the timestamp may be below a commit that
@@ -140,28 +143,36 @@ impl TxnManager {
     }
 
     /// A fresh snapshot with the rules of READ COMMITTED.
-    pub(super) async fn snapshot(
-        &self,
-        groups: &[u32],
+    pub(super) fn snapshot<'a>(
+        &'a self,
+        groups: &'a [u32],
         large: LargeCommits,
         deadline: Instant,
-    ) -> Result<Snapshot> {
-        let Fresh { ts, sources, busy } = self.fresh(groups, large, deadline).await?;
-        Ok(Snapshot {
-            ts,
-            sources: Arc::new(sources),
-            busy,
-            first_updater_wins: false,
-            validated: false,
+    ) -> LocalBoxFuture<'a, Result<Snapshot>> {
+        Box::pin(async move {
+            let Fresh { ts, sources, busy } = self.fresh(groups, large, deadline).await?;
+            Ok(Snapshot {
+                ts,
+                sources: Arc::new(sources),
+                busy,
+                first_updater_wins: false,
+                validated: false,
+            })
         })
     }
 
     /// Waits until a snapshot has the tables that were busy.
-    pub(super) async fn complete(&self, snapshot: &mut Snapshot, deadline: Instant) -> Result<()> {
-        let groups: Vec<u32> = snapshot.sources.keys().copied().collect();
-        snapshot.sources = Arc::new(self.promised(&groups, snapshot.ts, deadline).await?);
-        snapshot.busy = BusyTables::default();
-        Ok(())
+    pub(super) fn complete<'a>(
+        &'a self,
+        snapshot: &'a mut Snapshot,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let groups: Vec<u32> = snapshot.sources.keys().copied().collect();
+            snapshot.sources = Arc::new(self.promised(&groups, snapshot.ts, deadline).await?);
+            snapshot.busy = BusyTables::default();
+            Ok(())
+        })
     }
 
     pub(super) async fn snapshot_range(

@@ -172,7 +172,8 @@ impl Schema<'_> {
             (Path::Recorded, _) => {
                 let create = format!(
                     "CREATE FUNCTION step_{number}() RETURNS void LANGUAGE plpgsql
-                     SET dbos.record = on AS $$ BEGIN {sql}; END $$"
+                     AS $$ BEGIN {sql}; END $$;
+                     ALTER FUNCTION step_{number} SET dbos.record = on"
                 );
                 query(client, &create).await;
                 client

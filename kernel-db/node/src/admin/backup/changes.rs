@@ -1,4 +1,4 @@
-//! The steps of a continuous backup, which read the nodes' [change buffers](crate::disk::change_buffer).
+//! The steps of a continuous backup, which read the nodes' [change buffers](kernel_host::disk::change_buffer).
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Backups;
 use crate::admin::steps::invalid;
-use crate::peers::OnLoss;
 use crate::protocol::{Page, answer, call};
 use kernel_api::records::changes::{Buffered, Buffers, ChangeRequest, Cut, Position, Subscription};
 use kernel_base::error::Result;
+use kernel_host::peers::OnLoss;
 use kernel_replication::txn_manager::{Source, gone};
 use kernel_sql::Value;
 use kernel_sql::schema::{decode, encode};
@@ -109,7 +109,7 @@ impl Backups {
 
     fn serve(&self, request: &Request) -> Result<Page> {
         let event_loop = &self.cluster.event_loop;
-        let (buffer, mut page) = (&event_loop.loops().changes, Page::default());
+        let (buffer, mut page) = (&event_loop.loops().node.changes, Page::default());
         match request {
             Request::Subscribe(subscription) => {
                 buffer.subscribe(subscription, std::time::Instant::now())?;

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 
 use super::Backups;
 use crate::admin::steps::{invalid, on_thread};
-use crate::peers::OnLoss;
 use crate::protocol::{BackupScan, Page, SnapshotScan, answer, call};
 use kernel_api::records::{Record, Step};
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::RowBatch;
+use kernel_host::peers::OnLoss;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
@@ -46,7 +46,7 @@ impl Backups {
         let group = group.ok_or_else(|| invalid("partition"))?;
         // A promise for a time in the future would move the partition's clock.
         if ts > self.cluster.event_loop.clock().seen() {
-            let wall_us = crate::clock::wall_us().cast_unsigned();
+            let wall_us = kernel_host::clock::wall_us().cast_unsigned();
             if ts > wall_us.max(self.snapshots.newest_of(&[group], deadline).await?) {
                 return Err(Error::retry(
                     sqlstate::SERIALIZATION_FAILURE,

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use super::Backups;
 use crate::admin::steps::on_thread;
 use crate::clients::audit;
-use crate::clock::wall_us;
-use crate::peers::OnLoss;
 use crate::protocol::call;
 use kernel_base::error::{Error, Result};
 use kernel_base::format::Format;
+use kernel_host::clock::wall_us;
+use kernel_host::peers::OnLoss;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::audit::{AuditEvent, AuditRecord};
@@ -35,7 +35,7 @@ impl Backups {
         let restored_id = restored.as_deref().unwrap_or_default();
         let digest = Sha256::digest(format!("owner of a store {id:032x} {restored_id}"));
         let name = digest[..16].iter().map(|byte| format!("{byte:02x}"));
-        let active = self.cluster.event_loop.loops().versions.get().active;
+        let active = self.cluster.event_loop.loops().node.versions.get().active;
         let name = Format::StoreOwner
             .is_writable(active)
             .then(|| name.collect::<String>());
@@ -102,13 +102,13 @@ impl Backups {
 
     /// Followers hold the history too, because they may become leaders.
     pub async fn hold_history(&self, ts: u64) {
-        (self.cluster.event_loop.loops().holds).renew(ts, std::time::Instant::now());
+        (self.cluster.event_loop.loops().node.holds).renew(ts, std::time::Instant::now());
         self.spread_hold(call::Body::HoldHistory(ts)).await;
     }
 
     /// A purge waits for every hold, so a backup does not leave its own to expire.
     pub async fn release_history(&self, ts: u64) {
-        (self.cluster.event_loop.loops().holds).release(ts, std::time::Instant::now());
+        (self.cluster.event_loop.loops().node.holds).release(ts, std::time::Instant::now());
         self.spread_hold(call::Body::ReleaseHistory(ts)).await;
     }
 

@@ -9,12 +9,12 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::{BRIEF, BranchJobs};
-use crate::clock::wall_us;
 use crate::cluster::{MAINTENANCE_TIMEOUT, Reach};
 use kernel_base::branch::Branch;
 use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::error::Result;
 use kernel_base::transaction::{Purpose, Store};
+use kernel_host::clock::wall_us;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{SchemaWork, decode};
 use kernel_storage::StateSnapshot;
@@ -35,7 +35,7 @@ impl BranchJobs {
     /// Runs until the node stops.
     pub async fn run(self: Rc<Self>) {
         loop {
-            crate::event_loop::pause(POLL_INTERVAL).await;
+            kernel_host::metronome::pause(POLL_INTERVAL).await;
             if self.cluster.event_loop.leads(HOME_GROUP)
                 && let Err(error) = self.poll().await
             {

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use super::Journals;
-use crate::monitor::{Event, EventKind};
 use kernel_base::journal::{Backlog, Reader, WARNING_PERCENT};
+use kernel_host::monitor::{Event, EventKind};
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::partition::AppliedRows;
 
 /// By group, the last level that this event loop has reported: 1 for a warning, 2 for the bound.
@@ -23,7 +24,7 @@ impl Journals {
             };
             reader.backlogs()
         };
-        if let Ok(Ok(backlogs)) = tokio::task::spawn_blocking(read).await {
+        if let Ok(Ok(backlogs)) = spawn_blocking(read).await {
             self.report_backlog(group - 1, &backlogs, reported);
         }
     }
@@ -47,7 +48,7 @@ impl Journals {
             _ => return,
         };
         *reported = level;
-        self.cluster.event_loop.loops().history.record(Event {
+        self.cluster.event_loop.loops().node.history.record(Event {
             partition: Some(partition),
             ..Event::now(kind, self.cluster.config.node_id, &detail)
         });

@@ -12,12 +12,13 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::WhenFull;
-use crate::clock::wall_us;
 use crate::cluster::Cluster;
 use crate::cluster::MaintenanceWork;
 use crate::protocol::maintain;
 use kernel_base::error::Result;
 use kernel_base::journal::{Action, Command, Entry, Limits, PageBuilder, Reader};
+use kernel_host::clock::wall_us;
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::partition::AppliedRows;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::provenance::{index_pages, writers_up_to};
@@ -124,12 +125,12 @@ impl Journals {
     pub async fn follow_indexes(self: Rc<Self>) {
         let event_loop = &self.cluster.event_loop;
         loop {
-            crate::event_loop::pause(INDEX_INTERVAL).await;
-            for partition in event_loop.loops().journal_indexes.partitions() {
+            kernel_host::metronome::pause(INDEX_INTERVAL).await;
+            for partition in event_loop.loops().node.journal_indexes.partitions() {
                 let Some(state) = event_loop.store(partition + 1) else {
                     continue;
                 };
-                let indexes = Arc::clone(&event_loop.loops().journal_indexes);
+                let indexes = Arc::clone(&event_loop.loops().node.journal_indexes);
                 let extend = move || -> Result<()> {
                     let store = &mut AppliedRows(&*state);
                     let mut reader = Reader { store, partition };
@@ -137,7 +138,7 @@ impl Journals {
                     Ok(())
                 };
                 // The next round or the next query continues.
-                if let Ok(Err(error)) = tokio::task::spawn_blocking(extend).await {
+                if let Ok(Err(error)) = spawn_blocking(extend).await {
                     tracing::debug!(partition, "cannot index provenance events: {error}");
                 }
             }
@@ -153,7 +154,7 @@ impl Journals {
         let mut checked: HashMap<u32, (u64, Instant)> = HashMap::new();
         let event_loop = &self.cluster.event_loop;
         loop {
-            crate::event_loop::pause(TRIM_INTERVAL).await;
+            kernel_host::metronome::pause(TRIM_INTERVAL).await;
             for group in self.cluster.placement.partition_groups() {
                 let Some(status) = event_loop.status(group).filter(|_| event_loop.leads(group))
                 else {
@@ -200,7 +201,7 @@ impl Journals {
             }
             Result::Ok(trim)
         };
-        let planned = tokio::task::spawn_blocking(plan).await;
+        let planned = spawn_blocking(plan).await;
         match planned.map_err(|_| gone())?? {
             Some(trim) => self.change(group, Action::Trim(trim)).await,
             None => Ok(()),

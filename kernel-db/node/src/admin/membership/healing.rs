@@ -9,11 +9,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::{Membership, absence_fix};
-use crate::monitor::EventKind;
 use crate::protocol::PROTOCOL;
 use kernel_api::NodeProblem;
 use kernel_base::error::Result;
 use kernel_base::topology::{SYSTEM, Topology};
+use kernel_host::monitor::EventKind;
 
 const TICK: Duration = Duration::from_secs(1);
 /// A node that crashes soon after each start has not returned.
@@ -100,7 +100,7 @@ impl Membership {
         let (mut nodes, mut reported) = (BTreeMap::<u64, Presence>::new(), BTreeSet::new());
         let (cluster, config) = (&self.cluster, &self.cluster.config);
         loop {
-            crate::event_loop::pause(TICK).await;
+            kernel_host::metronome::pause(TICK).await;
             let tick = |node: u64| {
                 let before = nodes.get(&node).copied().unwrap_or_default();
                 (node, before.after_tick(cluster.peers.connected(node)))
@@ -117,7 +117,7 @@ impl Membership {
             }
             let topology = cluster.placement.topology();
             let full = self.full_target(&topology);
-            let is_upgrading = cluster.event_loop.loops().versions.get().active < PROTOCOL;
+            let is_upgrading = cluster.event_loop.loops().node.versions.get().active < PROTOCOL;
             let stranded = |node: &u64| {
                 let awaited = is_upgrading.then(|| awaited_by_upgrade(*node));
                 Some((*node, awaited.or_else(|| obstacle(&topology, *node, full))?))
@@ -133,7 +133,7 @@ impl Membership {
         }
         let (next, history) = (
             topology.next_move()?,
-            &self.cluster.event_loop.loops().history,
+            &self.cluster.event_loop.loops().node.history,
         );
         let before = topology.voters(next.group);
         next.voters
@@ -175,7 +175,7 @@ impl Membership {
         obstacles: impl Iterator<Item = (u64, (String, String))>,
     ) -> BTreeSet<u64> {
         let event_loop = &self.cluster.event_loop;
-        let (problems, mut reported) = (&event_loop.loops().problems, BTreeSet::new());
+        let (problems, mut reported) = (&event_loop.loops().node.problems, BTreeSet::new());
         for (node, (cause, fix)) in obstacles.filter(|_| event_loop.leads(SYSTEM)) {
             problems.raise(PROBLEM, &format!("node {node}"), &cause, &fix);
             reported.insert(node);

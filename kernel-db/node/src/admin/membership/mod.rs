@@ -24,13 +24,13 @@ use crate::NodeAddress;
 use crate::cluster::MaintenanceWork;
 use crate::cluster::{Cluster, Schema};
 use crate::event_loop::maintenance::give_away;
-use crate::monitor::EventKind;
-use crate::peers::OnLoss;
-use crate::peers::placement::SYSTEM;
 use crate::protocol::{AddNode, Admin, Advance, admin, answer, call, maintain};
 use crate::system_tables::ClusterStatus;
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::{Move, Topology};
+use kernel_host::monitor::EventKind;
+use kernel_host::peers::OnLoss;
+use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::partition::{Store, Transaction, TxnEnv};
 use kernel_sql::transaction::topology_key;
 use topology_file::TopologyFile;
@@ -222,7 +222,7 @@ impl Membership {
         self.follow_topology();
         self.cluster
             .event_loop
-            .tell_others(|other| other.parts.admin.membership.follow_topology());
+            .tell_others(|other: Rc<Self>| other.follow_topology());
         self.file.save(&self.cluster);
     }
 
@@ -267,7 +267,7 @@ impl Membership {
                     }
                 }
             }
-            crate::event_loop::pause(KEEP_INTERVAL).await;
+            kernel_host::metronome::pause(KEEP_INTERVAL).await;
         }
     }
 
@@ -367,7 +367,7 @@ impl Membership {
     /// Begins to transfer this node's leaderships. Returns how many another node could take.
     pub async fn hand_over(&self) -> usize {
         let own = give_away(&self.cluster.event_loop, &self.cluster.peers, |_, _| true);
-        let others = self.cluster.event_loop.ask_others(|other| {
+        let others = self.cluster.event_loop.ask_others(|other: Rc<Cluster>| {
             std::future::ready(give_away(&other.event_loop, &other.peers, |_, _| true))
         });
         own + others.await.into_iter().sum::<usize>()

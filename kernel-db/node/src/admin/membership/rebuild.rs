@@ -16,11 +16,11 @@ use super::Membership;
 use super::{ReadTopology, group_name};
 use crate::admin::scrub::digests;
 use crate::cluster::MaintenanceWork;
-use crate::monitor::EventKind;
 use crate::protocol::{Scrub, maintain};
 use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::Topology;
+use kernel_host::monitor::EventKind;
 
 /// How long a group may take to show that it works without this node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -93,7 +93,7 @@ impl Membership {
     /// Each damaged replica of this loop is a problem until it is deleted.
     pub(super) fn report_damage(&self, quarantined: &[u32]) {
         let (event_loop, topology) = (&self.cluster.event_loop, self.cluster.placement.topology());
-        let problems = &event_loop.loops().problems;
+        let problems = &event_loop.loops().node.problems;
         for group in self
             .cluster
             .placement

@@ -10,9 +10,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Membership;
-use crate::peers::OnLoss;
 use crate::protocol::{Admin, admin, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::OnLoss;
+use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::txn_manager::gone;
 
 /// For the other node's checks, which start a program.
@@ -90,6 +91,7 @@ impl Membership {
             .cluster
             .event_loop
             .loops()
+            .node
             .restart
             .preflight
             .get()
@@ -100,12 +102,12 @@ impl Membership {
                 Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message).hint("restart that program")
             );
         };
-        let checked = tokio::task::spawn_blocking(move || preflight()).await;
+        let checked = spawn_blocking(move || preflight()).await;
         checked.unwrap_or_else(|_| Err(gone()))
     }
 
     async fn begin_restart(self: &Rc<Self>) -> Result<()> {
-        let Some(claim) = self.cluster.event_loop.loops().restart.claim()? else {
+        let Some(claim) = self.cluster.event_loop.loops().node.restart.claim()? else {
             return Ok(());
         };
         self.preflight().await?;
@@ -123,7 +125,7 @@ impl Membership {
         }
         claim.accept();
         tracing::info!("restarting at a superuser's request");
-        tokio::task::spawn_local(Rc::clone(self).hand_over_and_stop());
+        spawn_local(Rc::clone(self).hand_over_and_stop());
         Ok(())
     }
 
@@ -134,7 +136,7 @@ impl Membership {
             // The pause also lets the response to the request leave.
             tokio::time::sleep(HAND_OVER_POLL).await;
             if still_led == 0 || Instant::now() > deadline {
-                return self.cluster.event_loop.loops().restart.due.cancel();
+                return self.cluster.event_loop.loops().node.restart.due.cancel();
             }
         }
     }

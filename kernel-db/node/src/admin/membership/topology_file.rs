@@ -5,7 +5,8 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use crate::cluster::Cluster;
-use crate::disk::datadir;
+use kernel_host::disk::datadir;
+use kernel_host::tasks::spawn_blocking;
 
 /// The loop waits this long, so a working disk has the file before the node acknowledges it.
 /// A node that starts with an older file asks its peers.
@@ -28,9 +29,9 @@ impl TopologyFile {
         );
         let (placement, directory) = (cluster.placement.clone(), cluster.config.data_dir.clone());
         let (is_queued, (done, saved)) = (Arc::clone(&self.is_queued), mpsc::channel());
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             // Any loop may adopt a newer topology meanwhile, so the file gets the newest.
-            let _writing = loops.topology_file.lock();
+            let _writing = loops.node.topology_file.lock();
             is_queued.store(false, Ordering::SeqCst);
             let _write = disk.writes.begin();
             if let Err(error) = datadir::keep_topology(&directory, &placement.topology()) {

@@ -16,10 +16,10 @@ use super::{NodeReport, PurgeWork, Report};
 use crate::admin::membership::absence_fix;
 use crate::admin::repartition::check_not_growing;
 use crate::cluster::{Kept, MaintenanceWork};
-use crate::peers::OnLoss;
-use crate::peers::placement::SYSTEM;
 use crate::protocol::{SnapshotAt, answer, call, maintain};
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::OnLoss;
+use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode, encode};
 

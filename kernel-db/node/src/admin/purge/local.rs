@@ -10,14 +10,16 @@ use futures::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::Purges;
-use crate::State;
-use crate::disk::{datadir, reclaim};
+use crate::cluster::reclaim;
 use crate::event_loop::loops::FIRST;
 use crate::event_loop::maintenance::flush_report;
-use crate::event_loop::tasks::RunningLoop;
-use crate::peers::placement::SYSTEM;
+use crate::gateway::Connections;
+use crate::peers::arrivals::Arrivals;
 use crate::protocol::answer;
 use kernel_base::error::Result;
+use kernel_host::State;
+use kernel_host::disk::datadir;
+use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::partition::Input;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{decode, encode};
@@ -61,18 +63,19 @@ pub(super) enum Verdict {
 impl Purges {
     /// The work is a task of the first loop, so it continues if the caller goes away.
     pub fn answer(&self, request: Bytes) -> LocalBoxFuture<'static, Result<answer::Body>> {
-        let verdict = self.cluster.event_loop.loops().ask(FIRST, move |first| {
-            let purges = Rc::clone(&first.parts.admin.purges);
-            async move {
-                match decode(&request)? {
-                    Request::Readers {
-                        stamp,
-                        transactions,
-                    } => Ok(purges.older_readers(stamp, transactions).await),
-                    Request::Rewrite(goal) => purges.rewrite_files(goal).await,
-                }
-            }
-        });
+        let verdict =
+            self.cluster
+                .event_loop
+                .loops()
+                .ask(FIRST, move |purges: Rc<Self>| async move {
+                    match decode(&request)? {
+                        Request::Readers {
+                            stamp,
+                            transactions,
+                        } => Ok(purges.older_readers(stamp, transactions).await),
+                        Request::Rewrite(goal) => purges.rewrite_files(goal).await,
+                    }
+                });
         async move {
             let verdict = verdict.await.map_err(|_| gone())?;
             let verdict = verdict.unwrap_or_else(|e| Verdict::Failed(e.message().to_owned()));
@@ -83,11 +86,11 @@ impl Purges {
 
     async fn older_readers(&self, stamp: u64, transactions: bool) -> Verdict {
         let loops = self.cluster.event_loop.loops();
-        if (loops.holds.oldest(std::time::Instant::now())).is_some_and(|held| held < stamp) {
+        if (loops.node.holds.oldest(std::time::Instant::now())).is_some_and(|held| held < stamp) {
             return Verdict::Waiting("a running backup to end".to_owned());
         }
-        let has_older = move |each: &RunningLoop| {
-            let connections = each.parts.connections.list().into_iter();
+        let has_older = move |each: Rc<Connections>| {
+            let connections = each.list().into_iter();
             let mut starts = connections.filter_map(|info| info.activity.transaction_us.get());
             ready(starts.any(|start| start.unsigned_abs() <= stamp))
         };
@@ -107,17 +110,12 @@ impl Purges {
         let mut log_goal = self.log_goal.lock().await;
         let (loops, mut obstacle) = (self.cluster.event_loop.loops(), None);
         for (group, &index) in (SYSTEM..).zip(&goal.indexes) {
-            let step = loops.ask(loops.owner(group), move |owner| {
-                let (purges, server) = (
-                    Rc::clone(&owner.parts.admin.purges),
-                    Rc::clone(&owner.server),
-                );
-                async move {
-                    match server.arrivals.is_receiving(group) {
-                        true => Ok(Some("to receive a checkpoint")),
-                        false => purges.purge_replica(group, index).await,
-                    }
+            let step = loops.ask(loops.owner(group), move |owner: Rc<Self>| async move {
+                let arrivals = owner.cluster.event_loop.part::<Arrivals>();
+                if arrivals.is_some_and(|arrivals| arrivals.is_receiving(group)) {
+                    return Ok(Some("to receive a checkpoint"));
                 }
+                owner.purge_replica(group, index).await
             });
             let step = step.await.map_err(|_| gone())?;
             if !matches!(step, Ok(None)) {

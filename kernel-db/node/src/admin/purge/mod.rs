@@ -93,7 +93,7 @@ impl Purges {
 
     /// Starts a purge and returns its id.
     pub fn begin(self: &Rc<Self>) -> Result<i64> {
-        if self.cluster.event_loop.loops().versions.get().active < PROTOCOL {
+        if self.cluster.event_loop.loops().node.versions.get().active < PROTOCOL {
             let message = "cannot purge during an upgrade";
             return Err(
                 Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)

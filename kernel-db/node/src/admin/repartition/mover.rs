@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::record::Record;
 use super::{EXCLUSIVE, bounds, lock_layout, slot_copy};
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::txn::messages::{Write, schema_version_key, user_table_of};
 use kernel_replication::txn_manager::{Bounds, Copied, Explicit, SlotCopy, may_pass};
 use kernel_sql::catalog::{Catalog, Growth, Layout};
@@ -52,7 +52,7 @@ impl Repartitioning {
     /// Runs the mover whenever the catalogue has a goal, until the node stops.
     pub async fn run(self: Rc<Self>) {
         loop {
-            crate::event_loop::pause(IDLE).await;
+            kernel_host::metronome::pause(IDLE).await;
             let layout = self.layout();
             if let Some(growth) = layout.growth {
                 let mover = Mover {

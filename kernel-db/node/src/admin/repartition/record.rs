@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::EXCLUSIVE;
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::placement::SYSTEM;
 use kernel_replication::txn_manager::{Bounds, Explicit};
 use kernel_sql::catalog::COPY_IDS;
 use kernel_sql::catalog::Growth;

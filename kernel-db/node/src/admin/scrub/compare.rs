@@ -53,6 +53,7 @@ pub(super) async fn run(cluster: &Cluster, group: u32) {
         cluster
             .event_loop
             .loops()
+            .node
             .problems
             .clear(PROBLEM, &group_name(group));
     }
@@ -144,6 +145,7 @@ async fn resolve(cluster: &Cluster, group: u32, sums: &Sums, voters: usize, rang
         cluster
             .event_loop
             .loops()
+            .node
             .problems
             .raise(PROBLEM, &group_name(group), &cause, fix);
         return;

@@ -8,9 +8,9 @@ use tokio::time::{sleep, timeout};
 
 use super::{no_replica, read};
 use crate::cluster::{CATCH_UP, Cluster};
-use crate::peers::OnLoss;
 use crate::protocol::{RangeDigest, Scrub, answer, call};
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::OnLoss;
 use kernel_storage::StateStore;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 
-use crate::State;
 use crate::cluster::Cluster;
-use crate::event_loop::pause;
 use kernel_base::error::{Error, Result};
+use kernel_host::State;
+use kernel_host::metronome::pause;
+use kernel_host::tasks::spawn_blocking;
 use kernel_storage::StateStore;
 
 /// The bytes that one step reads.
@@ -75,7 +76,7 @@ async fn read<T: Send + 'static>(
     work: impl FnOnce(&State) -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let store = cluster.event_loop.store(group).ok_or_else(no_replica)?;
-    let result = tokio::task::spawn_blocking(move || work(&store)).await;
+    let result = spawn_blocking(move || work(&store)).await;
     result.map_err(|error| Error::internal(format!("the check's task failed: {error}")))?
 }
 

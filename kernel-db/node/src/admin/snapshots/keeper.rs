@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::{NamedSnapshots, now_us};
 use crate::cluster::{Kept, KeptList, MAINTENANCE_TIMEOUT, Schedule};
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
+use kernel_host::peers::placement::SYSTEM;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Between two measurements of the disks, unless a snapshot was taken or removed.
@@ -19,7 +19,7 @@ impl NamedSnapshots {
     pub async fn run(self: Rc<Self>) {
         let mut measure_at = Instant::now();
         loop {
-            crate::event_loop::pause(POLL_INTERVAL).await;
+            kernel_host::metronome::pause(POLL_INTERVAL).await;
             if self.cluster.event_loop.leads(SYSTEM)
                 && let Err(error) = self.poll(&mut measure_at).await
             {

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::clock::wall_us;
 use crate::cluster::{
     Cluster, HOLD_TIME, HOLDS_MAX, Kept, KeptList, MAINTENANCE_TIMEOUT, Schedule, Schema, Snapshots,
 };
 use crate::system_tables::ClusterStatus;
 use kernel_base::error::{Error, Result};
+use kernel_host::clock::wall_us;
 use kernel_sql::Value;
 use kernel_sql::settings::{Moment, SNAPSHOT_NAME_HINT, is_snapshot_name};
 

@@ -6,8 +6,8 @@ use std::ops::Range;
 use tokio::time::Instant;
 
 use super::Schema;
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::Result;
+use kernel_host::peers::placement::SYSTEM;
 use kernel_sql::schema::{SchemaWork, decode};
 
 const BLOCK_IDS: u32 = 256;

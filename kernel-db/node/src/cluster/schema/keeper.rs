@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::MAINTENANCE_TIMEOUT;
 use super::Schema;
-use crate::peers::placement::SYSTEM;
 use kernel_base::error::{Error, Result};
+use kernel_host::peers::placement::SYSTEM;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
 
 /// Between two polls. A poll that finds no change reads one row.
@@ -33,7 +33,7 @@ impl Schema {
             if let Err(error) = self.refresh(Instant::now() + MAINTENANCE_TIMEOUT).await {
                 tracing::debug!("could not read the catalogue: {error}");
             }
-            crate::event_loop::pause(POLL_INTERVAL).await;
+            kernel_host::metronome::pause(POLL_INTERVAL).await;
             if !self.cluster.event_loop.leads(SYSTEM) {
                 unfinished.clear();
                 continue;
@@ -60,7 +60,7 @@ impl Schema {
     /// When the keys that a commit drops now may be purged.
     pub fn garbage_due_us(&self) -> u64 {
         Garbage::due_after(
-            crate::clock::wall_us(),
+            kernel_host::clock::wall_us(),
             self.cluster.config.history_window_s,
         )
     }
@@ -117,7 +117,7 @@ impl Schema {
             }
             for garbage in seen {
                 self.empty(garbage, known.version).await?;
-                let due_us = crate::clock::wall_us().unsigned_abs() + SEEN_GARBAGE_WAITS_US;
+                let due_us = kernel_host::clock::wall_us().unsigned_abs() + SEEN_GARBAGE_WAITS_US;
                 let postpone = SchemaWork::Postpone(vec![garbage], due_us);
                 (self.work(SYSTEM, postpone, Instant::now() + MAINTENANCE_TIMEOUT)).await?;
             }

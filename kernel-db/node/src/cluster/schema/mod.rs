@@ -18,16 +18,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{Branches, Cluster, MaintenanceWork, Snapshots};
-use crate::monitor::EventKind;
-use crate::peers::OnLoss;
-use crate::peers::placement::SYSTEM;
 use crate::protocol::{Publish, call, maintain};
 use kernel_base::error::Result;
 use kernel_base::schema_version::version_of;
+use kernel_host::monitor::EventKind;
+use kernel_host::peers::OnLoss;
+use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn::messages::Guard;
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::catalog::Catalog;
@@ -91,37 +93,46 @@ impl Schema {
         self.since.get().elapsed()
     }
 
-    pub async fn work(&self, group: u32, work: SchemaWork, deadline: Instant) -> Result<Bytes> {
-        let work = MaintenanceWork {
-            wire: maintain::Work::Schema(encode(&work)?),
-            txn: Arc::new(work),
-        };
-        self.cluster.maintain(group, &work, deadline).await
+    pub fn work(
+        &self,
+        group: u32,
+        work: SchemaWork,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let work = MaintenanceWork {
+                wire: maintain::Work::Schema(encode(&work)?),
+                txn: Arc::new(work),
+            };
+            self.cluster.maintain(group, &work, deadline).await
+        })
     }
 
     /// Fetches all changes that were committed before this call.
-    pub async fn refresh(&self, deadline: Instant) -> Result<()> {
-        if let Some(own) = &self.of_branch {
-            Box::pin(own.trunk.refresh(deadline)).await?;
-            return Box::pin(self.follow_trunk(deadline)).await;
-        }
-        let mut refresh = Refresh::of(&self.catalog());
-        let catalog = loop {
-            let response = self.work(SYSTEM, refresh.request(), deadline).await?;
-            if let Some(catalog) = refresh.receive(&response)? {
-                break catalog;
+    pub fn refresh(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if let Some(own) = &self.of_branch {
+                own.trunk.refresh(deadline).await?;
+                return Box::pin(self.follow_trunk(deadline)).await;
             }
-        };
-        if catalog.version > self.catalog.borrow().version {
-            tracing::debug!(version = catalog.version, "schema");
-            if let Some(layout) = catalog.layout() {
-                self.cluster.placement.set_partitions(layout.partitions);
-                self.txns.set_partitions(layout.partitions);
+            let mut refresh = Refresh::of(&self.catalog());
+            let catalog = loop {
+                let response = self.work(SYSTEM, refresh.request(), deadline).await?;
+                if let Some(catalog) = refresh.receive(&response)? {
+                    break catalog;
+                }
+            };
+            if catalog.version > self.catalog.borrow().version {
+                tracing::debug!(version = catalog.version, "schema");
+                if let Some(layout) = catalog.layout() {
+                    self.cluster.placement.set_partitions(layout.partitions);
+                    self.txns.set_partitions(layout.partitions);
+                }
+                *self.catalog.borrow_mut() = Arc::new(catalog);
+                self.since.set(Instant::now());
             }
-            *self.catalog.borrow_mut() = Arc::new(catalog);
-            self.since.set(Instant::now());
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Refreshes the catalogue if it is older than `version`.
@@ -129,15 +140,17 @@ impl Schema {
         if version <= self.catalog.borrow().version {
             return Ok(());
         }
-        Box::pin(self.refresh(deadline)).await
+        self.refresh(deadline).await
     }
 
     /// As `catch_up`, on every loop of this node.
     pub async fn catch_up_node(&self, version: u64, deadline: Instant) -> Result<()> {
-        let others = self.cluster.event_loop.ask_others(move |other| {
-            let schema = Rc::clone(&other.parts.schema);
-            async move { schema.catch_up_loop(version, deadline).await }
-        });
+        let others = self
+            .cluster
+            .event_loop
+            .ask_others(move |other: Rc<Self>| async move {
+                other.catch_up_loop(version, deadline).await
+            });
         let (own, others) = tokio::join!(self.catch_up_loop(version, deadline), others);
         others.into_iter().fold(own, Result::and)
     }
@@ -178,7 +191,7 @@ impl Schema {
             let own = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
             // A node that misses this meets the version in a partition, or in its next poll.
             let _ = tokio::join!(others, own);
-            tokio::task::spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
+            spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
         });
         // The task fails only when the node stops.
         let _ = task.await;
@@ -186,7 +199,7 @@ impl Schema {
 }
 
 /// The schema version that a replica has applied.
-pub fn stored_version(store: &crate::State) -> Result<u64> {
+pub fn stored_version(store: &kernel_host::State) -> Result<u64> {
     let row = store.get(&schema_version_key())?;
     Ok(version_of(row.as_ref().map(|row| &row.value[..])))
 }

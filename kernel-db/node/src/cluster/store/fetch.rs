@@ -7,9 +7,10 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::{CANCEL_INTERVAL, Fetch};
 use crate::cluster::Cluster;
-use crate::peers::OnLoss;
 use crate::protocol::answer;
 use kernel_base::error::Error;
+use kernel_host::peers::OnLoss;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::gone;
 
 impl Cluster {
@@ -27,7 +28,7 @@ impl Cluster {
         {
             let (call, mut answer) = self.peers.call_leader(None, node, body, OnLoss::Retry);
             let cluster = Rc::clone(&self);
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 let abandoned = async {
                     let Some(cancel) = cancel else {
                         return std::future::pending().await;

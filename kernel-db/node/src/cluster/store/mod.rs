@@ -25,14 +25,14 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use super::Cluster;
-use crate::State;
-use crate::peers::placement::Placement;
 use crate::protocol::{Page, SnapshotScan, call};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::pushdown::{Pushdown, Quota};
 use kernel_base::scratch::{Scratch, ScratchFile};
 use kernel_base::transaction::{Property, Purpose, SlotKey, Store, StoreMode};
+use kernel_host::State;
+use kernel_host::peers::placement::Placement;
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
 use kernel_replication::txn_manager::{Far, Fresh, Source, rest};
@@ -517,7 +517,7 @@ impl Cluster {
         let rows_max = self.config.read_rows_max;
         let mut store = ClusterStore::new(ts, placement, sources, fetches, cancel, rows_max);
         self.add_followers(&mut store);
-        store.with_scratch(crate::disk::scratch::for_reads(&self.config))
+        store.with_scratch(kernel_host::disk::scratch::for_reads(&self.config))
     }
 
     /// Lets `store` turn to this node's replicas of the groups that other nodes serve.

@@ -14,6 +14,7 @@ use super::{ClusterStore, Merge, Row};
 use crate::cluster::Snapshots;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::Source;
 use kernel_replication::txn_manager::gone;
 
@@ -44,7 +45,7 @@ impl Snapshots {
             moved: BTreeMap::new(),
         });
         let snapshots = Rc::clone(self);
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             if asked.await.is_ok() {
                 // The statement may have been given up.
                 let _ = reply.send(snapshots.fresh_snapshot(&groups).await);

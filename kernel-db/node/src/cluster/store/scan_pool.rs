@@ -2,7 +2,7 @@
 
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 
-use crate::resources::{RoundRobin, lock};
+use kernel_host::resources::{RoundRobin, lock};
 
 type Job = Box<dyn FnOnce() + Send>;
 

@@ -25,9 +25,9 @@ use tokio::time::Instant;
 
 use super::Gateway;
 use super::plans::{CachedPlan, system_tables};
-use crate::resources::statement::on_thread;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Restart, Result};
+use kernel_host::resources::statement::on_thread;
 use kernel_pg_server::Outcome;
 use kernel_replication::txn::busy::LargeCommits;
 use kernel_sql::stream::RowStream;
@@ -80,7 +80,7 @@ impl Gateway {
         read: &Arc<SnapshotRead>,
         large: LargeCommits,
     ) -> Result<Vec<Outcome>> {
-        let system = self.status.view_with(&system_tables(&read.plans)).await;
+        let system = self.views.for_tables(&system_tables(&read.plans)).await;
         let snapshot = self.open_snapshot(read, large).await?;
         if read.stream.is_some() {
             // Rows that were sent cannot be taken back, so their plan must be current beforehand.

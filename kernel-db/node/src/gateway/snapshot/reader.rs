@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use super::open::Snapshot;
 use super::{ReadScope, SnapshotRead};
-use crate::clock::wall_us;
 use crate::cluster::ClusterStore;
+use crate::gateway::SystemView;
 use crate::gateway::plans::CachedPlan;
 use crate::gateway::submit::respond;
 use crate::gateway::target::partition_in;
-use crate::resources::loop_share;
-use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::transaction::{Budget, TxnEnv};
 use kernel_base::unsent::Unsent;
+use kernel_host::clock::wall_us;
+use kernel_host::resources::loop_share;
 use kernel_pg_server::Outcome;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::exec::Stream;
@@ -39,7 +39,7 @@ pub(super) struct Reader {
 pub(super) struct ReadJob {
     pub read: Arc<SnapshotRead>,
     pub catalog: Arc<Catalog>,
-    pub system: Arc<ClusterView>,
+    pub system: Arc<dyn SystemView>,
     pub unsent: Arc<Unsent>,
     pub result_bytes_max: u64,
 }

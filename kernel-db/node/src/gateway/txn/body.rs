@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::resources::statement::charged;
-use crate::system_tables::cluster_view::ClusterView;
+use crate::gateway::SystemView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::fingerprint::Fingerprint;
 use kernel_base::transaction::{Lease, StoreMode, Transaction};
+use kernel_host::resources::statement::charged;
 use kernel_replication::partition::{Budget, Store, TxnEnv, Unsent};
 use kernel_replication::txn_manager::{Body, Respond};
 use kernel_sql::Value;
@@ -29,7 +29,7 @@ pub(super) struct SqlBody {
     pub env: TxnEnv,
     /// One that the job may read.
     pub partition: u32,
-    pub system: Arc<ClusterView>,
+    pub system: Arc<dyn SystemView>,
     pub unsent: Arc<Unsent>,
 }
 

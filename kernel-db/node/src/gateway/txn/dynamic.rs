@@ -183,7 +183,7 @@ impl Gateway {
                 stream: None,
                 plan: Arc::clone(plan),
                 params: Arc::clone(params),
-                system: self.status.view_with(&plan.system_tables).await,
+                system: self.views.for_tables(&plan.system_tables).await,
                 isolation: dynamic.isolation(),
                 read_only: false,
                 bounds: dynamic.bounds.clone(),

@@ -22,6 +22,7 @@ use crate::gateway::submit::plan_of;
 use crate::gateway::{Connection, Gateway, lock_wait, statement_timeout};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_host::tasks::spawn_local;
 use kernel_pg_server::{Access, Bound, ConnInfo, ExplicitTxn, Isolation, Outcome, TxnMode};
 use kernel_replication::partition::{TxnEnv, encode_outcome_for};
 use kernel_replication::txn::two_phase::Ended;
@@ -83,7 +84,7 @@ impl Gateway {
         txn.allow_relocks();
         let mut env = self.cluster.txn_env(context);
         env.partition = home.saturating_sub(1);
-        let protocol = self.event_loop.loops().versions.get().active;
+        let protocol = self.event_loop.loops().node.versions.get().active;
         OpenTxn::new(txn, env, self.config.history_window_s, protocol)
     }
 
@@ -117,14 +118,14 @@ impl Gateway {
         }
         let system = match plan.reads_system() {
             true => {
-                let view = Box::pin(self.status.view_with(&plan.system_tables));
+                let view = Box::pin(self.views.for_tables(&plan.system_tables));
                 within(&bounds, view.map(Ok)).await?
             }
-            false => Arc::clone(&self.status.view),
+            false => Arc::clone(&self.views.plain),
         };
         open.env.seed = rand::random();
-        open.env.clock = crate::timer::statement_clock().for_retries();
-        open.env.clock.statement_us = Some(crate::clock::wall_us().max(open.env.wall_us));
+        open.env.clock = kernel_host::timer::statement_clock().for_retries();
+        open.env.clock.statement_us = Some(kernel_host::clock::wall_us().max(open.env.wall_us));
         open.env.context = Some(info.context());
         let mut request = Request {
             plan,
@@ -301,7 +302,7 @@ impl ExplicitTxn for GatewayTxn {
 
     fn release_locks(&self, mark: usize) -> Option<JoinHandle<()>> {
         let release = self.state.borrow_mut().as_mut()?.release_locks(mark)?;
-        Some(tokio::task::spawn_local(release))
+        Some(spawn_local(release))
     }
 
     fn release(&self, mark: usize, _older: usize) {

@@ -48,7 +48,7 @@ impl Gateway {
             env.partition = home.saturating_sub(1);
             env.clock = env.clock.for_retries();
             env.wait = Some(Wait::after(txn.waited_us()));
-            let system = gateway.status.view_with(&system_tables(&txn.plans)).await;
+            let system = gateway.views.for_tables(&system_tables(&txn.plans)).await;
             let statements = txn.work.statements.iter();
             let scope = gateway.scope(statements.map(|(p, params)| (&**p, &params[..])), &env)?;
             let job = Job {
@@ -141,7 +141,7 @@ impl Gateway {
                 program: Program::Backfill(step),
                 env: self.cluster.txn_env(None),
                 partition: group - 1,
-                system: Arc::clone(&self.status.view),
+                system: Arc::clone(&self.views.plain),
                 unsent: Arc::clone(&self.peers.unsent),
             },
             scope: [group].into(),

@@ -4,14 +4,13 @@
 //! the schema locks that the run wanted, and catches up with every version that the run has met. If
 //! that changes anything that the run looked up, the run is undone and repeated.
 
-mod savepoints;
-
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 
 use super::super::Gateway;
 use super::super::plans::CachedPlan;
@@ -20,13 +19,13 @@ use super::branch_ddl;
 use super::session_locks::SessionCalls;
 use super::statement::{Report, Statement};
 use crate::cluster::SnapshotHold;
-use crate::system_tables::cluster_view::ClusterView;
+use crate::gateway::SystemView;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::schema_version::version_of;
 use kernel_base::transaction::{RowLock, TxnEnv};
 use kernel_replication::txn::two_phase::Ended;
-use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded};
+use kernel_replication::txn_manager::{Bounds, Explicit, Isolation, Job, Recorded, Task};
 use kernel_sql::Value;
 use kernel_sql::catalog::{Catalog, Dependencies, Key};
 use kernel_sql::exec::advisory::SessionCall;
@@ -52,7 +51,7 @@ pub(in crate::gateway) struct OpenTxn {
     snapshot_version: Option<u64>,
     /// The write buffer's mark and the state of each savepoint, oldest first.
     savepoints: Vec<(usize, TxnState)>,
-    lock_marks: savepoints::LockMarks,
+    lock_marks: LockMarks,
     /// The objects that the last dynamic statement looked up.
     pub looked_up: Vec<u32>,
     /// Present from the first streamed statement on.
@@ -65,7 +64,7 @@ pub(super) struct Request {
     pub params: Arc<[Value]>,
     /// The rows of an INSERT, in place of its parameters.
     pub encoded: Option<Arc<EncodedRows>>,
-    pub system: Arc<ClusterView>,
+    pub system: Arc<dyn SystemView>,
     pub isolation: Isolation,
     pub read_only: bool,
     pub bounds: Bounds,
@@ -114,7 +113,7 @@ impl OpenTxn {
             },
             snapshot_version: None,
             savepoints: Vec::new(),
-            lock_marks: savepoints::LockMarks::default(),
+            lock_marks: LockMarks::default(),
             looked_up: Vec::new(),
             hold: None,
         }
@@ -241,52 +240,54 @@ impl OpenTxn {
 
 impl Gateway {
     /// Runs one statement. After an error it has no effect, apart from the locks that it took.
-    pub(super) async fn run_in(
-        &self,
-        open: &mut OpenTxn,
-        request: &Request,
-    ) -> Result<StatementResult> {
-        let savepoint = open.savepoint();
-        let is_first = open.snapshot_version.is_none();
-        if open.hold.is_none() && request.stream.is_some() {
-            open.hold = Some(SnapshotHold::new(&self.snapshots));
-        }
-        let result = loop {
-            match self.run_once(open, request).await {
-                Ok(Some(outcome)) => break Ok(outcome),
-                Ok(None) => open.rollback_to(savepoint),
-                Err(error) => {
-                    open.rollback_to(savepoint);
-                    let Some(call) = SessionCall::of_error(&error) else {
-                        break Err(error);
-                    };
-                    let pid = open.env.context.as_ref().map_or(0, |context| context.pid);
-                    let bounds = open.txn.bounds_of_last_run(&request.bounds);
-                    let served = self.serve_session_call(pid, call, &request.calls, &bounds);
-                    if let Err(error) = Box::pin(served).await {
-                        break Err(error);
+    pub(super) fn run_in<'a>(
+        &'a self,
+        open: &'a mut OpenTxn,
+        request: &'a Request,
+    ) -> LocalBoxFuture<'a, Result<StatementResult>> {
+        Box::pin(async move {
+            let savepoint = open.savepoint();
+            let is_first = open.snapshot_version.is_none();
+            if open.hold.is_none() && request.stream.is_some() {
+                open.hold = Some(SnapshotHold::new(&self.snapshots));
+            }
+            let result = loop {
+                match self.run_once(open, request).await {
+                    Ok(Some(outcome)) => break Ok(outcome),
+                    Ok(None) => open.rollback_to(savepoint),
+                    Err(error) => {
+                        open.rollback_to(savepoint);
+                        let Some(call) = SessionCall::of_error(&error) else {
+                            break Err(error);
+                        };
+                        let pid = open.env.context.as_ref().map_or(0, |context| context.pid);
+                        let bounds = open.txn.bounds_of_last_run(&request.bounds);
+                        let served = self.serve_session_call(pid, call, &request.calls, &bounds);
+                        if let Err(error) = Box::pin(served).await {
+                            break Err(error);
+                        }
                     }
                 }
+                if is_first {
+                    open.txn.forget_snapshot();
+                    open.snapshot_version = None;
+                }
+            };
+            open.release(savepoint);
+            if let (Some(hold), None) = (&open.hold, open.snapshot_version) {
+                // The snapshot has ended with its statement.
+                hold.set(None);
             }
-            if is_first {
-                open.txn.forget_snapshot();
-                open.snapshot_version = None;
+            let unused = open.access.take_unused_ids();
+            if !unused.is_empty() {
+                self.schema.return_ids(unused);
+                open.txn
+                    .owned_mut()
+                    .created
+                    .clone_from(&open.access.own_ids);
             }
-        };
-        open.release(savepoint);
-        if let (Some(hold), None) = (&open.hold, open.snapshot_version) {
-            // The snapshot has ended with its statement.
-            hold.set(None);
-        }
-        let unused = open.access.take_unused_ids();
-        if !unused.is_empty() {
-            self.schema.return_ids(unused);
-            open.txn
-                .owned_mut()
-                .created
-                .clone_from(&open.access.own_ids);
-        }
-        result
+            result
+        })
     }
 
     /// Returns none if the run must be undone and repeated.
@@ -455,7 +456,7 @@ impl Gateway {
             )?,
             params: [].into(),
             encoded: None,
-            system: Arc::clone(&self.status.view),
+            system: Arc::clone(&self.views.plain),
             isolation: Isolation::ReadCommitted,
             read_only: false,
             bounds: bounds.clone(),
@@ -467,23 +468,25 @@ impl Gateway {
 
     /// Commits, and makes a schema change known to all nodes. After an error nothing has happened,
     /// unless its class is Unknown.
-    pub(super) async fn commit_open(
-        &self,
+    pub(super) fn commit_open<'a>(
+        &'a self,
         mut open: OpenTxn,
         record: Option<Recorded>,
-        bounds: &Bounds,
-    ) -> Result<Ended> {
-        if open.state.deferred.has_checks() {
-            Box::pin(self.check_deferred(&mut open, bounds)).await?;
-        }
-        open.txn.lock_writes(bounds).await?;
-        if let Some(pending) = open.state.outbox.take() {
-            Box::pin(open.txn.append_notifications(pending, bounds)).await?;
-        }
-        match open.state.schema.clone() {
-            Some(schema) => Box::pin(self.commit_schema(open, schema, record, bounds)).await,
-            None => open.txn.commit_or_relock(&[], record, bounds).await,
-        }
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<Ended>> {
+        Box::pin(async move {
+            if open.state.deferred.has_checks() {
+                Box::pin(self.check_deferred(&mut open, bounds)).await?;
+            }
+            open.txn.lock_writes(bounds).await?;
+            if let Some(pending) = open.state.outbox.take() {
+                open.txn.append_notifications(pending, bounds).await?;
+            }
+            match open.state.schema.clone() {
+                Some(schema) => Box::pin(self.commit_schema(open, schema, record, bounds)).await,
+                None => open.txn.commit_or_relock(&[], record, bounds).await,
+            }
+        })
     }
 
     /// The rest of `commit_open` for a transaction that has changed the schema.
@@ -569,4 +572,55 @@ fn is_final(error: &Error) -> bool {
             | sqlstate::DEADLOCK_DETECTED
             | sqlstate::LOCK_NOT_AVAILABLE
     )
+}
+
+struct LockMark {
+    subtransaction: u32,
+    /// The length of `LockMarks::schema_locks`.
+    schema_locks: usize,
+    /// As `Owned::locked`.
+    tables: BTreeMap<u32, u16>,
+}
+
+#[derive(Default)]
+struct LockMarks {
+    /// By the savepoint's number. A new savepoint replaces the mark of a released one.
+    marks: BTreeMap<usize, LockMark>,
+    /// The schema locks in the order of their grants, each with the mode that was held before.
+    pub schema_locks: Vec<(Lock, Option<Mode>)>,
+}
+
+impl OpenTxn {
+    /// A rollback to a client's savepoint releases locks. A statement that the gateway undoes and
+    /// repeats keeps its locks instead, so that it does not starve.
+    pub fn client_savepoint(&mut self) -> usize {
+        let number = self.savepoint();
+        let mark = LockMark {
+            subtransaction: self.txn.begin_subtransaction(),
+            schema_locks: self.lock_marks.schema_locks.len(),
+            tables: self.txn.owned().locked.clone(),
+        };
+        self.lock_marks.marks.insert(number, mark);
+        number
+    }
+
+    /// Returns to a client's savepoint. The task releases the later locks at the leaders.
+    pub fn release_locks(&mut self, number: usize) -> Option<Task<()>> {
+        self.rollback_to(number);
+        let mark = self.lock_marks.marks.get(&number)?;
+        let release = self.txn.release_locks(mark.subtransaction)?;
+        self.txn.owned_mut().locked.clone_from(&mark.tables);
+        for (lock, before) in self
+            .lock_marks
+            .schema_locks
+            .drain(mark.schema_locks..)
+            .rev()
+        {
+            match before {
+                Some(mode) => self.access.held.insert(lock, mode),
+                None => self.access.held.remove(&lock),
+            };
+        }
+        Some(release)
+    }
 }

@@ -13,6 +13,7 @@ use super::super::{Connection, Gateway};
 use kernel_base::error::{Error, Result};
 use kernel_base::locks::WaitPolicy;
 use kernel_base::transaction::RowLock;
+use kernel_host::tasks::spawn_local;
 use kernel_replication::txn_manager::{Bounds, Explicit, is_routing};
 use kernel_sql::exec::advisory::{
     AdvisoryKey, Answers, LOCKS_MAX, SessionCall, mode, too_many_locks,
@@ -209,7 +210,7 @@ impl Gateway {
         };
         if is_new {
             let watch = watch_lock(Rc::downgrade(connection), Rc::downgrade(&holder));
-            tokio::task::spawn_local(watch);
+            spawn_local(watch);
         }
         let counts = [0, 0];
         let mut locks = locks.borrow_mut();

@@ -14,12 +14,12 @@ use prost::Message as _;
 use super::super::plans::CachedPlan;
 use super::super::{BranchGateways, Gateway};
 use crate::cluster::SnapshotHold;
+use crate::gateway::SystemView;
 use crate::protocol::{self as peer, decode_values, encode_values};
-use crate::resources::statement::charged;
-use crate::system_tables::cluster_view::ClusterView;
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Budget, Store, TxnEnv};
+use kernel_host::resources::statement::charged;
 use kernel_replication::partition::Task;
 use kernel_replication::txn::busy::BusyTables;
 use kernel_replication::txn_manager::{Body, Received, declined, gone};
@@ -40,7 +40,7 @@ pub(super) struct Statement {
     pub plan: Arc<CachedPlan>,
     pub params: Arc<[Value]>,
     pub encoded: Option<Arc<EncodedRows>>,
-    pub system: Arc<ClusterView>,
+    pub system: Arc<dyn SystemView>,
     pub env: TxnEnv,
     /// One that the job may read.
     pub partition: u32,
@@ -250,7 +250,7 @@ impl Gateway {
             plan: self.plan(scope, &sent.text, &sent.param_oids).ok()?,
             params: decode_values(sent.params).ok()?.into(),
             encoded: None,
-            system: Arc::clone(&self.status.view),
+            system: Arc::clone(&self.views.plain),
             env,
             partition: group - 1,
             progress: progress_of(encoded.counters),

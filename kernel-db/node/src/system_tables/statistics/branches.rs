@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use tokio::time::Instant;
 
 use super::{BRANCH_READS, BRANCH_SIZE_PARTS, Rows, sizes};
-use crate::State;
 use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::system_tables::{ClusterStatus, int8};
 use kernel_base::branch::reads::{TableReads, Unstored};
@@ -13,6 +12,7 @@ use kernel_base::branch::registry::{Kind, Record};
 use kernel_base::branch::{Branch, Lane, table_of};
 use kernel_base::error::Result;
 use kernel_base::transaction::Scan;
+use kernel_host::State;
 use kernel_sql::Value;
 use kernel_storage::{Reading, StateSnapshot};
 

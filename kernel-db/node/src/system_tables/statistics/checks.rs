@@ -10,10 +10,11 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::{ClusterStatus, Rows};
-use crate::monitor::Problem;
 use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::Budget;
+use kernel_host::problems::Problem;
+use kernel_host::tasks::spawn_blocking;
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::catalog::Object;
@@ -84,7 +85,7 @@ async fn query(status: &ClusterStatus, sql: String, cancel: Arc<AtomicBool>) -> 
         };
         run.transaction(&[statement])
     };
-    let results = tokio::task::spawn_blocking(|| caught(run)).await;
+    let results = spawn_blocking(|| caught(run)).await;
     let results = results.map_err(|_| gone())??;
     Ok(results.into_iter().flat_map(|result| result.rows).collect())
 }

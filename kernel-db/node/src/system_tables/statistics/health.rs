@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::ClusterStatus;
 use super::{HEALTH_PARTS, Rows};
-use crate::event_loop::tasks::RunningLoop;
-use crate::peers::disks::Disks;
 use crate::system_tables::int4;
 use kernel_base::topology::{SYSTEM, Topology};
+use kernel_host::peers::disks::Disks;
+use kernel_host::tasks::spawn_blocking;
 use kernel_sql::Value;
 
 /// Committed entries that a replica may lack. The nodes do not report at the same instant.
@@ -97,7 +97,7 @@ impl ClusterStatus {
     /// This node's report, as one row.
     pub(super) async fn health_parts(&self) -> Rows {
         let mut report = self.loop_health();
-        let of_other = |other: &RunningLoop| ready(other.parts.status.loop_health());
+        let of_other = |other: std::rc::Rc<Self>| ready(other.loop_health());
         for other in self.cluster.event_loop.ask_others(of_other).await {
             report.recovering |= other.recovering;
             report.unreachable.extend(other.unreachable);
@@ -107,7 +107,7 @@ impl ClusterStatus {
         let directory = self.cluster.config.data_dir.clone();
         let open = move || Disks::open(&directory);
         if !report.disk_stalled
-            && let Ok(Ok(disks)) = tokio::task::spawn_blocking(open).await
+            && let Ok(Ok(disks)) = spawn_blocking(open).await
         {
             report.last_peer = disks.last_node();
         }
@@ -125,7 +125,7 @@ impl ClusterStatus {
         };
         let mut unreachable = self.cluster.peers.nodes();
         unreachable.retain(|node| !self.cluster.peers.connected(*node));
-        let restart = &self.cluster.event_loop.loops().restart;
+        let restart = &self.cluster.event_loop.loops().node.restart;
         Report {
             node: self.cluster.config.node_id,
             started_us: restart.started_us,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{ClusterStatus, Rows};
-use crate::monitor::ObjectName;
+use kernel_host::monitor::ObjectName;
 use kernel_sql::Value;
 
 const ROWS_MAX: usize = 100;

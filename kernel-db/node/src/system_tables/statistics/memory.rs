@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{ClusterStatus, Rows, quotas, unsigned};
 use crate::event_loop::loops::FIRST;
-use crate::resources::memory;
 use crate::system_tables::int8;
+use kernel_host::resources::memory;
 use kernel_sql::Value;
 
 /// This node's row of `dbos.memory`.
@@ -24,7 +24,7 @@ impl ClusterStatus {
         let event_loop = &self.cluster.event_loop;
         let mut uses = event_loop.memory_uses();
         if event_loop.index() == FIRST {
-            uses.extend(event_loop.loops().memory_uses.measure());
+            uses.extend(event_loop.loops().node.memory_uses.measure());
         }
         let node = Value::Int4(self.cluster.config.node_id as i32);
         let rows = uses.into_iter().map(|part| {

@@ -97,14 +97,21 @@ impl ClusterStatus {
     /// This node's row of `dbos.disks`, once it has measured its disk.
     fn disk_rows(&self) -> Rows {
         let node = self.cluster.config.node_id;
-        let space = self.cluster.event_loop.loops().history.vitals.space(node);
+        let space = self
+            .cluster
+            .event_loop
+            .loops()
+            .node
+            .history
+            .vitals
+            .space(node);
         let row = |space: DiskSpace| vec![super::int4(node), super::int8(space.free_bytes)];
         Vec::from_iter(space.map(row))
     }
 
     /// This node's row of `dbos.versions`.
     fn version_row(&self) -> Vec<Value> {
-        let versions = self.cluster.event_loop.loops().versions.get();
+        let versions = self.cluster.event_loop.loops().node.versions.get();
         let numbers = [versions.newest, versions.floor, versions.active].map(u64::from);
         let numbers = [self.cluster.config.node_id].into_iter().chain(numbers);
         numbers

@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::{ClusterStatus, PROBLEM_PARTS, Rows, checks, unsigned};
-use crate::clock::wall_us;
 use crate::event_loop::loops::FIRST;
-use crate::monitor::Problem;
 use crate::system_tables::int4;
 use kernel_api::NodeProblem;
+use kernel_host::clock::wall_us;
+use kernel_host::problems::Problem;
 use kernel_sql::Value;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(15);
@@ -52,6 +52,7 @@ impl ClusterStatus {
         self.cluster
             .event_loop
             .loops()
+            .node
             .problems
             .surveyed(found)
             .into_iter()
@@ -66,6 +67,7 @@ impl ClusterStatus {
             .cluster
             .event_loop
             .loops()
+            .node
             .problems
             .raised()
             .into_iter();
@@ -98,7 +100,7 @@ impl ClusterStatus {
     fn check_certificate(&self) {
         const KIND: NodeProblem = NodeProblem::CertificateExpiring;
         let loops = self.cluster.event_loop.loops();
-        let Some(certificates) = &loops.certificates else {
+        let Some(certificates) = &loops.node.certificates else {
             return;
         };
         let subject = format!("node {}", self.cluster.config.node_id);
@@ -107,11 +109,11 @@ impl ClusterStatus {
             .expires_s()
             .checked_sub(wall_us().unsigned_abs() / 1_000_000);
         let cause = match left_s.map(|left| left / DAY_S) {
-            Some(CERTIFICATE_DAYS_MIN..) => return loops.problems.clear(KIND, &subject),
+            Some(CERTIFICATE_DAYS_MIN..) => return loops.node.problems.clear(KIND, &subject),
             Some(days) => format!("the certificate of {subject} has {days} full days left"),
             None => format!("the certificate of {subject} has expired"),
         };
-        loops.problems.raise(
+        loops.node.problems.raise(
             KIND,
             &subject,
             &cause,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{ClusterStatus, Rows, unsigned};
-use crate::monitor::Totals;
 use crate::system_tables::int8;
+use kernel_host::monitor::Totals;
 use kernel_sql::Value;
 
 impl ClusterStatus {

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Rows, unsigned};
-use crate::resources::accounts;
 use crate::system_tables::int8;
+use kernel_host::resources::accounts;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{ClusterStatus, Rows, unsigned};
-use crate::State;
 use crate::system_tables::int8;
+use kernel_host::State;
+use kernel_host::tasks::spawn_blocking;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 
@@ -58,7 +59,7 @@ impl ClusterStatus {
             .partition_groups()
             .filter_map(replica))
         .collect();
-        let rows = tokio::task::spawn_blocking(move || {
+        let rows = spawn_blocking(move || {
             let rows = replicas.into_iter().map(|(group, store, role)| {
                 let mut row = vec![Value::Int4(group as i32 - 1)];
                 row.extend(measure(&store, role.is_leader));

@@ -9,6 +9,7 @@ use super::{Rows, SNAPSHOT_PARTS, unsigned};
 use crate::cluster::{Kept, MAINTENANCE_TIMEOUT};
 use crate::system_tables::ClusterStatus;
 use kernel_base::error::Result;
+use kernel_host::tasks::spawn_blocking;
 use kernel_sql::Value;
 use kernel_storage::{ALL_PINS, disk_bytes};
 
@@ -17,7 +18,7 @@ impl ClusterStatus {
     /// of the disk, and the bytes of all snapshots in all replicas.
     pub(super) async fn snapshot_parts(&self) -> Rows {
         let replica = |group| Some((group, self.cluster.event_loop.store(group)?));
-        let replicas: Vec<(u32, Arc<crate::State>)> =
+        let replicas: Vec<(u32, Arc<kernel_host::State>)> =
             (self.cluster.placement.groups().filter_map(replica)).collect();
         let dir = self.cluster.config.data_dir.clone();
         let measure = move || {
@@ -31,7 +32,7 @@ impl ClusterStatus {
             let row = |row: [u64; 3]| row.map(|own| Value::Int8(own.cast_signed())).to_vec();
             rows.into_iter().map(row).collect()
         };
-        let measured = tokio::task::spawn_blocking(measure).await;
+        let measured = spawn_blocking(measure).await;
         measured.unwrap_or_default()
     }
 

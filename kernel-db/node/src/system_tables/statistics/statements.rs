@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{Rows, procedures, unsigned};
 use crate::gateway::StatementCounter;
-use crate::monitor::Totals;
 use crate::system_tables::int8;
+use kernel_host::monitor::Totals;
 use kernel_sql::Value;
 use kernel_sql::catalog::Catalog;
 

@@ -1,8 +1,6 @@
 //! One transaction's view of the overlay: its reads and writes, savepoints, and its bound on bytes
 //! written.
 
-mod events;
-
 use bytes::Bytes;
 
 use super::keys::KeyBuffer;
@@ -548,4 +546,27 @@ fn copy_rows<'t>(
 pub(crate) fn write_set_too_large(max: usize) -> Error {
     Error::limit_exceeded(format!("the transaction writes more than write_set_bytes_max = {max} bytes"))
         .hint("split the work into smaller transactions, or raise write_set_bytes_max in the node's configuration")
+}
+
+impl<S: StateStore> TxnView<'_, S> {
+    /// A command takes effect at once. Records from the inbox are undone with the transaction.
+    #[cold]
+    fn write_journal(&mut self, key: &[u8], value: Bytes) -> Result<bool> {
+        match journal::is_command_key(key) {
+            true => self.overlay.journal.run(value)?,
+            false => {
+                self.mark_journal(value.len());
+                self.overlay.journal.receive(value)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Comes before `bytes` are added to the journal's writes.
+    fn mark_journal(&mut self, bytes: usize) {
+        let writes = &self.overlay.journal.writes;
+        let (size, events) = (writes.size(), writes.events());
+        self.overlay.undo.push(Undo::Journal { size, events });
+        self.overlay.txn_bytes += bytes;
+    }
 }

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use futures::future::LocalBoxFuture;
 use futures::future::join_all;
 
 use super::TxnManager;
@@ -138,44 +139,46 @@ impl TxnManager {
 
     /// The waiters and holders in all groups that have a leader. A transaction's locks in one
     /// table and mode are listed once for each group, and each advisory lock by itself.
-    pub async fn locks(&self) -> Vec<LockInfo> {
-        let mut all = Vec::new();
-        for (group, table) in self.inspect(self.groups(), true).await {
-            let granted = |txn, pid, span: &Span, mode| {
-                let locked = locked_table(&span.from);
-                LockInfo {
-                    group,
-                    txn,
-                    pid,
-                    table: locked.or(user_table_of(&span.from)).unwrap_or(0),
-                    whole_table: locked.is_some(),
-                    span: span.clone(),
-                    mode,
-                    granted: true,
-                    since_us: 0,
-                    blockers: Vec::new(),
-                }
-            };
-            let held = table.held.iter();
-            all.extend(held.map(|lock| granted(lock.txn, lock.pid, &lock.span, lock.mode())));
-            all.extend(table.waiters.iter().map(|waiter| {
-                LockInfo {
-                    granted: false,
-                    since_us: waiter.requester.since_us,
-                    blockers: waiter
-                        .blockers
-                        .iter()
-                        .map(|b| (b.txn.node, b.pid))
-                        .collect(),
-                    ..granted(
-                        waiter.txn,
-                        waiter.requester.pid,
-                        &waiter.span,
-                        waiter.mode(),
-                    )
-                }
-            }));
-        }
-        all
+    pub fn locks(&self) -> LocalBoxFuture<'_, Vec<LockInfo>> {
+        Box::pin(async move {
+            let mut all = Vec::new();
+            for (group, table) in self.inspect(self.groups(), true).await {
+                let granted = |txn, pid, span: &Span, mode| {
+                    let locked = locked_table(&span.from);
+                    LockInfo {
+                        group,
+                        txn,
+                        pid,
+                        table: locked.or(user_table_of(&span.from)).unwrap_or(0),
+                        whole_table: locked.is_some(),
+                        span: span.clone(),
+                        mode,
+                        granted: true,
+                        since_us: 0,
+                        blockers: Vec::new(),
+                    }
+                };
+                let held = table.held.iter();
+                all.extend(held.map(|lock| granted(lock.txn, lock.pid, &lock.span, lock.mode())));
+                all.extend(table.waiters.iter().map(|waiter| {
+                    LockInfo {
+                        granted: false,
+                        since_us: waiter.requester.since_us,
+                        blockers: waiter
+                            .blockers
+                            .iter()
+                            .map(|b| (b.txn.node, b.pid))
+                            .collect(),
+                        ..granted(
+                            waiter.txn,
+                            waiter.requester.pid,
+                            &waiter.span,
+                            waiter.mode(),
+                        )
+                    }
+                }));
+            }
+            all
+        })
     }
 }

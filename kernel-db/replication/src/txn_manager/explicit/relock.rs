@@ -12,6 +12,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
+
 use super::Explicit;
 use crate::txn_manager::Bounds;
 use crate::txn_manager::known::{Got, Need, View};
@@ -32,41 +34,43 @@ impl Explicit {
 
     /// True if the transaction holds all its locks again, on unchanged rows. Otherwise it cannot
     /// commit.
-    pub(super) async fn relock(&mut self, bounds: &Bounds) -> bool {
-        let work = &self.work;
-        let is_plain = self.snapshot.is_none() && !work.lost && !work.buffer.is_large();
-        let is_allowed = is_plain && self.relocks_left.get() > 0;
-        let Some(needs) = is_allowed.then(|| work.known.all_locks()).flatten() else {
-            return false;
-        };
-        let (tables, version) = (self.holds.tables(), self.holds.schema_version.get());
-        let bounds = Bounds {
-            lock_wait: Some(RELOCK_WAIT),
-            ..bounds.clone()
-        };
-        while let Some(left) = self.relocks_left.get().checked_sub(1) {
-            self.relocks_left.set(left);
-            // The leaders will mark all locks with the current subtransaction.
-            self.work.known.grants.pin();
-            self.manager.reopen(&mut self.holds);
-            let got = match self.lock_again(&tables, &needs, &bounds).await {
-                Ok(got) => got,
-                Err(_) if self.holds.lost.get() => continue,
-                Err(_) => break,
+    pub(super) fn relock<'a>(&'a mut self, bounds: &'a Bounds) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            let work = &self.work;
+            let is_plain = self.snapshot.is_none() && !work.lost && !work.buffer.is_large();
+            let is_allowed = is_plain && self.relocks_left.get() > 0;
+            let Some(needs) = is_allowed.then(|| work.known.all_locks()).flatten() else {
+                return false;
             };
-            let injected = (self.manager.config.injected).is(InjectedBug::RelockedUnchecked);
-            let is_same = |(need, got)| self.work.known.is_as_cached(need, got);
-            if (needs.iter().zip(&got).all(is_same) || injected)
-                && self.holds.schema_version.get() <= version
-            {
-                self.holds.schema_version.set(version);
-                return true;
+            let (tables, version) = (self.holds.tables(), self.holds.schema_version.get());
+            let bounds = Bounds {
+                lock_wait: Some(RELOCK_WAIT),
+                ..bounds.clone()
+            };
+            while let Some(left) = self.relocks_left.get().checked_sub(1) {
+                self.relocks_left.set(left);
+                // The leaders will mark all locks with the current subtransaction.
+                self.work.known.grants.pin();
+                self.manager.reopen(&mut self.holds);
+                let got = match self.lock_again(&tables, &needs, &bounds).await {
+                    Ok(got) => got,
+                    Err(_) if self.holds.lost.get() => continue,
+                    Err(_) => break,
+                };
+                let injected = (self.manager.config.injected).is(InjectedBug::RelockedUnchecked);
+                let is_same = |(need, got)| self.work.known.is_as_cached(need, got);
+                if (needs.iter().zip(&got).all(is_same) || injected)
+                    && self.holds.schema_version.get() <= version
+                {
+                    self.holds.schema_version.set(version);
+                    return true;
+                }
+                break;
             }
-            break;
-        }
-        self.relocks_left.set(0);
-        self.holds.lost.set(true);
-        false
+            self.relocks_left.set(0);
+            self.holds.lost.set(true);
+            false
+        })
     }
 
     async fn lock_again(
