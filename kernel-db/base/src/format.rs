@@ -6,7 +6,8 @@
 /// Something stored or sent that the previous release cannot handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// `FunctionOptions::has_fixed_body` in the catalogue: the literals of a `RETURN` body are fixed.
+    /// `FunctionOptions::has_fixed_body` in the catalogue: the literals of a `RETURN` body are
+    /// fixed.
     FixedFunctionBody,
     /// `Index::has_current_types` in the catalogue: every writer gives the index's expressions the
     /// same types.

@@ -364,8 +364,8 @@ pub trait StateSnapshot: Send + Sync {
         0
     }
     /// For at most `limit` keys behind `cursor`, the first version that stopped being current after
-    /// `ts`. The first cursor is empty, and [`Ended::cursor`] gives the next. Versions that began after
-    /// `ts` only show the walk's progress, and have no value. 72000 as for `get_at`.
+    /// `ts`. The first cursor is empty, and [`Ended::cursor`] gives the next. Versions that began
+    /// after `ts` only show the walk's progress, and have no value. 72000 as for `get_at`.
     fn ended_after(&self, ts: u64, cursor: &[u8], limit: usize, out: &mut Vec<Ended>)
     -> Result<()>;
 }

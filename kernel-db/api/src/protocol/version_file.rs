@@ -1,4 +1,5 @@
-//! The file `PROTOCOL` of a data directory. Its node writes it, and whoever restarts nodes reads it.
+//! The file `PROTOCOL` of a data directory. Its node writes it, and whoever restarts nodes reads
+//! it.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -66,7 +67,8 @@ impl VersionFile {
         if active == 0 || active >= PROTOCOL_OLDEST {
             return Ok(());
         }
-        // The advice is not a hint, because a running node drops the hints of its successor's check.
+        // The advice is not a hint, because a running node drops the hints of its successor's
+        // check.
         let message = format!(
             "the cluster is at protocol version {active}, but this dbos runs only beside version \
              {PROTOCOL_OLDEST} or later. Finish that switch first: run the previous release on all \

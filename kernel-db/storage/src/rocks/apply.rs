@@ -180,7 +180,8 @@ impl RocksState {
         wanted
     }
 
-    /// The run for the next write's old versions. A small write may `merge` them with the newest run.
+    /// The run for the next write's old versions. A small write may `merge` them with the newest
+    /// run.
     fn next_run(&self, merge: bool) -> Result<NextRun> {
         let small = if merge { self.small_run()? } else { None };
         let (replaced, versions) = small.unwrap_or_default();

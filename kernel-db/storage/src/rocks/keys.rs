@@ -1,8 +1,9 @@
 //! Keys and records of the state store in RocksDB.
 //!
 //! Key spaces by first byte: `m` meta, `c` current rows (`c key -> ts value`), `v` history (`rocks/runs.rs`),
-//! `h` and `i` history from before protocol 14 (`rocks/released.rs`), `n` the newest request of each session (`n session -> number`), `s` session replies
-//! (`s session place -> number reply`), `e` evicted sessions.
+//! `h` and `i` history from before protocol 14 (`rocks/released.rs`), `n` the newest request of
+//! each session (`n session -> number`), `s` session replies (`s session place -> number reply`),
+//! `e` evicted sessions.
 
 use bytes::Bytes;
 use rocksdb::{DB, ReadOptions};

@@ -1,10 +1,11 @@
-//! The history as protocol 13 and earlier have stored it: in order of time, in pages of many versions.
+//! The history as protocol 13 and earlier have stored it: in order of time, in pages of many
+//! versions.
 //!
 //! A store reads it until it has expired. A read has to walk all of it from its time on.
 //!
 //! A page is stored under the place (end and key) of its last version. Pages are sorted and do not
-//! overlap, so a seek finds the first that counts. A version that would break this order, or a large
-//! one, is a single record. Readers walk both spaces.
+//! overlap, so a seek finds the first that counts. A version that would break this order, or a
+//! large one, is a single record. Readers walk both spaces.
 
 use rocksdb::{DB, DBRawIterator, WriteBatch};
 
@@ -27,7 +28,8 @@ fn records_after(db: &DB, space: u8, ts: u64) -> DBRawIterator<'_> {
     records
 }
 
-/// Deletes what ended from `from` to `to`, both included, but for the versions in a page that has later ones too.
+/// Deletes what ended from `from` to `to`, both included, but for the versions in a page that has
+/// later ones too.
 pub(crate) fn delete_history(batch: &mut WriteBatch, from: u64, to: u64) {
     for space in [HISTORY, PAGE] {
         let behind = history_key(space, to.saturating_add(1), &[]);

@@ -95,7 +95,8 @@ impl StoredVersions {
     /// Checks the versions in the handshake of node `from`, or of the admin client if that is 0.
     pub fn admit(&self, from: u64, newest: u32, floor: u32) -> Result<()> {
         let own = self.get();
-        // The admin client stores nothing, so that of an earlier release works after an upgrade too.
+        // The admin client stores nothing, so that of an earlier release works after an upgrade
+        // too.
         let is_known_client = from == 0 && (ADMIN_PROTOCOL_OLDEST..=PROTOCOL + 1).contains(&newest);
         if is_known_client || own.accepts(newest, floor) {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Partial aggregation: the groups of one slice, and the merging of their states.
 //!
 //! The output starts with the number of rows after the scan. Each group then has four byte strings:
-//! its encoded key, the position of its first row, its key values, and the states of its aggregates.
+//! its encoded key, the position of its first row, its key values, and the states of its
+//! aggregates.
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_columns::{Batch, KEY};
