@@ -495,7 +495,8 @@ pub const AGGREGATE: &str = include_str!("../sql/aggregate.sql");
 /// Its opponent on a file system: the source of a walk over the tree.
 pub const TREE_WALK: &str = include_str!("peers/tree_walk.rs");
 
-/// Bytes of all files whose blocks are written or read at random, roughly: of large blocks there are fewer, but what an operation needs.
+/// Bytes of all files whose blocks are written or read at random, roughly: of large blocks there
+/// are fewer, but what an operation needs.
 const RANDOM_BYTES_MAX: usize = 64 << 20;
 
 /// What is there before the run.
@@ -516,7 +517,8 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// With the papers' 40 users, and for the mixes their files: a gigabyte. Other files stay small, as they are filled before each run.
+    /// With the papers' 40 users, and for the mixes their files: a gigabyte. Other files stay
+    /// small, as they are filled before each run.
     pub fn of_papers(shape: Shape) -> Self {
         let mut layout = Self::of(shape, None);
         match shape {
@@ -530,10 +532,12 @@ impl Layout {
         layout
     }
 
-    /// So much that filling it does not take longer than a short run; with blocks of `size` bytes, if it is given.
+    /// So much that filling it does not take longer than a short run; with blocks of `size` bytes,
+    /// if it is given.
     pub fn of(shape: Shape, size: Option<usize>) -> Self {
         let (users, mut files, mut blocks, block) = match shape {
-            // Files as long as the papers': of shorter ones 20 blocks are most, and go to the disk nearly in one piece.
+            // Files as long as the papers': of shorter ones 20 blocks are most, and go to the disk
+            // nearly in one piece.
             Shape::Write1x20 | Shape::Read1x20 => (8, 6, 128, 2048),
             Shape::Write20x1 | Shape::Read20x1 => (8, 24, 32, 2048),
             Shape::SeqWrite | Shape::SeqRead => (1, 0, 16, 1 << 20),
@@ -565,7 +569,10 @@ impl Layout {
 
     /// Names the retained files of this layout.
     pub(crate) fn key(&self) -> String {
-        let (users, files, blocks, block) = (self.users, self.files, self.blocks, self.block);
+        let users = self.users;
+        let files = self.files;
+        let blocks = self.blocks;
+        let block = self.block;
         format!("{users}x{files}x{blocks}x{block}")
     }
 

@@ -18,7 +18,6 @@ pub const ACCESS: Service = Service {
         sql_file!("access/0001_tables.sql"),
         sql_file!("access/0002_policies.sql"),
         sql_file!("access/0003_ranges.sql"),
-        sql_file!("access/0004_entry_points.sql"),
     ],
     procedures: &[
         sql_file!("access/core.sql"),

@@ -3,6 +3,14 @@
 //! A restart travels as an [`Error`](crate::error::Error) of class `Retry`, so that it unwinds the
 //! executor and undoes the run's writes. A procedure can neither raise nor catch one.
 
+const TOO_LONG: &str = "DB003";
+const WAITS: &str = "DB005";
+const OUT_OF_TURN: &str = "DB007";
+const YIELDED: &str = "DB010";
+const SESSION_LOCK: &str = "DB011";
+const TABLE_BUSY: &str = "DB012";
+const SCHEMA_LOCK: &str = "DB014";
+
 /// Why a run must be repeated. The run has had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restart {
@@ -36,13 +44,13 @@ impl Restart {
     /// The SQLSTATE that stands for it in the peer protocol and in the log.
     pub fn code(self) -> &'static str {
         match self {
-            Self::TooLong => "DB003",
-            Self::Waits => "DB005",
-            Self::OutOfTurn => "DB007",
-            Self::Yielded => "DB010",
-            Self::SessionLock => "DB011",
-            Self::TableBusy => "DB012",
-            Self::SchemaLock => "DB014",
+            Self::TooLong => TOO_LONG,
+            Self::Waits => WAITS,
+            Self::OutOfTurn => OUT_OF_TURN,
+            Self::Yielded => YIELDED,
+            Self::SessionLock => SESSION_LOCK,
+            Self::TableBusy => TABLE_BUSY,
+            Self::SchemaLock => SCHEMA_LOCK,
         }
     }
 

@@ -35,7 +35,9 @@ pub fn boot_us() -> i64 {
 /// The fastest of several readings, because the thread may be preempted during one.
 pub(crate) fn system_offset_us() -> i64 {
     let read = || {
-        let (before, system, after) = (boot_us(), system_us(), boot_us());
+        let before = boot_us();
+        let system = system_us();
+        let after = boot_us();
         (after - before, system - before.midpoint(after))
     };
     read().min(read()).min(read()).1

@@ -64,8 +64,8 @@
 //! | `running` | the tasks and the thread of one loop |
 //! | `run` | the start of a node, and its stop |
 //!
-//! The disk, the links to other nodes, memory and the monitor are in `kernel-host`. The settings, the
-//! peer protocol's messages and the admin client are in `kernel-api`.
+//! The disk, the links to other nodes, memory and the monitor are in `kernel-host`. The settings,
+//! the peer protocol's messages and the admin client are in `kernel-api`.
 
 pub mod admin;
 mod clients;

@@ -269,3 +269,21 @@ async fn a_function_with_a_lock_timeout_can_stand() {
     }
     assert_eq!(query(&client, "AWAIT w").await, "7");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_long_run_with_other_parameters_does_not_keep_a_statement_from_standing() {
+    let cluster = Cluster::prepare_steady(1, 2, 1, Durability::Memory);
+    let cluster = cluster
+        .configured(|config| config.run_limit_steps = 1000)
+        .started();
+    let client = with_table(&cluster).await;
+    insert(&client, 1, 5000).await;
+    query(&client, "INSERT INTO t VALUES (2, 1)").await;
+    let select = "SELECT n FROM t WHERE k = $1 AND n::text = '1'";
+    query(&client, "BEGIN").await;
+    client.query_one(select, &[&1]).await.unwrap();
+    query(&client, "COMMIT").await;
+    let watch = format!("WATCH short AS {select}");
+    client.execute(&watch, &[&2]).await.unwrap();
+    assert_eq!(query(&client, "AWAIT short").await, "1");
+}

@@ -229,7 +229,8 @@ struct OnLoop {
     is_exceeded: AtomicBool,
 }
 
-/// Runs `plan` here. `Restart::TooLong` if it turns out to be large, as on a view with a long definition.
+/// Runs `plan` here. `Restart::TooLong` if it turns out to be large, as on a view with a long
+/// definition.
 pub fn on_loop<T>(plan: impl FnOnce() -> Result<T>) -> Result<T> {
     let meter: Arc<dyn Meter> = Arc::new(OnLoop {
         first_balance: heap::balance(),

@@ -107,8 +107,8 @@ impl Loops {
         &self.owners[1..]
     }
 
-    /// Runs `job` with a loop's part of type `P`, which [`EventLoop::attach`] has made known. A loop
-    /// that has ended drops the job.
+    /// Runs `job` with a loop's part of type `P`, which [`EventLoop::attach`] has made known. A
+    /// loop that has ended drops the job.
     pub fn post<P: 'static>(&self, index: usize, job: impl FnOnce(Rc<P>) + Send + 'static) {
         let job = |event_loop: &EventLoop| {
             if let Some(part) = event_loop.part() {

@@ -103,7 +103,8 @@ impl Watcher<'_> {
     }
 
     fn report_links(&mut self) {
-        let (own, problems) = (self.config.node_id, &self.event_loop.loops().node.problems);
+        let own = self.config.node_id;
+        let problems = &self.event_loop.loops().node.problems;
         let subject = |node| format!("node {own} to node {node}");
         let relayed = self.event_loop.peers.relayed();
         for &(node, _) in self.relayed.iter().filter(|link| !relayed.contains(link)) {

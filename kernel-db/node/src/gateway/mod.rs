@@ -358,8 +358,8 @@ impl Gateway {
         .await
     }
 
-    /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise returns
-    /// a version, at least `met`, in which all are valid.
+    /// After a run that has met schema version `met`: DB001 if a plan is outdated. Otherwise
+    /// returns a version, at least `met`, in which all are valid.
     async fn check_plans(&self, plans: &[Arc<CachedPlan>], met: u64) -> Result<u64> {
         let wait = Duration::from_millis(self.config.leader_wait_ms);
         self.schema.catch_up(met, Instant::now() + wait).await?;

@@ -232,12 +232,17 @@ impl Call {
                 "a schema change has altered whether it writes",
             ));
         }
-        let (plans, params) = (std::slice::from_ref(&plan), std::iter::once(&*self.params));
+        let plans = std::slice::from_ref(&plan);
+        let params = std::iter::once(&*self.params);
+        let fits_a_leader =
+            !(plan.prepared.is_large || plan.prepared.is_timed() || plan.reads_system());
         let reason = match (self.gateway).target(plans, params, Some((self.session, 0)))? {
             Target::Group(group) => return Ok(group),
             _ if plan.reads_system() => "it reads the state of the nodes",
             Target::Here => "it reads no table",
             Target::Dynamic(_) => "it may run DDL or dynamic SQL",
+            // The plan's last run may have had other parameters. The leader refuses a long run.
+            Target::Read(groups) if groups.len() == 1 && fits_a_leader => return Ok(groups[0]),
             Target::Read(groups) if groups.len() == 1 => "one run takes too long for its partition",
             Target::Read(_) | Target::Several(_) => "it spans several partitions",
         };

@@ -2,7 +2,8 @@
 //!
 //! A statement finds out while it runs that it needs the nodes' state, perhaps inside a function or
 //! a view. Its thread then sends a job to the event loop and waits. The event loop itself must not
-//! wait, so there the view fails with `Restart::TooLong`, and the gateway moves the statement to a thread.
+//! wait, so there the view fails with `Restart::TooLong`, and the gateway moves the statement to a
+//! thread.
 
 use std::collections::HashMap;
 use std::rc::Rc;

@@ -1,9 +1,9 @@
 //! The order of what one connection sends without waiting for answers.
 //!
 //! What holds: a request that was sent behind another runs only where, and after, that one has run, in the same leadership. It is
-//! refused otherwise (`Restart::OutOfTurn`): the one ahead waits for a lock or for a change, goes on at
-//! the gateway, or met another leader. The gateway then sends it again when that is over. So a
-//! leader may forget any pipeline at any time.
+//! refused otherwise (`Restart::OutOfTurn`): the one ahead waits for a lock or for a change, goes
+//! on at the gateway, or met another leader. The gateway then sends it again when that is over. So
+//! a leader may forget any pipeline at any time.
 
 use std::collections::HashMap;
 

@@ -3,8 +3,8 @@
 //! A snapshot normally waits for every transaction that is prepared below its timestamp (I12). A
 //! large transaction stays prepared for seconds or minutes. A reader may therefore ask the leaders
 //! to pass it. They then name its tables, and the snapshot is exact for all others. A read of a
-//! named table fails with `Restart::TableBusy`, and the gateway runs the statement again on a snapshot
-//! that has waited.
+//! named table fails with `Restart::TableBusy`, and the gateway runs the statement again on a
+//! snapshot that has waited.
 
 use std::sync::Arc;
 

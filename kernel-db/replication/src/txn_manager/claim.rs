@@ -33,7 +33,8 @@ impl Claim {
     ) -> LocalBoxFuture<'a, Result<Self>> {
         Box::pin(async move {
             let holds = manager.open(Requester::default());
-            let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
+            let mode = LockMode::Update;
+            let wait = WaitPolicy::NoWait;
             let request = Lock {
                 keys: vec![Bytes::from([KEY_PREFIX, name.as_bytes()].concat())],
                 ..lock_request(&holds, RowLock { mode, wait })

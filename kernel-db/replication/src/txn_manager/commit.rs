@@ -63,7 +63,8 @@ impl TxnManager {
             if holds.lost.get() || work.lost {
                 return Err(lost());
             }
-            // An INSERT that was taken back has told whether its key was free: what was read must have been so at that time too.
+            // An INSERT that was taken back has told whether its key was free: what was read must
+            // have been so at that time too.
             let wrote = !work.buffer.is_empty()
                 || !work.extra.is_empty()
                 || work.known.may_have_met_newer();

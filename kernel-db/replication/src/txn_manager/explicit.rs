@@ -203,7 +203,8 @@ impl Explicit {
                 true => LockMode::KeyShare,
                 false => LockMode::Update,
             };
-            let (keys, wait) = (vec![notifications::head_key()], WaitPolicy::Wait);
+            let keys = vec![notifications::head_key()];
+            let wait = WaitPolicy::Wait;
             let locked = self.lock(group, keys, Vec::new(), RowLock { mode, wait }, bounds);
             let head = locked.await?.pop().flatten();
             for (key, value) in notifications::rows_to_append(head.as_deref(), pending)? {

@@ -307,7 +307,8 @@ impl TxnManager {
             let requester = self.requester(holds);
             request.requester = requester;
             request.kept.clone_from(&holds.kept_leases);
-            let (keys, tables) = (request.keys.len(), request.tables.clone());
+            let keys = request.keys.len();
+            let tables = request.tables.clone();
             let work = Work::Lock(request);
             let locked = match self.request(holds, group, work, requester, bounds).await? {
                 Answer::Locked(locked) if locked.rows.len() == keys => locked,

@@ -472,11 +472,13 @@ impl Store for TxnStore<'_> {
         }
         let mut taken = vec![true; rows.len()];
         for written in [false, true] {
-            // A row that this transaction has written is locked, but perhaps not against FOR KEY SHARE.
+            // A row that this transaction has written is locked, but perhaps not against FOR KEY
+            // SHARE.
             if written && lock.mode != LockMode::Update {
                 break;
             }
-            let (mut asked, mut places) = (Vec::new(), Vec::new());
+            let mut asked = Vec::new();
+            let mut places = Vec::new();
             for (place, (key, slot)) in rows.iter().enumerate() {
                 if self.buffer.get(key)?.is_some() == written {
                     let slot =
@@ -530,7 +532,8 @@ impl Store for TxnStore<'_> {
     fn first_taken(&mut self, new_keys: &[NewKey]) -> Result<Option<usize>> {
         let group_of = |new: &NewKey| self.group_of(new.slot.unwrap_or_default());
         let groups: Vec<u32> = new_keys.iter().map(group_of).collect();
-        let (mut keys, mut ranges) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut ranges = Vec::new();
         for (new, group) in new_keys.iter().zip(&groups) {
             match new.range() {
                 Some(range) => ranges.push((*group, range)),

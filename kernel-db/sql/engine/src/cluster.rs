@@ -50,8 +50,8 @@ fn no_branches() -> Error {
     Error::unsupported("a branch without a node")
 }
 
-/// The executor's view of the nodes. A call may block. On the event loop it fails with `Restart::TooLong`
-/// instead, and the gateway runs the statement again on another thread.
+/// The executor's view of the nodes. A call may block. On the event loop it fails with
+/// `Restart::TooLong` instead, and the gateway runs the statement again on another thread.
 pub trait SystemTables: Send + Sync {
     /// The rows of a relation of the schema `dbos`, or those of a name above, such as [`LOCKS`].
     fn rows(&self, table: &str) -> Result<Vec<Vec<Value>>>;

@@ -270,9 +270,9 @@ async fn all_paths_agree_on_quotas() {
     assert_refusals(&transcript, &["53400"]);
 }
 
-/// Shows that the comparison would notice a path that forgets a rule.
+/// Each rule leaves its trace in the transcript, so a path that forgot one would differ.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_path_without_one_rule_differs() {
+async fn a_table_without_one_rule_gives_another_transcript() {
     let lab = Lab::start().await;
     let rules = FAST_RULES.into_iter().chain([Rule::Policy, Rule::Quota]);
     for (rule, path) in rules.zip(OTHER_PATHS.into_iter().cycle()) {

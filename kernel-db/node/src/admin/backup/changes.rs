@@ -109,7 +109,8 @@ impl Backups {
 
     fn serve(&self, request: &Request) -> Result<Page> {
         let event_loop = &self.cluster.event_loop;
-        let (buffer, mut page) = (&event_loop.loops().node.changes, Page::default());
+        let buffer = &event_loop.loops().node.changes;
+        let mut page = Page::default();
         match request {
             Request::Subscribe(subscription) => {
                 buffer.subscribe(subscription, std::time::Instant::now())?;

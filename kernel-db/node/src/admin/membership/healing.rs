@@ -175,7 +175,8 @@ impl Membership {
         obstacles: impl Iterator<Item = (u64, (String, String))>,
     ) -> BTreeSet<u64> {
         let event_loop = &self.cluster.event_loop;
-        let (problems, mut reported) = (&event_loop.loops().node.problems, BTreeSet::new());
+        let problems = &event_loop.loops().node.problems;
+        let mut reported = BTreeSet::new();
         for (node, (cause, fix)) in obstacles.filter(|_| event_loop.leads(SYSTEM)) {
             problems.raise(PROBLEM, &format!("node {node}"), &cause, &fix);
             reported.insert(node);

@@ -565,7 +565,8 @@ impl<S: StateStore> TxnView<'_, S> {
     /// Comes before `bytes` are added to the journal's writes.
     fn mark_journal(&mut self, bytes: usize) {
         let writes = &self.overlay.journal.writes;
-        let (size, events) = (writes.size(), writes.events());
+        let size = writes.size();
+        let events = writes.events();
         self.overlay.undo.push(Undo::Journal { size, events });
         self.overlay.txn_bytes += bytes;
     }

@@ -42,7 +42,8 @@ impl Explicit {
             let Some(needs) = is_allowed.then(|| work.known.all_locks()).flatten() else {
                 return false;
             };
-            let (tables, version) = (self.holds.tables(), self.holds.schema_version.get());
+            let tables = self.holds.tables();
+            let version = self.holds.schema_version.get();
             let bounds = Bounds {
                 lock_wait: Some(RELOCK_WAIT),
                 ..bounds.clone()

@@ -1,8 +1,8 @@
 //! Advisory locks: locks on keys that have no row.
 //!
 //! A transaction's advisory lock is an ordinary row lock. A session's lock outlives the transaction,
-//! so the executor cannot take it. A call ends the run with `Restart::SessionLock`, the gateway does what
-//! was asked, and the statement runs again with the answer.
+//! so the executor cannot take it. A call ends the run with `Restart::SessionLock`, the gateway
+//! does what was asked, and the statement runs again with the answer.
 
 use std::collections::BTreeMap;
 

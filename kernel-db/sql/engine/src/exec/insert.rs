@@ -56,7 +56,8 @@ fn is_about_a_row(error: &Error) -> bool {
 }
 
 fn write_rows(insertion: &mut Insertion<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
-    let (insert, frame) = (insertion.insert, insertion.frame);
+    let insert = insertion.insert;
+    let frame = insertion.frame;
     // Beside other transactions each key is locked, at another node perhaps: all of them at once.
     let in_order = insert.rules.in_order;
     let together = insert.subqueries || ctx.store.kind().takes_locks() && !in_order;

@@ -51,7 +51,8 @@ impl Merge {
     }
 
     pub(super) fn apply(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let (removals, writes) = (take(&mut self.removals), take(&mut self.writes));
+        let removals = take(&mut self.removals);
+        let writes = take(&mut self.writes);
         self.each_run((removals, false), ctx, |_, target, changes, ctx| {
             RowWriter::new(&target.rules).remove_merged(changes, ctx)
         })?;

@@ -1,1 +1,0 @@
--- Renews the procedures: entry_points.sql derives those that call a gate.
