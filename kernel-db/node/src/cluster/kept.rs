@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use futures::future::try_join_all;
 use lru::LruCache;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -27,7 +26,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
 use kernel_host::peers::placement::SYSTEM;
-use kernel_host::tasks::spawn_blocking;
+use kernel_host::tasks::{spawn_blocking, try_join_all};
 use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone, may_pass};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};

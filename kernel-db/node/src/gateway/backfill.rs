@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{Gateway, sorted_index};
@@ -19,6 +18,7 @@ use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::cluster::MaintenanceWork;
 use crate::protocol::{self as peer, maintain};
 use kernel_base::error::{Class, Error, Restart, Result};
+use kernel_host::tasks::join_all;
 use kernel_replication::txn_manager::Claim;
 use kernel_sql::catalog::{Catalog, IndexState};
 use kernel_sql::exec::dropped_index;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use futures::future::{join, join_all};
+use futures::future::join;
 use tokio::time::Instant;
 
 use crate::cluster::stored_version;
@@ -23,6 +23,7 @@ use crate::gateway::{Connections, StatementCounter, SystemView};
 use crate::protocol::{NodeStatus, Status, TableRows, answer, call, decode_values, encode_values};
 use kernel_host::peers::OnLoss;
 use kernel_host::resources::resident::resident_bytes;
+use kernel_host::tasks::join_all;
 use kernel_replication::partition::{ReplicaStatus, Role};
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::Value;

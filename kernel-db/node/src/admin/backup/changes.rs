@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{LocalBoxFuture, join_all, ready};
+use futures::future::{LocalBoxFuture, ready};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -13,6 +13,7 @@ use crate::protocol::{Page, answer, call};
 use kernel_api::records::changes::{Buffered, Buffers, ChangeRequest, Cut, Position, Subscription};
 use kernel_base::error::Result;
 use kernel_host::peers::OnLoss;
+use kernel_host::tasks::join_all;
 use kernel_replication::txn_manager::{Source, gone};
 use kernel_sql::Value;
 use kernel_sql::schema::{decode, encode};

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -16,6 +15,7 @@ use kernel_base::error::{Error, Result};
 use kernel_base::format::Format;
 use kernel_host::clock::wall_us;
 use kernel_host::peers::OnLoss;
+use kernel_host::tasks::join_all;
 use kernel_pg_server::ConnInfo;
 use kernel_sql::Value;
 use kernel_sql::audit::{AuditEvent, AuditRecord};

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::{BRIEF, BranchJobs};
@@ -15,6 +14,7 @@ use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::error::Result;
 use kernel_base::transaction::{Purpose, Store};
 use kernel_host::clock::wall_us;
+use kernel_host::tasks::{join_all, try_join_all};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{SchemaWork, decode};
 use kernel_storage::StateSnapshot;

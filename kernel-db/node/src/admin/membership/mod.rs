@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::NodeAddress;
@@ -31,6 +30,7 @@ use kernel_base::topology::{Move, Topology};
 use kernel_host::monitor::EventKind;
 use kernel_host::peers::OnLoss;
 use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::join_all;
 use kernel_replication::partition::{Store, Transaction, TxnEnv};
 use kernel_sql::transaction::topology_key;
 use topology_file::TopologyFile;

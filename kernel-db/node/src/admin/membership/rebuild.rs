@@ -9,7 +9,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Membership;
@@ -21,6 +20,7 @@ use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::Topology;
 use kernel_host::monitor::EventKind;
+use kernel_host::tasks::join_all;
 
 /// How long a group may take to show that it works without this node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Buf;
-use futures::future::{join_all, try_join_all};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -20,6 +19,7 @@ use crate::protocol::{SnapshotAt, answer, call, maintain};
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::OnLoss;
 use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::{join_all, try_join_all};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode, encode};
 

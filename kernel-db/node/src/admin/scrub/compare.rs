@@ -10,14 +10,13 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
-
 use super::digests::ask;
 use super::{STEP_BYTES, last_ts, rest};
 use crate::admin::membership::group_name;
 use crate::cluster::Cluster;
 use crate::protocol::Scrub;
 use kernel_api::NodeProblem;
+use kernel_host::tasks::join_all;
 
 const PROBLEM: NodeProblem = NodeProblem::ReplicasDiffer;
 const STABLE_ROUNDS: usize = 3;

@@ -4,7 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Schema;
@@ -13,6 +12,7 @@ use crate::cluster::branches::{Catalogues, SharedBase};
 use kernel_base::branch::Branch;
 use kernel_base::branch::registry::Record;
 use kernel_base::error::Result;
+use kernel_host::tasks::join_all;
 use kernel_sql::exec::branch::own_objects;
 
 pub struct OfBranch {

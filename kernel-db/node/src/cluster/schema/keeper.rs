@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
 use tokio::time::Instant;
 
 use super::MAINTENANCE_TIMEOUT;
 use super::Schema;
 use kernel_base::error::{Error, Result};
 use kernel_host::peers::placement::SYSTEM;
+use kernel_host::tasks::try_join_all;
 use kernel_sql::schema::{GARBAGE_MAX, Garbage, SchemaWork, decode};
 
 /// Between two polls. A poll that finds no change reads one row.

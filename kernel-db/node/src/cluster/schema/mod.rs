@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{Branches, Cluster, MaintenanceWork, Snapshots};
@@ -29,7 +28,7 @@ use kernel_base::schema_version::version_of;
 use kernel_host::monitor::EventKind;
 use kernel_host::peers::OnLoss;
 use kernel_host::peers::placement::SYSTEM;
-use kernel_host::tasks::spawn_local;
+use kernel_host::tasks::{join_all, spawn_local};
 use kernel_replication::txn::messages::Guard;
 use kernel_replication::txn_manager::TxnManager;
 use kernel_sql::catalog::Catalog;

@@ -7,14 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
-
 use super::{ClusterStatus, Rows};
 use kernel_api::NodeProblem;
 use kernel_base::error::{Error, Result, caught};
 use kernel_base::transaction::Budget;
 use kernel_host::problems::Problem;
-use kernel_host::tasks::spawn_blocking;
+use kernel_host::tasks::{join_all, spawn_blocking};
 use kernel_replication::txn_manager::gone;
 use kernel_sql::Value;
 use kernel_sql::catalog::Object;
