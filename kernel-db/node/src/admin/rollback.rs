@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::repartition::check_not_growing;
@@ -165,60 +166,67 @@ impl Rollbacks {
         ended
     }
 
-    async fn roll_back(&self, then: Target, chosen: &[String], progress: &Progress) -> Result<()> {
-        // What can be refused is refused before anybody waits.
-        self.plan_rollback(&then, chosen).await?;
-        let plan = txn_manager::Rollback {
-            range: tables(),
-            to_ts: then.ts,
-            coordinator: SYSTEM,
-            guards: Vec::new(),
-        };
-        let (planned, totals) = (OnceCell::new(), RefCell::new(Counts::new()));
-        let mut committed = None;
-        let scope = async {
-            let (way, rows) = self.plan_rollback(&then, chosen).await?;
-            let scope = scope_of(planned.get_or_init(|| way), rows.as_ref());
-            committed = rows.map(|rows| rows.rows);
-            Ok(scope)
-        };
-        let observe = |event: RollbackEvent<'_>| {
-            let mut progress = progress.borrow_mut();
-            match event {
-                RollbackEvent::Locked => progress.stage = RollbackStage::Staging,
-                RollbackEvent::Staged { counts, inserted } => {
-                    progress.staged += counts.iter().map(|count| count.rows).sum::<u64>();
-                    add(&mut totals.borrow_mut(), counts, inserted);
-                }
-                RollbackEvent::Deciding => progress.stage = RollbackStage::Deciding,
-                RollbackEvent::Decided { commit_ts } => {
-                    progress.stage = RollbackStage::Settling;
-                    progress.before = Some(commit_ts - 1);
-                    if let Some(way) = planned.get() {
-                        progress.tables = named(way.target(), &totals.borrow());
-                        progress.objects = way.changed_objects();
+    fn roll_back<'a>(
+        &'a self,
+        then: Target,
+        chosen: &'a [String],
+        progress: &'a Progress,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            // What can be refused is refused before anybody waits.
+            self.plan_rollback(&then, chosen).await?;
+            let plan = txn_manager::Rollback {
+                range: tables(),
+                to_ts: then.ts,
+                coordinator: SYSTEM,
+                guards: Vec::new(),
+            };
+            let (planned, totals) = (OnceCell::new(), RefCell::new(Counts::new()));
+            let mut committed = None;
+            let scope = async {
+                let (way, rows) = self.plan_rollback(&then, chosen).await?;
+                let scope = scope_of(planned.get_or_init(|| way), rows.as_ref());
+                committed = rows.map(|rows| rows.rows);
+                Ok(scope)
+            };
+            let observe = |event: RollbackEvent<'_>| {
+                let mut progress = progress.borrow_mut();
+                match event {
+                    RollbackEvent::Locked => progress.stage = RollbackStage::Staging,
+                    RollbackEvent::Staged { counts, inserted } => {
+                        progress.staged += counts.iter().map(|count| count.rows).sum::<u64>();
+                        add(&mut totals.borrow_mut(), counts, inserted);
                     }
-                    self.cluster.record_event(
-                        EventKind::Rollback,
-                        self.cluster.config.node_id,
-                        &summary(&progress),
-                    );
+                    RollbackEvent::Deciding => progress.stage = RollbackStage::Deciding,
+                    RollbackEvent::Decided { commit_ts } => {
+                        progress.stage = RollbackStage::Settling;
+                        progress.before = Some(commit_ts - 1);
+                        if let Some(way) = planned.get() {
+                            progress.tables = named(way.target(), &totals.borrow());
+                            progress.objects = way.changed_objects();
+                        }
+                        self.cluster.record_event(
+                            EventKind::Rollback,
+                            self.cluster.config.node_id,
+                            &summary(&progress),
+                        );
+                    }
                 }
+            };
+            let (from, until) = catalog_lock_range();
+            let names = Span::range(from, until);
+            let ended = self.txns.roll_back_scoped(&plan, &names, scope, &observe);
+            ended.await.map_err(|error| match planned.get() {
+                Some(way) if error.sqlstate() == sqlstate::DEPENDENT_OBJECTS_STILL_EXIST => {
+                    way.neighbours.changed()
+                }
+                _ => error,
+            })?;
+            if let Some(rows) = committed {
+                self.schema.publish(rows).await;
             }
-        };
-        let (from, until) = catalog_lock_range();
-        let names = Span::range(from, until);
-        let ended = self.txns.roll_back_scoped(&plan, &names, scope, &observe);
-        ended.await.map_err(|error| match planned.get() {
-            Some(way) if error.sqlstate() == sqlstate::DEPENDENT_OBJECTS_STILL_EXIST => {
-                way.neighbours.changed()
-            }
-            _ => error,
-        })?;
-        if let Some(rows) = committed {
-            self.schema.publish(rows).await;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn target(&self, ts: u64, held_until_us: Option<u64>) -> Result<Target> {

@@ -186,21 +186,23 @@ pub(super) fn bounds(deadline: Instant) -> Bounds {
     }
 }
 
-async fn lock(
+fn lock(
     txn: &Explicit,
     (group, key): (u32, Bytes),
     mode: LockMode,
     deadline: Instant,
-) -> Result<Option<Bytes>> {
-    let (wait, bounds) = (WaitPolicy::Wait, bounds(deadline));
-    let rows = txn.lock(
-        group,
-        vec![key],
-        Vec::new(),
-        RowLock { mode, wait },
-        &bounds,
-    );
-    Ok(rows.await?.pop().flatten())
+) -> LocalBoxFuture<'_, Result<Option<Bytes>>> {
+    Box::pin(async move {
+        let (wait, bounds) = (WaitPolicy::Wait, bounds(deadline));
+        let rows = txn.lock(
+            group,
+            vec![key],
+            Vec::new(),
+            RowLock { mode, wait },
+            &bounds,
+        );
+        Ok(rows.await?.pop().flatten())
+    })
 }
 
 impl Snapshots {

@@ -260,20 +260,22 @@ impl Cluster {
     }
 
     /// Repeats `work` until the group's leader has done it, an error says that it cannot be done, or time is up.
-    pub async fn maintain(
-        &self,
+    pub fn maintain<'a>(
+        &'a self,
         group: u32,
-        work: &MaintenanceWork,
+        work: &'a MaintenanceWork,
         deadline: Instant,
-    ) -> Result<Bytes> {
-        loop {
-            match self.attempt_maintenance(group, work).await {
-                Err(error) if is_routing(&error) && Instant::now() < deadline => {
-                    self.pause(group, &error).await
+    ) -> LocalBoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            loop {
+                match self.attempt_maintenance(group, work).await {
+                    Err(error) if is_routing(&error) && Instant::now() < deadline => {
+                        self.pause(group, &error).await
+                    }
+                    result => return result,
                 }
-                result => return result,
             }
-        }
+        })
     }
 
     /// Asks the leader of `group` something that changes nothing.

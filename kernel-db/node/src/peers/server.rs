@@ -145,17 +145,24 @@ impl PeerServer {
         served.await.unwrap_or(Ok(()))
     }
 
-    async fn serve(&self, from: u64, mut stream: Socket, buffered: BytesMut) -> Result<()> {
-        let (read, write) = stream.split();
-        let mut frames = FrameReader::resume(read, buffered);
-        let answers = Rc::new(Answers::new(self.event_loop.clock()));
-        let onward = tokio::select! {
-            result = self.read(from, &mut frames, &answers) => result?,
-            result = answers.write(write) => return result,
-        };
-        let Some(hello) = onward else { return Ok(()) };
-        let buffered = frames.into_buffered().freeze();
-        self.event_loop.peers().relay(stream, hello, buffered).await
+    fn serve(
+        &self,
+        from: u64,
+        mut stream: Socket,
+        buffered: BytesMut,
+    ) -> LocalBoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (read, write) = stream.split();
+            let mut frames = FrameReader::resume(read, buffered);
+            let answers = Rc::new(Answers::new(self.event_loop.clock()));
+            let onward = tokio::select! {
+                result = self.read(from, &mut frames, &answers) => result?,
+                result = answers.write(write) => return result,
+            };
+            let Some(hello) = onward else { return Ok(()) };
+            let buffered = frames.into_buffered().freeze();
+            self.event_loop.peers().relay(stream, hello, buffered).await
+        })
     }
 
     fn check(&self, hello: &Hello, disks: &Disks) -> Result<u64> {

@@ -149,64 +149,67 @@ impl TxnManager {
         })
     }
 
-    async fn roll_back_locked(
-        self: &Rc<Self>,
-        holds: &Holds,
-        plan: &Rollback,
-        scope: Option<&RollbackScope>,
-        observe: Observer<'_>,
-    ) -> Result<u64> {
-        let (txn, groups) = (holds.id, (1..=self.partitions()).collect::<Vec<u32>>());
-        tracing::info!(?txn, to = plan.to_ts, "rollback: every table is locked");
-        observe(RollbackEvent::Locked);
-        let mut commit = two_phase(holds, &groups, plan, scope, self.deadline_ts(DECIDE_WITHIN));
-        self.prepare_all(&mut commit).await?;
-        let staged = groups.iter().map(|&group| async move {
-            for inserted in [false, true] {
-                let whole = Stage {
-                    txn,
-                    to_ts: plan.to_ts,
-                    inserted,
-                    ..Stage::default()
-                };
-                let first = match scope {
-                    Some(scope) => scope.narrow(whole),
-                    None => Some(whole),
-                };
-                if let Some(first) = first {
-                    self.stage(group, first, observe).await?;
+    fn roll_back_locked<'a>(
+        self: &'a Rc<Self>,
+        holds: &'a Holds,
+        plan: &'a Rollback,
+        scope: Option<&'a RollbackScope>,
+        observe: Observer<'a>,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let (txn, groups) = (holds.id, (1..=self.partitions()).collect::<Vec<u32>>());
+            tracing::info!(?txn, to = plan.to_ts, "rollback: every table is locked");
+            observe(RollbackEvent::Locked);
+            let mut commit =
+                two_phase(holds, &groups, plan, scope, self.deadline_ts(DECIDE_WITHIN));
+            self.prepare_all(&mut commit).await?;
+            let staged = groups.iter().map(|&group| async move {
+                for inserted in [false, true] {
+                    let whole = Stage {
+                        txn,
+                        to_ts: plan.to_ts,
+                        inserted,
+                        ..Stage::default()
+                    };
+                    let first = match scope {
+                        Some(scope) => scope.narrow(whole),
+                        None => Some(whole),
+                    };
+                    if let Some(first) = first {
+                        self.stage(group, first, observe).await?;
+                    }
                 }
+                Ok::<_, Error>(())
+            });
+            let ended = match try_join_all(staged).await {
+                Ok(_) => {
+                    observe(RollbackEvent::Deciding);
+                    self.decide(&mut commit).await
+                }
+                // No commit was asked for: what is prepared is given up.
+                Err(error) if error.class() == Class::Unknown => Err(lost()),
+                Err(error) => Err(error),
+            };
+            if ended.is_err() {
+                self.tell_all(&commit, &ended);
             }
-            Ok::<_, Error>(())
-        });
-        let ended = match try_join_all(staged).await {
-            Ok(_) => {
-                observe(RollbackEvent::Deciding);
-                self.decide(&mut commit).await
+            let commit_ts = ended?.timestamp()?;
+            holds.forget();
+            observe(RollbackEvent::Decided { commit_ts });
+            tracing::info!(?txn, to = plan.to_ts, commit_ts, "rollback: decided");
+            // What this does not bring to an end, the partitions do.
+            let end = self.now() + DECIDE_WITHIN;
+            let settle = Work::Settle(Settle {
+                txn,
+                commit_ts: Some(commit_ts),
+            });
+            let told = groups.iter().map(|g| self.tell(*g, settle.clone(), end));
+            if join_all(told).await.iter().all(Result::is_ok) {
+                let more = Vec::new();
+                self.send(plan.coordinator, Work::Forget(Forget { txn, more }));
             }
-            // No commit was asked for: what is prepared is given up.
-            Err(error) if error.class() == Class::Unknown => Err(lost()),
-            Err(error) => Err(error),
-        };
-        if ended.is_err() {
-            self.tell_all(&commit, &ended);
-        }
-        let commit_ts = ended?.timestamp()?;
-        holds.forget();
-        observe(RollbackEvent::Decided { commit_ts });
-        tracing::info!(?txn, to = plan.to_ts, commit_ts, "rollback: decided");
-        // What this does not bring to an end, the partitions do.
-        let end = self.now() + DECIDE_WITHIN;
-        let settle = Work::Settle(Settle {
-            txn,
-            commit_ts: Some(commit_ts),
-        });
-        let told = groups.iter().map(|g| self.tell(*g, settle.clone(), end));
-        if join_all(told).await.iter().all(Result::is_ok) {
-            let more = Vec::new();
-            self.send(plan.coordinator, Work::Forget(Forget { txn, more }));
-        }
-        Ok(commit_ts)
+            Ok(commit_ts)
+        })
     }
 
     async fn lock_everywhere(

@@ -65,25 +65,37 @@ impl SlotCopy {
 
 impl Explicit {
     /// Adds the first cursors to the commit. Partitions that have a cursor keep it.
-    pub async fn begin_copy(&mut self, copy: &SlotCopy, bounds: &Bounds) -> Result<()> {
-        let cursor = CopyCursor {
-            ranges: copy.ranges(),
-            scan_from: Some(Bytes::new()),
-            ..CopyCursor::default()
-        };
-        for group in 1..=copy.sources {
-            if self.lock_cursor(group, bounds).await?.is_none() {
-                self.write_cursor(group, &cursor);
+    pub fn begin_copy<'a>(
+        &'a mut self,
+        copy: &'a SlotCopy,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let cursor = CopyCursor {
+                ranges: copy.ranges(),
+                scan_from: Some(Bytes::new()),
+                ..CopyCursor::default()
+            };
+            for group in 1..=copy.sources {
+                if self.lock_cursor(group, bounds).await?.is_none() {
+                    self.write_cursor(group, &cursor);
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Adds the removal of the cursors to the commit. No step commits after that.
-    pub async fn end_copy(&mut self, copy: &SlotCopy, bounds: &Bounds) -> Result<()> {
-        try_join_all((1..=copy.sources).map(|group| self.lock_cursor(group, bounds))).await?;
-        (1..=copy.sources).for_each(|group| self.write(group, copy_cursor_key(), None));
-        Ok(())
+    pub fn end_copy<'a>(
+        &'a mut self,
+        copy: &'a SlotCopy,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            try_join_all((1..=copy.sources).map(|group| self.lock_cursor(group, bounds))).await?;
+            (1..=copy.sources).for_each(|group| self.write(group, copy_cursor_key(), None));
+            Ok(())
+        })
     }
 
     /// Locks all copied tables exclusively, in the order of [`Explicit::lock_tables`].
@@ -197,20 +209,27 @@ impl TxnManager {
     }
 
     /// The rows and index entries that the scans of these source partitions have read.
-    pub async fn rows_copied(&self, sources: u32, bounds: &Bounds) -> Result<u64> {
-        let scanned = |group: u32| async move {
-            let read = Work::Read(Read {
-                from: copy_cursor_key(),
-                limit: 1,
-                ..Read::default()
-            });
-            let Answer::Rows(mut rows) = self.call_until(group, read, bounds.end()).await? else {
-                return Err(unexpected(group));
+    pub fn rows_copied<'a>(
+        &'a self,
+        sources: u32,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let scanned = |group: u32| async move {
+                let read = Work::Read(Read {
+                    from: copy_cursor_key(),
+                    limit: 1,
+                    ..Read::default()
+                });
+                let Answer::Rows(mut rows) = self.call_until(group, read, bounds.end()).await?
+                else {
+                    return Err(unexpected(group));
+                };
+                let cursor: Option<CopyCursor> = rows.values.pop().map(decode).transpose()?;
+                Ok(cursor.map_or(0, |cursor| cursor.scanned))
             };
-            let cursor: Option<CopyCursor> = rows.values.pop().map(decode).transpose()?;
-            Ok(cursor.map_or(0, |cursor| cursor.scanned))
-        };
-        let counts = try_join_all((1..=sources).map(scanned)).await?;
-        Ok(counts.into_iter().sum())
+            let counts = try_join_all((1..=sources).map(scanned)).await?;
+            Ok(counts.into_iter().sum())
+        })
     }
 }

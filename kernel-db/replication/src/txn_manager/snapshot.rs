@@ -70,8 +70,12 @@ pub struct Fresh {
 
 impl TxnManager {
     /// A timestamp that includes everything acknowledged in `groups`.
-    pub async fn fresh_ts(&self, groups: &[u32], deadline: Instant) -> Result<u64> {
-        Ok(self.latest(groups, LargeCommits::Await, deadline).await?.0)
+    pub fn fresh_ts<'a>(
+        &'a self,
+        groups: &'a [u32],
+        deadline: Instant,
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move { Ok(self.latest(groups, LargeCommits::Await, deadline).await?.0) })
     }
 
     /// Where each of `groups` can be read at `ts`.
@@ -91,20 +95,22 @@ impl TxnManager {
 
     /// A table that was busy in the first round stays so: the timestamp may be below a commit that
     /// another reader has already seen.
-    pub async fn fresh(
-        &self,
-        groups: &[u32],
+    pub fn fresh<'a>(
+        &'a self,
+        groups: &'a [u32],
         large: LargeCommits,
         deadline: Instant,
-    ) -> Result<Fresh> {
-        let (ts, mut busy) = self.latest(groups, large, deadline).await?;
-        let (sources, later) = self.promises(groups, ts, large, deadline).await?;
-        busy.extend(later);
-        if self.config.injected.is(InjectedBug::BusyTableRead) {
-            busy.clear();
-        }
-        let busy = busy.into_iter().collect();
-        Ok(Fresh { ts, sources, busy })
+    ) -> LocalBoxFuture<'a, Result<Fresh>> {
+        Box::pin(async move {
+            let (ts, mut busy) = self.latest(groups, large, deadline).await?;
+            let (sources, later) = self.promises(groups, ts, large, deadline).await?;
+            busy.extend(later);
+            if self.config.injected.is(InjectedBug::BusyTableRead) {
+                busy.clear();
+            }
+            let busy = busy.into_iter().collect();
+            Ok(Fresh { ts, sources, busy })
+        })
     }
 
     async fn latest(

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use futures::future::LocalBoxFuture;
+
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::RowLock;
 
@@ -27,36 +29,45 @@ pub struct SortedLoad<'a> {
 
 impl SortedLoad<'_> {
     /// Returns the commit timestamp. 40001 if the table has changed, and 55P03 if it is in use.
-    pub async fn commit(self, manager: &Rc<TxnManager>, bounds: &Bounds) -> Result<u64> {
-        let holds = manager.open(Requester::default());
-        let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
-        for group in 1..=manager.partitions() {
-            let request = Lock {
-                ranges: vec![table_range(self.table)],
-                tables: holds.unlocked_tables(std::iter::once(self.table)),
-                since: Some(self.since),
-                ..lock_request(&holds, RowLock { mode, wait })
-            };
+    pub fn commit<'a>(
+        self,
+        manager: &'a Rc<TxnManager>,
+        bounds: &'a Bounds,
+    ) -> LocalBoxFuture<'a, Result<u64>>
+    where
+        Self: 'a,
+    {
+        Box::pin(async move {
+            let holds = manager.open(Requester::default());
+            let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
+            for group in 1..=manager.partitions() {
+                let request = Lock {
+                    ranges: vec![table_range(self.table)],
+                    tables: holds.unlocked_tables(std::iter::once(self.table)),
+                    since: Some(self.since),
+                    ..lock_request(&holds, RowLock { mode, wait })
+                };
+                manager
+                    .within(bounds, manager.lock(&holds, group, request, bounds))
+                    .await?;
+            }
+            if holds.schema_version.get() > self.schema_version {
+                return Err(Error::retry(
+                    sqlstate::SCHEMA_CHANGED,
+                    "schema changed during a load",
+                ));
+            }
+            let (txn, mut parts) = (holds.id, BTreeMap::new());
+            holds.epochs(|epochs| {
+                epochs.stamp(&mut parts, || Part {
+                    txn,
+                    ..Part::default()
+                })
+            });
             manager
-                .within(bounds, manager.lock(&holds, group, request, bounds))
-                .await?;
-        }
-        if holds.schema_version.get() > self.schema_version {
-            return Err(Error::retry(
-                sqlstate::SCHEMA_CHANGED,
-                "schema changed during a load",
-            ));
-        }
-        let (txn, mut parts) = (holds.id, BTreeMap::new());
-        holds.epochs(|epochs| {
-            epochs.stamp(&mut parts, || Part {
-                txn,
-                ..Part::default()
-            })
-        });
-        manager
-            .commit_large(&holds, self.chunks.iter().cloned().map(Ok), parts, None)
-            .await?
-            .timestamp()
+                .commit_large(&holds, self.chunks.iter().cloned().map(Ok), parts, None)
+                .await?
+                .timestamp()
+        })
     }
 }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use crate::NodeAddress;
@@ -144,31 +145,33 @@ impl Membership {
     }
 
     /// Writes the next version and tells everybody. 40001 if somebody else did.
-    async fn write_topology(&self, next: Topology) -> Result<()> {
-        let known = self.cluster.placement.topology();
-        let work = MaintenanceWork {
-            wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
-            txn: Arc::new(WriteTopology(next.clone())),
-        };
-        let written = self
-            .cluster
-            .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT);
-        if let Err(error) = written.await
-            && !self.is_written_despite(&error, &next).await
-        {
-            return Err(error);
-        }
-        self.record_membership(&known, &next);
-        self.record_absences(&known, &next);
-        let bytes = Bytes::from(next.to_bytes()?);
-        self.adopt_topology(next);
-        let told = self.cluster.peers.nodes().into_iter().map(|node| {
-            let body = call::Body::Topology(bytes.clone());
-            self.cluster.peers.call(node, body, OnLoss::Retry)
-        });
-        // Whoever does not hear it asks.
-        let _ = tokio::time::timeout(TELL_TIMEOUT, join_all(told)).await;
-        Ok(())
+    fn write_topology(&self, next: Topology) -> LocalBoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let known = self.cluster.placement.topology();
+            let work = MaintenanceWork {
+                wire: maintain::Work::TopologyWrite(next.to_bytes()?.into()),
+                txn: Arc::new(WriteTopology(next.clone())),
+            };
+            let written = self
+                .cluster
+                .maintain(SYSTEM, &work, Instant::now() + STEP_TIMEOUT);
+            if let Err(error) = written.await
+                && !self.is_written_despite(&error, &next).await
+            {
+                return Err(error);
+            }
+            self.record_membership(&known, &next);
+            self.record_absences(&known, &next);
+            let bytes = Bytes::from(next.to_bytes()?);
+            self.adopt_topology(next);
+            let told = self.cluster.peers.nodes().into_iter().map(|node| {
+                let body = call::Body::Topology(bytes.clone());
+                self.cluster.peers.call(node, body, OnLoss::Retry)
+            });
+            // Whoever does not hear it asks.
+            let _ = tokio::time::timeout(TELL_TIMEOUT, join_all(told)).await;
+            Ok(())
+        })
     }
 
     /// A write can commit although its leader is deposed. Only the writer records its events.

@@ -54,7 +54,7 @@ impl NamedSnapshots {
                 schedule.into_iter().for_each(|own| own.last_us = now);
             };
             let deadline = Instant::now() + MAINTENANCE_TIMEOUT;
-            self.take(&scheduled_name(now), finish, deadline).await?;
+            self.take(&scheduled_name(now), &finish, deadline).await?;
             *measure_at = Instant::now();
         }
         Ok(())

@@ -10,6 +10,7 @@ mod keeper;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use crate::cluster::{
@@ -82,40 +83,42 @@ impl NamedSnapshots {
         let finish = |kept: &mut Kept, _: Option<&mut Schedule>| {
             kept.expires_us = lifetime.map(after);
         };
-        self.take(name, finish, deadline).await
+        self.take(name, &finish, deadline).await
     }
 
     /// `finish` completes the entry in the transaction that gives it its stamp.
-    async fn take(
-        &self,
-        name: &str,
-        finish: impl Fn(&mut Kept, Option<&mut Schedule>),
+    fn take<'a>(
+        &'a self,
+        name: &'a str,
+        finish: &'a dyn Fn(&mut Kept, Option<&mut Schedule>),
         deadline: Instant,
-    ) -> Result<u64> {
-        self.require_available()?;
-        let (snapshots, id) = (&self.snapshots, rand::random());
-        let deadline = deadline.min(Instant::now() + CREATION_TIMEOUT / 2);
-        (snapshots.change_kept(deadline, |list, _| announce(list, id, name))).await?;
-        let stamped = async {
-            let stamp = snapshots.fresh_stamp(deadline).await?;
-            // A repartitioning may have added partitions before the stamp. They need the pin too.
-            self.schema.refresh(deadline).await?;
-            let change = |list: &mut KeptList, _: &mut _| {
-                let kept = list.moments.iter_mut().find(|kept| kept.id == id);
-                let kept = kept.ok_or_else(|| no_snapshot(name))?;
-                (kept.stamp, kept.expires_us) = (Some(stamp), None);
-                finish(kept, list.schedule.as_mut());
-                Ok(stamp)
+    ) -> LocalBoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            self.require_available()?;
+            let (snapshots, id) = (&self.snapshots, rand::random());
+            let deadline = deadline.min(Instant::now() + CREATION_TIMEOUT / 2);
+            (snapshots.change_kept(deadline, |list, _| announce(list, id, name))).await?;
+            let stamped = async {
+                let stamp = snapshots.fresh_stamp(deadline).await?;
+                // A repartitioning may have added partitions before the stamp. They need the pin too.
+                self.schema.refresh(deadline).await?;
+                let change = |list: &mut KeptList, _: &mut _| {
+                    let kept = list.moments.iter_mut().find(|kept| kept.id == id);
+                    let kept = kept.ok_or_else(|| no_snapshot(name))?;
+                    (kept.stamp, kept.expires_us) = (Some(stamp), None);
+                    finish(kept, list.schedule.as_mut());
+                    Ok(stamp)
+                };
+                snapshots.change_kept(deadline, change).await
             };
-            snapshots.change_kept(deadline, change).await
-        };
-        let stamped = stamped.await;
-        match &stamped {
-            Ok(stamp) => tracing::info!(name, stamp, "took a snapshot"),
-            // If this fails too, the entry expires.
-            Err(_) => drop(self.drop_where(|k| k.id == id && k.stamp.is_none()).await),
-        }
-        stamped
+            let stamped = stamped.await;
+            match &stamped {
+                Ok(stamp) => tracing::info!(name, stamp, "took a snapshot"),
+                // If this fails too, the entry expires.
+                Err(_) => drop(self.drop_where(|k| k.id == id && k.stamp.is_none()).await),
+            }
+            stamped
+        })
     }
 
     pub async fn remove(&self, name: &str) -> Result<()> {

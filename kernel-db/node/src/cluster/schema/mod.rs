@@ -169,31 +169,33 @@ impl Schema {
 
     /// Makes a committed change known on every node, then removes its garbage in the background.
     /// It runs as a task of its own, so that it also ends when the client is gone.
-    pub async fn publish(self: &Rc<Self>, committed: CommitRows) {
-        if let Some(summary) = &committed.summary {
-            self.cluster.record_event(
-                EventKind::SchemaChange,
-                self.cluster.config.node_id,
-                summary,
-            );
-        }
-        let (schema, version) = (Rc::clone(self), committed.version);
-        let known = self.catalog();
-        let after_restore = known.version < version && known.restore().is_some();
-        let task = tokio::task::spawn_local(async move {
-            let notify = |node| {
-                let body = call::Body::Publish(Publish { version });
-                schema.cluster.peers.call(node, body, OnLoss::Retry)
-            };
-            let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
-            let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-            let own = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
-            // A node that misses this meets the version in a partition, or in its next poll.
-            let _ = tokio::join!(others, own);
-            spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
-        });
-        // The task fails only when the node stops.
-        let _ = task.await;
+    pub fn publish(self: &Rc<Self>, committed: CommitRows) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(summary) = &committed.summary {
+                self.cluster.record_event(
+                    EventKind::SchemaChange,
+                    self.cluster.config.node_id,
+                    summary,
+                );
+            }
+            let (schema, version) = (Rc::clone(self), committed.version);
+            let known = self.catalog();
+            let after_restore = known.version < version && known.restore().is_some();
+            let task = tokio::task::spawn_local(async move {
+                let notify = |node| {
+                    let body = call::Body::Publish(Publish { version });
+                    schema.cluster.peers.call(node, body, OnLoss::Retry)
+                };
+                let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
+                let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
+                let own = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
+                // A node that misses this meets the version in a partition, or in its next poll.
+                let _ = tokio::join!(others, own);
+                spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
+            });
+            // The task fails only when the node stops.
+            let _ = task.await;
+        })
     }
 }
 

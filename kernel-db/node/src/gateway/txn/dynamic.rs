@@ -111,26 +111,28 @@ impl Gateway {
         async move { gateway.attempts(&dynamic).await.map(drop) }.boxed_local()
     }
 
-    async fn attempts(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {
-        let deadline = dynamic.bounds.end();
-        dynamic.harmless.set(true);
-        if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
-            && let Some(stored) = self
-                .txns
-                .stored_anywhere(request, dynamic.fingerprint, deadline)
-                .await?
-        {
-            return self.repeated(&stored);
-        }
-        let mut pause_us = 500;
-        loop {
-            match self.attempt_dynamic(dynamic).await {
-                Err(error) if may_pass(&error) && Instant::now().into_std() < deadline => {}
-                result => return result,
+    fn attempts<'a>(&'a self, dynamic: &'a Dynamic) -> LocalBoxFuture<'a, Result<Vec<Outcome>>> {
+        Box::pin(async move {
+            let deadline = dynamic.bounds.end();
+            dynamic.harmless.set(true);
+            if let Some(request) = dynamic.request.filter(|_| dynamic.may_repeat)
+                && let Some(stored) = self
+                    .txns
+                    .stored_anywhere(request, dynamic.fingerprint, deadline)
+                    .await?
+            {
+                return self.repeated(&stored);
             }
-            tokio::time::sleep(Duration::from_micros(rand::random_range(0..pause_us))).await;
-            pause_us = PAUSE_US_MAX.min(2 * pause_us);
-        }
+            let mut pause_us = 500;
+            loop {
+                match self.attempt_dynamic(dynamic).await {
+                    Err(error) if may_pass(&error) && Instant::now().into_std() < deadline => {}
+                    result => return result,
+                }
+                tokio::time::sleep(Duration::from_micros(rand::random_range(0..pause_us))).await;
+                pause_us = PAUSE_US_MAX.min(2 * pause_us);
+            }
+        })
     }
 
     async fn attempt_dynamic(&self, dynamic: &Dynamic) -> Result<Vec<Outcome>> {

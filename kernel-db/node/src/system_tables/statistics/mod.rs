@@ -15,6 +15,8 @@ mod sizes;
 mod snapshots;
 mod statements;
 
+use futures::future::LocalBoxFuture;
+
 use super::ClusterStatus;
 use crate::protocol::{DiskSpace, TableRows, encode_values};
 use kernel_sql::Value;
@@ -39,30 +41,34 @@ const MEMORY_USE_PARTS: &str = "memory use parts";
 
 impl ClusterStatus {
     /// The rows of a table of the schema `dbos` that needs all nodes.
-    pub async fn gathered_rows(&self, table: &str) -> Rows {
-        let gather = async |name: &str| self.gather(&[name]).await.remove(name).unwrap_or_default();
-        match table {
-            "procedures" => procedures::totals(&gather(PROCEDURE_PARTS).await),
-            "procedure_latencies" => procedures::latencies(&gather(PROCEDURE_PARTS).await),
-            "hot_keys" => hot_keys::rows(&gather(HOT_KEY_PARTS).await),
-            "table_sizes" => {
-                sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.schema.catalog())
+    pub fn gathered_rows<'a>(&'a self, table: &'a str) -> LocalBoxFuture<'a, Rows> {
+        Box::pin(async move {
+            let gather =
+                async |name: &str| self.gather(&[name]).await.remove(name).unwrap_or_default();
+            match table {
+                "procedures" => procedures::totals(&gather(PROCEDURE_PARTS).await),
+                "procedure_latencies" => procedures::latencies(&gather(PROCEDURE_PARTS).await),
+                "hot_keys" => hot_keys::rows(&gather(HOT_KEY_PARTS).await),
+                "table_sizes" => {
+                    sizes::of_tables(&gather(TABLE_SIZE_PARTS).await, &self.schema.catalog())
+                }
+                "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
+                "quotas" => {
+                    let (parts, (stored, _)) =
+                        (gather(ACCOUNT_PARTS).await, self.stored_bytes().await);
+                    quotas::rows(&parts, &stored, &self.schema.catalog())
+                }
+                "memory_uses" => memory::use_rows(&gather(MEMORY_USE_PARTS).await),
+                "problems" => self.problem_rows().await,
+                "statement_statistics" => {
+                    statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
+                }
+                "node_health" => self.health_rows().await,
+                "zones" => self.zone_rows(),
+                LAST_NODE => vec![self.last_node_row().await],
+                other => gather(other).await,
             }
-            "partition_sizes" => sizes::of_partitions(gather(PARTITION_SIZE_PARTS).await),
-            "quotas" => {
-                let (parts, (stored, _)) = (gather(ACCOUNT_PARTS).await, self.stored_bytes().await);
-                quotas::rows(&parts, &stored, &self.schema.catalog())
-            }
-            "memory_uses" => memory::use_rows(&gather(MEMORY_USE_PARTS).await),
-            "problems" => self.problem_rows().await,
-            "statement_statistics" => {
-                statements::rows(gather(STATEMENT_PARTS).await, &self.schema.catalog())
-            }
-            "node_health" => self.health_rows().await,
-            "zones" => self.zone_rows(),
-            LAST_NODE => vec![self.last_node_row().await],
-            other => gather(other).await,
-        }
+        })
     }
 
     /// The stored bytes of each role, and whether all partitions have responded.
