@@ -12,8 +12,8 @@ use super::rng::Rng;
 use kernel_base::branch::registry::{HOME, Kind, Record};
 use kernel_base::branch::{Branch, BranchStore, Changes, Modes};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::{Store, StoreMode};
-use kernel_replication::partition::{Budget, Scan, Store};
+use kernel_base::transaction::{Purpose, Store, StoreMode};
+use kernel_replication::partition::{Budget, Scan};
 use kernel_replication::txn_manager::{Body, Bounds, Isolation, Job, Task, TxnManager};
 
 const WRITTEN_IN: u32 = 90;
@@ -166,7 +166,7 @@ impl Body for Statement {
         match action {
             Action::Transfer(from, to)
                 if inside
-                    .get_to_write(&key((WRITTEN_IN, op)), slot_of(op))?
+                    .get_for(Purpose::Write, &key((WRITTEN_IN, op)), slot_of(op))?
                     .is_none() =>
             {
                 transfer((from, to), op, &mut inside)?;
