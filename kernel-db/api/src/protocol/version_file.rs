@@ -1,4 +1,4 @@
-//! The file `PROTOCOL` of a data directory. Its node writes it, and whoever restarts nodes reads
+//! The file `PROTOCOL` of a data directory. Its node writes it, and a restart command reads
 //! it.
 
 use std::io::ErrorKind;
