@@ -76,12 +76,6 @@ pub struct Blocking<T> {
     result: PhantomData<fn() -> T>,
 }
 
-impl<T> Blocking<T> {
-    pub fn is_finished(&self) -> bool {
-        self.handle.is_finished()
-    }
-}
-
 impl<T: 'static> Future for Blocking<T> {
     type Output = Result<T, JoinError>;
 

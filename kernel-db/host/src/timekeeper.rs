@@ -41,9 +41,11 @@ fn majority(peers: &[i64], nodes: usize) -> Option<i64> {
 }
 
 /// The offset that a node should have, given those of the peers that respond.
-fn choose_offset(own: i64, system: i64, peers: &[i64], nodes: usize) -> i64 {
+fn choose_offset(current: i64, system: i64, peers: &[i64], nodes: usize) -> i64 {
     let majority = majority(peers, nodes);
-    let trusted = majority.filter(|time| !agree(*time, own)).unwrap_or(own);
+    let trusted = majority
+        .filter(|time| !agree(*time, current))
+        .unwrap_or(current);
     if system.abs_diff(trusted) <= STEP_MAX_US {
         system
     } else {
@@ -78,7 +80,8 @@ impl Timekeeper {
     /// Continues the time of the node's last run, if that was in this boot.
     pub fn start(config: &NodeConfig) -> Self {
         install_node_time(now_us);
-        let (path, boot) = (config.data_dir.join("CLOCK"), boot_id());
+        let path = config.data_dir.join("CLOCK");
+        let boot = boot_id();
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let saved = text.strip_prefix(&boot).filter(|_| !boot.is_empty());
         let saved_us = saved.and_then(|offset| offset.trim().parse().ok());
@@ -120,11 +123,12 @@ impl Timekeeper {
 
     /// `peers` are the times of other nodes, as offsets from [`boot_us`]. `nodes` counts all nodes.
     pub fn check(&mut self, peers: &[i64], nodes: usize, problems: &Problems) {
-        let (own, system) = (OFFSET_US.load(Ordering::Relaxed), system_offset_us());
-        let offset = self.next_offset(own, system, peers, nodes);
-        if offset.abs_diff(own) > NOISE_US {
+        let current = OFFSET_US.load(Ordering::Relaxed);
+        let system = system_offset_us();
+        let offset = self.next_offset(current, system, peers, nodes);
+        if offset.abs_diff(current) > NOISE_US {
             OFFSET_US.store(offset, Ordering::Relaxed);
-            tracing::info!(by_us = offset - own, "corrected the node's time");
+            tracing::info!(by_us = offset - current, "corrected the node's time");
         }
         self.report(system - offset, problems);
         // After a failure, such as a full disk, the next check tries again.

@@ -198,7 +198,8 @@ impl Peers {
         for node in nodes.iter().filter(|n| n.id != self.own) {
             let new = || {
                 let leaders = Rc::clone(&self.leaders);
-                let (address, clock) = (node.peer, self.clock());
+                let address = node.peer;
+                let clock = self.clock();
                 Rc::new(Link::new(node.id, address, self.bytes_max, leaders, clock))
             };
             links.entry(node.id).or_insert_with(new);
@@ -461,7 +462,7 @@ impl Link {
                 // It refuses this node: its version, its cluster or its certificate.
                 return Err(from_failure(failure));
             }
-            // The first answer tells that somebody is there: a stopped process accepts connections too.
+            // Only a response shows that the peer runs: a stopped process accepts connections too.
             self.connected.set(true);
             let frame::Body::Answer(Answer { id, seen, body }) = body else {
                 return Err(Error::retry(

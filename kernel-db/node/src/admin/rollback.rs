@@ -173,7 +173,7 @@ impl Rollbacks {
         progress: &'a Progress,
     ) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            // What can be refused is refused before anybody waits.
+            // The node refuses an impossible rollback before its locks make clients wait.
             self.plan_rollback(&then, chosen).await?;
             let plan = txn_manager::Rollback {
                 range: tables(),
@@ -181,7 +181,8 @@ impl Rollbacks {
                 coordinator: SYSTEM,
                 guards: Vec::new(),
             };
-            let (planned, totals) = (OnceCell::new(), RefCell::new(Counts::new()));
+            let planned = OnceCell::new();
+            let totals = RefCell::new(Counts::new());
             let mut committed = None;
             let scope = async {
                 let (way, rows) = self.plan_rollback(&then, chosen).await?;

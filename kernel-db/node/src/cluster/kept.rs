@@ -193,7 +193,8 @@ fn lock(
     deadline: Instant,
 ) -> LocalBoxFuture<'_, Result<Option<Bytes>>> {
     Box::pin(async move {
-        let (wait, bounds) = (WaitPolicy::Wait, bounds(deadline));
+        let wait = WaitPolicy::Wait;
+        let bounds = bounds(deadline);
         let rows = txn.lock(
             group,
             vec![key],

@@ -168,7 +168,7 @@ impl Membership {
                 let body = call::Body::Topology(bytes.clone());
                 self.cluster.peers.call(node, body, OnLoss::Retry)
             });
-            // Whoever does not hear it asks.
+            // A node that misses this message reads the topology later.
             let _ = tokio::time::timeout(TELL_TIMEOUT, join_all(told)).await;
             Ok(())
         })

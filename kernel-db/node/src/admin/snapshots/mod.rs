@@ -95,7 +95,8 @@ impl NamedSnapshots {
     ) -> LocalBoxFuture<'a, Result<u64>> {
         Box::pin(async move {
             self.require_available()?;
-            let (snapshots, id) = (&self.snapshots, rand::random());
+            let snapshots = &self.snapshots;
+            let id = rand::random();
             let deadline = deadline.min(Instant::now() + CREATION_TIMEOUT / 2);
             (snapshots.change_kept(deadline, |list, _| announce(list, id, name))).await?;
             let stamped = async {
