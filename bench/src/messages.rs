@@ -14,13 +14,13 @@
 //! on their way, not when they have been acknowledged. gRPC and TCP have no such acknowledgement; their requests of one round
 //! are all sent before the first answer is awaited.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dbos_client::{Client, ServerKind};
+use dbos_client::{Client, ServerKind, StandOptions};
 use futures::future::{try_join, try_join_all};
 use ipc::{BATCH_MAX, Exchanged, Inbox, Messages};
 use tokio::sync::Mutex;
@@ -76,6 +76,8 @@ pub struct Spec {
     pub pairs: u32,
     /// Receivers of a `fan-out`, participants of `all-to-all`.
     pub receivers: u32,
+    /// A cluster stores no result of a receiver. The other targets store none anyway.
+    pub at_most_once: bool,
 }
 
 impl Spec {
@@ -145,7 +147,7 @@ struct SqlPost {
     data: Vec<u8>,
     /// Empty on PostgreSQL, where a waiting receive would sleep between two looks. There a receiver
     /// asks again at once, which is quicker.
-    inboxes: HashMap<i64, Mutex<Inbox>>,
+    inboxes: BTreeMap<i64, Mutex<Inbox>>,
 }
 
 #[async_trait::async_trait(?Send)]
@@ -221,6 +223,7 @@ pub(crate) trait Office: Send + 'static {
 struct SqlOffice {
     urls: String,
     connections: usize,
+    at_most_once: bool,
 }
 
 impl Office for SqlOffice {
@@ -239,12 +242,17 @@ impl Office for SqlOffice {
         let client = Client::connect_with(&self.urls.parse()?, options).await?;
         let stands = client.kind() == ServerKind::KernelDb;
         let messages = Messages::new(client);
-        let open = if shared {
-            Messages::inbox
-        } else {
-            Messages::inbox_alone
+        let mut options = StandOptions::default();
+        if !shared {
+            options = options.alone();
+        }
+        if self.at_most_once {
+            options = options.at_most_once();
+        }
+        let inbox = |mailbox: &i64| {
+            let inbox = messages.inbox_with(*mailbox, RECEIVE_MAX, options);
+            (*mailbox, Mutex::new(inbox))
         };
-        let inbox = |mailbox: &i64| (*mailbox, Mutex::new(open(&messages, *mailbox, RECEIVE_MAX)));
         let inboxes = mailboxes.iter().filter(|_| stands).map(inbox).collect();
         Ok(Rc::new(SqlPost {
             messages,
@@ -278,7 +286,11 @@ pub(crate) async fn prepare(
     if spec.shape == Shape::SendReceive {
         return Ok(Prepared::new(send_receive(messages, spec.size), check));
     }
-    let office = SqlOffice { urls, connections };
+    let office = SqlOffice {
+        urls,
+        connections,
+        at_most_once: spec.at_most_once,
+    };
     let (operation, responders) = rounds(office, spec).await?;
     Ok(Prepared::new(operation, check).keep(responders))
 }

@@ -78,6 +78,7 @@ fn rounds(target: &Target) {
             shape,
             size: 64,
             outstanding: 5,
+            at_most_once: false,
             pairs: 2,
             receivers: 4,
         };

@@ -140,14 +140,12 @@ $$;
 -- Deletes and returns the rows that begin with one of the next in_limit ids. It leaves a packed batch as it is, so its
 -- cost does not grow with the batch. The rows come in any order.
 CREATE OR REPLACE FUNCTION msg_take(in_receiver int8, in_limit int4)
-RETURNS TABLE (message_id int8, sender_id int8, sent_at timestamptz, data bytea, more bytea[]) LANGUAGE plpgsql AS $$
-DECLARE
-    first int8;
-BEGIN
-    SELECT q.message_id INTO first FROM message q WHERE q.receiver_id = in_receiver ORDER BY q.message_id LIMIT 1;
-    RETURN QUERY DELETE FROM message q WHERE q.receiver_id = in_receiver AND q.message_id < first + coalesce(in_limit, 2147483647)
-        RETURNING q.message_id, q.sender_id, q.sent_at, q.data, q.more;
-END
+RETURNS TABLE (message_id int8, sender_id int8, sent_at timestamptz, data bytea, more bytea[]) LANGUAGE sql AS $$
+    DELETE FROM message q
+    WHERE q.receiver_id = in_receiver
+      AND q.message_id < (SELECT o.message_id FROM message o WHERE o.receiver_id = in_receiver ORDER BY o.message_id LIMIT 1)
+                         + coalesce(in_limit, 2147483647)
+    RETURNING q.message_id, q.sender_id, q.sent_at, q.data, q.more
 $$;
 
 -- Number of messages waiting for one receiver.

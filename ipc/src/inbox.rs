@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dbos_client::{Call, OwnedParams, Result, Rows, StandOptions, StandingCall, ToSql};
 
-use crate::{BATCH_MAX, Exchanged, Message, Messages, SEND, ids_of, packing};
+use crate::{BATCH_MAX, Exchanged, Message, Messages, SEND, ids_up_to, packing};
 
 const TAKE: &str = "SELECT message_id, sender_id, sent_at, data, more FROM msg_take($1, $2)";
 /// Batches that the leader may take ahead of the receiver.
@@ -12,7 +12,8 @@ const CREDITS: u16 = 32;
 /// How often an inbox asks a server that has no standing calls.
 const POLL: Duration = Duration::from_millis(5);
 
-/// The messages of one receiver, in order. On a cluster each arrives exactly once.
+/// The messages of one receiver, in order. On a cluster each arrives exactly once, unless the
+/// inbox has chosen [`StandOptions::at_most_once`].
 ///
 /// The leader takes up to 32 batches out of the mailbox before they are asked for. Dropping the inbox
 /// loses those, and [`Inbox::finish`] returns them. Dropping a future of the inbox loses nothing.
@@ -33,6 +34,11 @@ impl Messages {
     /// As [`Messages::inbox`], with a connection of its own.
     pub fn inbox_alone(&self, receiver: i64, limit: i32) -> Inbox {
         Inbox::new(self, receiver, limit, StandOptions::default().alone())
+    }
+
+    /// As [`Messages::inbox`]. Of `options`, only `alone` and `at_most_once` count.
+    pub fn inbox_with(&self, receiver: i64, limit: i32, options: StandOptions) -> Inbox {
+        Inbox::new(self, receiver, limit, options)
     }
 }
 
@@ -72,9 +78,9 @@ impl Inbox {
             sql,
             params: &[&to, &from, data],
         };
-        let (sent, received) = self.call.call_and_next(send, wait).await;
+        let (sent, received) = self.call.exchange(send, wait).await;
         Exchanged {
-            sent: sent.and_then(|rows| ids_of(&rows, batch.len())),
+            sent: sent.and_then(|rows| Ok(ids_up_to(rows.field(0, 0)?, batch.len()))),
             received: received.and_then(messages_of),
         }
     }
@@ -92,6 +98,7 @@ fn messages_of(results: impl IntoIterator<Item = Rows>) -> Result<Vec<Message>> 
             let (first_id, sender_id): (i64, i64) = (rows.field(row, 0)?, rows.field(row, 1)?);
             let (sent_at, first) = (rows.field(row, 2)?, rows.field(row, 3)?);
             let more: Option<Vec<Vec<u8>>> = rows.field(row, 4)?;
+            messages.reserve(1 + more.as_ref().map_or(0, Vec::len));
             let batch = std::iter::once(first).chain(more.into_iter().flatten());
             messages.extend(batch.zip(first_id..).map(|(data, message_id)| Message {
                 message_id,

@@ -439,6 +439,9 @@ fn packing(batch: &[&[u8]]) -> &'static str {
 
 /// The ids of `count` messages, from the last one's.
 fn ids_of(rows: &[Row], count: usize) -> Result<Vec<i64>> {
-    let last: i64 = first_field(rows)?;
-    Ok((last - count as i64 + 1..=last).collect())
+    Ok(ids_up_to(first_field(rows)?, count))
+}
+
+fn ids_up_to(last: i64, count: usize) -> Vec<i64> {
+    (last - count as i64 + 1..=last).collect()
 }

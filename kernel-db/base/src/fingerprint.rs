@@ -7,14 +7,10 @@
 
 use bytes::Bytes;
 
-use crate::shared;
-
 /// The key of the length-delimited protobuf field 127, and its length.
 const HEAD: [u8; 3] = [0xfa, 0x07, 13];
 const END: u8 = 0xff;
-const TRAILER_BYTES: usize = 16;
-/// A response up to this length gets its trailer without an allocation.
-const SHORT_BYTES_MAX: usize = 112;
+pub const TRAILER_BYTES: usize = 16;
 
 /// Both hashes are stored, so their definitions must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,25 +42,11 @@ impl Fingerprint {
     }
 }
 
-/// `response` with the trailer of `fingerprint`.
-pub fn append(response: Bytes, fingerprint: Option<Fingerprint>) -> Bytes {
-    let Some(trailer) = fingerprint.map(Fingerprint::trailer) else {
-        return response;
-    };
-    let length = response.len();
-    if length > SHORT_BYTES_MAX {
-        return [&response[..], &trailer[..]].concat().into();
-    }
-    let mut buffer = [0; SHORT_BYTES_MAX + TRAILER_BYTES];
-    buffer[..length].copy_from_slice(&response);
-    buffer[length..length + TRAILER_BYTES].copy_from_slice(&trailer);
-    shared::copy(&buffer[..length + TRAILER_BYTES])
-}
-
-/// The reverse of [`append`].
-pub fn strip(mut stored: Bytes) -> Bytes {
-    if Fingerprint::of_stored(&stored).is_some() {
+/// Separates a stored response from its trailer.
+pub fn split(mut stored: Bytes) -> (Bytes, Option<Fingerprint>) {
+    let fingerprint = Fingerprint::of_stored(&stored);
+    if fingerprint.is_some() {
         stored.truncate(stored.len() - TRAILER_BYTES);
     }
-    stored
+    (stored, fingerprint)
 }

@@ -74,6 +74,10 @@ pub enum InjectedBug {
     LocksNotLookedAt,
     /// Committed entries are applied before they are written here (I9).
     AppliedUnwritten,
+    /// The event loop applies entries while the apply thread still has earlier ones (I7).
+    ApplyOvertakes,
+    /// A standing call that stores no response sends its result before the commit (I4).
+    UnstoredResultEarly,
     /// A follower votes while the leader's lease still counts on it. Was a bug once.
     VoteInsideLease,
     /// Deadlock detection follows no wait from one partition into another.
@@ -135,7 +139,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 48] = [
+    pub const ALL: [(&'static str, InjectedBug); 50] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -169,6 +173,8 @@ impl InjectedBug {
         ("move-awaits-absent-node", Self::MoveAwaitsAbsentNode),
         ("locks-not-looked-at", Self::LocksNotLookedAt),
         ("applied-unwritten", Self::AppliedUnwritten),
+        ("apply-overtakes", Self::ApplyOvertakes),
+        ("unstored-result-early", Self::UnstoredResultEarly),
         ("vote-inside-lease", Self::VoteInsideLease),
         ("local-deadlocks-only", Self::LocalDeadlocksOnly),
         ("abandoned-wait-kept", Self::AbandonedWaitKept),

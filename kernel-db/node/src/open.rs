@@ -85,11 +85,11 @@ impl PlannedLoop {
         let event_loop = EventLoop::new(
             replicas,
             opener,
-            Arc::clone(&storage.log),
             self.threads,
             Rc::clone(&peers),
             storage.placement.for_loop(storage.config.partitions),
             Siblings::new(self.loops, self.index),
+            storage.config.tick_ms,
         );
         for (group, damage) in damaged {
             let storage = Arc::clone(storage);

@@ -412,8 +412,13 @@ pub trait Backend {
         None
     }
 
-    /// Reports that the event loop has worked for the connection from `since` until now.
-    fn served(&self, _conn: &ConnInfo, _since: Instant) {}
+    /// The event loop begins to work for the connection. Returns the time, if `served` needs it.
+    fn begin_serving(&self, _conn: &ConnInfo) -> Option<Instant> {
+        None
+    }
+
+    /// Ends the work that `begin_serving` has announced.
+    fn served(&self, _conn: &ConnInfo, _since: Option<Instant>) {}
 
     /// What the connection must await before it handles a message of so many bytes.
     fn turn(&self, _conn: &ConnInfo, _bytes: usize) -> Option<LocalBoxFuture<'static, ()>> {

@@ -5,8 +5,9 @@
 //! that are ready. The connection ends when the client goes, says Terminate, breaks the protocol, or the node stops; what
 //! was submitted before is still answered if the client listens.
 
+use std::cell::RefCell;
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
@@ -14,8 +15,8 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use pg_wire::frame::{self, READ_BYTES};
-use pg_wire::{ReadHalf, Socket, WriteHalf, set_keepalive};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use pg_wire::{Socket, set_keepalive};
+use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
 
 use super::backend::ConnInfo;
@@ -23,17 +24,17 @@ use super::errors::{from_wire, to_wire};
 use super::queue::{Part, Queue, Reply};
 use super::reader::{Next, Reader, wait};
 use super::reply;
-use super::{keepalive, long_input};
+use super::{keepalive, long_input, standing};
 use kernel_base::error::Error;
 
 /// Buffers that grew past this are given back when they are empty.
-const BUFFER_KEPT_BYTES: usize = 1 << 20;
+pub(super) const BUFFER_KEPT_BYTES: usize = 1 << 20;
 /// The same while the client may be idle: of all connections that may be much.
-const IDLE_BUFFER_BYTES: usize = 64 << 10;
+pub(super) const IDLE_BUFFER_BYTES: usize = 64 << 10;
 
 /// Serves a connection whose startup is done, until its end.
 pub async fn run(
-    mut socket: Socket,
+    socket: Socket,
     input: BytesMut,
     reader: Reader,
     info: Rc<ConnInfo>,
@@ -41,56 +42,46 @@ pub async fn run(
     message_bytes_max: usize,
     stop: CancellationToken,
 ) {
+    let socket = Rc::new(RefCell::new(socket));
     let backend = Rc::clone(&reader.backend);
-    let serving = serve(
-        &mut socket,
-        input,
-        reader,
-        &info,
-        queue,
-        message_bytes_max,
-        stop,
-    );
-    let serving = async {
-        let mut serving = pin!(serving);
+    let terminated = {
+        let writer = &info.signals.writer;
+        let _started = writer.start(Rc::clone(&socket), Rc::clone(&info), Rc::clone(&queue));
+        let reading = read(&socket, input, reader, message_bytes_max);
+        let mut serving = pin!(serve(Box::pin(reading), &info, &queue, &stop));
         poll_fn(|cx| {
-            let since = std::time::Instant::now();
+            if let Poll::Ready(reason) = info.activity.poll_terminated(cx) {
+                return Poll::Ready(Some(reason));
+            }
+            let since = backend.begin_serving(&info);
             let poll = serving.as_mut().poll(cx);
             backend.served(&info, since);
-            poll
+            poll.map(|()| None)
         })
-        .await;
-    };
-    let terminated = tokio::select! {
-        biased;
-        reason = poll_fn(|cx| info.activity.poll_terminated(cx)) => Some(reason),
-        () = serving => None,
+        .await
     };
     // Nobody reads what is still under way.
     info.hung_up.store(true, Ordering::Relaxed);
     let mut out = BytesMut::new();
     if terminated.is_some_and(|reason| reply::error(&mut out, &reason, true).is_ok()) {
         // A client that does not read must not delay its own termination.
-        let _ = socket.try_write(&out);
+        let _ = socket.borrow().try_write(&out);
     }
 }
 
 async fn serve(
-    socket: &mut Socket,
-    input: BytesMut,
-    reader: Reader,
-    info: &Rc<ConnInfo>,
-    queue: Rc<Queue>,
-    message_bytes_max: usize,
-    stop: CancellationToken,
+    reading: Pin<Box<impl Future<Output = ()>>>,
+    info: &ConnInfo,
+    queue: &Queue,
+    stop: &CancellationToken,
 ) {
-    let (read_half, write_half) = socket.split();
-    let mut reading = Some(Box::pin(read(read_half, input, reader, message_bytes_max)));
-    let mut writing = pin!(write(write_half, Rc::clone(info), queue.clone()));
+    let mut reading = Some(reading);
     let mut stopped = pin!(stop.cancelled());
+    // The task's waker never changes, so one poll is enough to be woken.
+    poll_fn(|cx| Poll::Ready(_ = stopped.as_mut().poll(cx))).await;
     poll_fn(|cx| {
         loop {
-            if reading.is_some() && stopped.as_mut().poll(cx).is_ready() {
+            if reading.is_some() && stop.is_cancelled() {
                 let error = Error::retry(
                     sqlstate::ADMIN_SHUTDOWN,
                     "terminating connection: the node is stopping",
@@ -112,7 +103,7 @@ async fn serve(
             }
             let progress = || (queue.answered.get(), queue.is_writing.get());
             let before = progress();
-            if writing.as_mut().poll(cx).is_ready() {
+            if info.signals.writer.poll(cx).is_ready() {
                 return Poll::Ready(());
             }
             // The reader may wait for replies to get out of its way: it has no waker of its own for that.
@@ -125,7 +116,7 @@ async fn serve(
 }
 
 async fn read(
-    mut socket: ReadHalf<'_>,
+    socket: &RefCell<Socket>,
     mut input: BytesMut,
     mut reader: Reader,
     message_bytes_max: usize,
@@ -135,9 +126,15 @@ async fn read(
     loop {
         loop {
             if !admitted {
-                if let Some(bytes) = reader.submit_direct(&input, message_bytes_max) {
-                    input.advance(bytes);
+                if reader.submit_direct(&mut input, message_bytes_max) {
                     continue;
+                }
+                if input.first() == Some(&standing::PUSH_MESSAGE) {
+                    match standing::take_control(&reader.queue, &mut input) {
+                        Ok(true) => continue,
+                        Ok(false) => break,
+                        Err(error) => return reader.fatal(error),
+                    }
                 }
                 let head = match frame::head(&input, message_bytes_max) {
                     Ok(Some(head)) => head,
@@ -149,7 +146,7 @@ async fn read(
                     too_long => too_long,
                 };
                 if let Err(error) = admission {
-                    if !throw_away(&mut socket, &mut input, &mut reader, head.total).await
+                    if !throw_away(socket, &mut input, &mut reader, head.total).await
                         || reader.handle(head.refused(error), 0).await == Next::End
                     {
                         return;
@@ -186,7 +183,7 @@ async fn read(
                 Err(error) => return reader.fatal(error),
             }
         }
-        if !receive(&mut socket, &mut input, &mut reader).await {
+        if !receive(socket, &mut input, &mut reader).await {
             return;
         }
     }
@@ -201,15 +198,22 @@ fn let_go(input: &mut BytesMut, size: usize) {
 }
 
 /// Adds what has arrived to `input`, waiting for it. False if nothing more is to be read.
-async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut Reader) -> bool {
+async fn receive(socket: &RefCell<Socket>, input: &mut BytesMut, reader: &mut Reader) -> bool {
     input.reserve(READ_BYTES);
     if std::mem::take(&mut reader.is_keepalive_stale) {
-        set_keepalive(socket, keepalive::of(&reader.settings));
+        let keepalive = keepalive::of(&reader.settings);
+        set_keepalive(&socket.borrow_mut().split().0, keepalive);
     }
     let mut room = input.limit(long_input::PIECE_BYTES);
-    let reading = socket.read_buf(&mut room);
+    let reading = poll_fn(|cx| pin!(socket.borrow_mut().read_buf(&mut room)).poll(cx));
     let got = match reader.idle_limit() {
-        None => reading.await,
+        None => {
+            let is_idle = &reader.info.signals.writer.is_reader_idle;
+            is_idle.set(true);
+            let got = reading.await;
+            is_idle.set(false);
+            got
+        }
         Some(limit) => tokio::select! {
             biased;
             got = reading => got,
@@ -224,7 +228,7 @@ async fn receive(socket: &mut ReadHalf<'_>, input: &mut BytesMut, reader: &mut R
 
 /// Reads a message of `bytes` without keeping it. False if nothing more is to be read.
 async fn throw_away(
-    socket: &mut ReadHalf<'_>,
+    socket: &RefCell<Socket>,
     input: &mut BytesMut,
     reader: &mut Reader,
     mut bytes: usize,
@@ -259,45 +263,6 @@ async fn idle_too_long(reader: &Reader, limit: Duration) -> Error {
         sqlstate,
         format!("terminating connection due to {timeout} timeout"),
     )
-}
-
-async fn write(mut socket: WriteHalf<'_>, info: Rc<ConnInfo>, queue: Rc<Queue>) {
-    let mut out = BytesMut::with_capacity(READ_BYTES);
-    loop {
-        let ended = poll_fn(|cx| match queue.poll_replies(cx, &info, &mut out) {
-            Poll::Pending if queue.is_idle() => {
-                info.poll_notifications(cx, &mut out).map_ok(|()| false)
-            }
-            replies => replies,
-        })
-        .await;
-        if let Err(error) = &ended {
-            tracing::error!(pid = info.pid, %error, "closing a connection: reply cannot be encoded");
-            // Nothing after this could be told apart by the client, so it need not be well-formed beyond the error itself.
-            if reply::error(&mut out, error, true).is_err() {
-                return;
-            }
-        }
-        queue.is_writing.set(true);
-        if socket.write_all(&out).await.is_err() || socket.flush().await.is_err() {
-            return;
-        }
-        queue.is_writing.set(false);
-        if !matches!(ended, Ok(false)) {
-            // The last bytes were given to the kernel; an error here means the client went first.
-            let _ = socket.shutdown().await;
-            return;
-        }
-        let kept = match queue.is_idle() {
-            true => IDLE_BUFFER_BYTES,
-            false => BUFFER_KEPT_BYTES,
-        };
-        if out.capacity() > kept {
-            out = BytesMut::with_capacity(READ_BYTES);
-        } else {
-            out.clear();
-        }
-    }
 }
 
 #[cfg(test)]

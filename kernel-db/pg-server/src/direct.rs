@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pg_wire::frame::Bind;
 use pgwire::messages::response::TransactionStatus;
 
@@ -27,6 +27,10 @@ use kernel_sql_types::codec::value::{take, take_borrowed, take_count, take_len, 
 use kernel_sql_types::time::style;
 use kernel_sql_types::{DataType, Value, binary};
 
+/// The general path takes a longer call, because it can yield and use other threads.
+const BIND_BYTES_MAX: usize = 256 << 10;
+/// After the backend has declined a long call, so many long calls are not offered to it.
+const LONG_CALLS_SKIPPED: u8 = 64;
 /// Describe of the unnamed portal.
 const DESCRIBE: &[u8] = b"D\0\0\0\x06P\0";
 /// Execute of the unnamed portal without a row limit, and Sync.
@@ -65,6 +69,8 @@ pub(super) struct Scratch {
     params: Vec<Value>,
     /// The last context whose settings allowed the short path.
     allowed: Option<Arc<Context>>,
+    /// See [`LONG_CALLS_SKIPPED`].
+    long_calls_to_skip: u8,
 }
 
 /// What the writer needs to respond to a call.
@@ -86,8 +92,7 @@ impl<'a> Messages<'a> {
     fn at_start_of(input: &'a [u8], body_bytes_max: usize) -> Option<Self> {
         let (length, rest) = input.strip_prefix(b"B")?.split_first_chunk()?;
         let length = (u32::from_be_bytes(*length) as usize).checked_sub(4)?;
-        // On the general path, a long value shares the memory of its message.
-        if length > body_bytes_max || length >= format::SHARED_BYTES_MIN {
+        if length > body_bytes_max.min(BIND_BYTES_MAX) {
             return None;
         }
         let (body, rest) = rest.split_at_checked(length)?;
@@ -102,10 +107,44 @@ impl<'a> Messages<'a> {
 }
 
 impl Reader {
-    /// Submits the call at the start of `input` if it suits the short path. Returns the length of
-    /// its messages.
-    pub(super) fn submit_direct(&mut self, input: &[u8], body_bytes_max: usize) -> Option<usize> {
-        let mut messages = Messages::at_start_of(input, body_bytes_max)?;
+    /// Submits the call at the start of `input` if it suits the short path, and removes its messages.
+    pub(super) fn submit_direct(&mut self, input: &mut BytesMut, body_bytes_max: usize) -> bool {
+        let Some(messages) = Messages::at_start_of(input, body_bytes_max) else {
+            return false;
+        };
+        let bytes = messages.bytes;
+        if bytes < format::SHARED_BYTES_MIN {
+            let is_submitted = self.submit_messages(messages, None).is_some();
+            if is_submitted {
+                input.advance(bytes);
+            }
+            return is_submitted;
+        }
+        if self.scratch.long_calls_to_skip > 0 || !self.is_between_transactions() {
+            self.scratch.long_calls_to_skip = self.scratch.long_calls_to_skip.saturating_sub(1);
+            return false;
+        }
+        let shared = input.split_to(bytes).freeze();
+        let messages = Messages::at_start_of(&shared, body_bytes_max);
+        if messages
+            .and_then(|m| self.submit_messages(m, Some(&shared)))
+            .is_some()
+        {
+            return true;
+        }
+        // Putting the messages back copies them.
+        self.scratch.long_calls_to_skip = LONG_CALLS_SKIPPED;
+        let rest = std::mem::replace(input, BytesMut::from(&shared[..]));
+        input.extend_from_slice(&rest);
+        false
+    }
+
+    /// Long parameters share the memory of `shared`, which holds the messages.
+    fn submit_messages(
+        &mut self,
+        mut messages: Messages<'_>,
+        shared: Option<&Bytes>,
+    ) -> Option<()> {
         if !self.is_between_transactions()
             || self.is_unsettled(messages.bind.statement)
             || !self.settings_allow_direct()
@@ -137,7 +176,7 @@ impl Reader {
         };
         let (calls, params) = (queue.running.direct()?, &mut self.scratch.params);
         let admits = |lane| queue.admits(lane, info.ordered.get());
-        let lane = read_params(&mut messages.bind, prepared, &call.context, params)
+        let lane = read_params(&mut messages.bind, shared, prepared, &call.context, params)
             .and_then(|()| calls.submit(statement, params, number, &admits));
         params.clear();
         let lane = lane?;
@@ -153,7 +192,7 @@ impl Reader {
             bytes: messages.bytes,
             ..Part::default()
         });
-        Some(messages.bytes)
+        Some(())
     }
 
     /// A consumer that replies to each result sends `AWAIT ALL` behind each of its calls.
@@ -161,7 +200,7 @@ impl Reader {
         &self,
         prepared: &PreparedStatement,
         mut messages: Messages<'_>,
-    ) -> Option<usize> {
+    ) -> Option<()> {
         let queue = &self.queue;
         let is_await_all = matches!(&prepared.kind, StatementKind::Utility(p) if p.is_await_all());
         if !is_await_all || !queue.has_room() || !queue.share.has_room(messages.bytes) {
@@ -176,7 +215,13 @@ impl Reader {
             context: self.info.context(),
         };
         let mut params = Vec::new();
-        read_params(&mut messages.bind, prepared, &call.context, &mut params)?;
+        read_params(
+            &mut messages.bind,
+            None,
+            prepared,
+            &call.context,
+            &mut params,
+        )?;
         let awaited = standing::await_all(self, &params).ok()?;
         self.busy(Arc::clone(&prepared.sql));
         queue.share.take(messages.bytes);
@@ -185,7 +230,7 @@ impl Reader {
             bytes: messages.bytes,
             ..call.into_part()
         });
-        Some(messages.bytes)
+        Some(())
     }
 
     /// True if nothing has arrived since the last Sync, and nothing is left to do for it.
@@ -216,6 +261,7 @@ impl Reader {
 
 fn read_params(
     bind: &mut Bind<'_>,
+    shared: Option<&Bytes>,
     prepared: &PreparedStatement,
     context: &Arc<Context>,
     params: &mut Vec<Value>,
@@ -231,9 +277,13 @@ fn read_params(
         if parameter.is_some() && !ignores_style(*data_type) {
             style.get_or_insert_with(|| style::enter_shared(Some(context)));
         }
-        params.push(match parameter {
-            Some(bytes) => format::decode_copy(bytes, *data_type, formats.binary(n)).ok()?,
-            None => Value::Null,
+        let is_binary = formats.binary(n);
+        params.push(match (parameter, shared) {
+            (None, _) => Value::Null,
+            (Some(bytes), Some(shared)) if bytes.len() >= format::SHARED_BYTES_MIN => {
+                format::decode(&shared.slice_ref(bytes), *data_type, is_binary).ok()?
+            }
+            (Some(bytes), _) => format::decode_copy(bytes, *data_type, is_binary).ok()?,
         });
     }
     Some(())
@@ -243,7 +293,7 @@ fn read_params(
 fn ignores_style(data_type: DataType) -> bool {
     use DataType::{Bool, Bytea, Float8, Int2, Int4, Int8, Text, Uuid};
     matches!(
-        data_type,
+        data_type.scalar(),
         Bool | Int2 | Int4 | Int8 | Float8 | Text | Bytea | Uuid
     )
 }

@@ -43,7 +43,8 @@ impl Reader {
     pub(super) fn idle_limit(&self) -> Option<Duration> {
         if self.explicit.is_none() {
             let awaits_sync = || self.part.bytes > 0 || self.skipping || self.load.is_some();
-            return self.idle_session_timeout.filter(|_| !awaits_sync());
+            let is_idle = |_: &Duration| !awaits_sync() && !self.queue.has_pushed_calls();
+            return self.idle_session_timeout.filter(is_idle);
         }
         let ms = self.settings.get("idle_in_transaction_session_timeout");
         match ms.ok()?.parse() {

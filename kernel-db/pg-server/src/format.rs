@@ -52,18 +52,16 @@ impl Formats {
     }
 }
 
-/// Byte strings from here on, and those of arrays as long, share the memory of the message they came in, which lives as long as the call.
-pub(super) const SHARED_BYTES_MIN: usize = 16 << 10;
+/// Byte strings from here on, and arrays as long, share the memory of the message they came in, which
+/// lives as long as the call. A shorter one costs less to copy than a new input buffer does.
+pub(super) const SHARED_BYTES_MIN: usize = 4 << 10;
 
 /// A parameter's value from its bytes.
 pub fn decode(bytes: &Bytes, data_type: DataType, binary: bool) -> Result<Value> {
     let is_long = binary && bytes.len() >= SHARED_BYTES_MIN;
-    let shared = |part: &[u8]| Ok(Value::Bytea(bytes.slice_ref(part)));
     match data_type {
-        DataType::Bytea if is_long => shared(bytes),
-        _ if is_long && data_type == DataType::Bytea.array_of() => {
-            array::from_binary(bytes, DataType::Bytea, shared)
-        }
+        DataType::Bytea if is_long => Ok(Value::Bytea(bytes.clone())),
+        DataType::Array(_) if is_long => array::from_shared_binary(bytes, data_type),
         _ => decode_copy(bytes, data_type, binary),
     }
 }
@@ -124,7 +122,7 @@ mod tests {
     #[test]
     fn byte_strings_of_long_arrays_share_their_message() {
         for (blocks, shared) in [(3, false), (4, true)] {
-            let items = vec![Value::bytea(vec![7_u8; 4 << 10]); blocks];
+            let items = vec![Value::bytea(vec![7_u8; 1 << 10]); blocks];
             let mut sent = BytesMut::new();
             let value = array::value(DataType::Bytea, items).unwrap();
             encode(&mut sent, &value, true);

@@ -4,7 +4,7 @@
 //! before it reads the next. A connection is one task on the event loop: `reader` collects what
 //! comes up to one Sync into one transaction (`implicit`), hands it to the [`Backend`] and reads
 //! on; `queue` sends replies in order as transactions commit. A plain prepared call takes a shorter
-//! path (`direct`).
+//! path (`direct`), and the event loop writes its reply (`writer`).
 //!
 //! On a secure node, `login` first requires TLS and a proof of the user's name. On any other
 //! node, `local_users` can require that the client runs as the node's Unix user.
@@ -49,6 +49,7 @@ mod simple;
 mod standing;
 mod startup;
 mod utility;
+mod writer;
 
 pub use activity::Activity;
 pub use backend::{
@@ -65,3 +66,4 @@ pub use outcome::read as read_outcomes;
 pub use server::{Limits, Server, serve};
 pub use settings::{SERVER_VERSION, WINDOW};
 pub use standing::{Registration, StandingCall, StandingStart, cannot_stand, has_rows};
+pub use writer::flush_after;

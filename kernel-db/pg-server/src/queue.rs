@@ -171,6 +171,11 @@ pub struct Queue {
     answer_bytes: Cell<usize>,
     /// Replies wait for those that follow them. Set by `SET dbos.pipeline_flush`.
     pub flushes_last: Cell<bool>,
+    /// Replies wait for the next pushed result, or the next request.
+    pub holds_replies: Cell<bool>,
+    /// The socket takes a write in several pieces.
+    pub can_splice: Cell<bool>,
+    pub spliced: RefCell<standing::Spliced>,
     /// An error or a pushed result has been encoded since the last write.
     pub is_urgent: Cell<bool>,
     /// Gets each error 42501 that is sent.
@@ -206,6 +211,9 @@ impl Queue {
             writing: Cell::default(),
             answer_bytes: Cell::new(FIRST_ANSWER_BYTES),
             flushes_last: Cell::new(false),
+            holds_replies: Cell::new(false),
+            can_splice: Cell::new(false),
+            spliced: RefCell::default(),
             is_urgent: Cell::new(false),
             on_denied: OnceCell::new(),
             answered: Cell::new(0),
@@ -233,6 +241,15 @@ impl Queue {
         self.parts.borrow().is_empty()
     }
 
+    pub fn has_pushed_calls(&self) -> bool {
+        self.standing.borrow().values().any(|call| call.is_pushed)
+    }
+
+    /// True if `out` and its spliced values are enough for a write.
+    pub fn is_full(&self, out: &BytesMut) -> bool {
+        out.len() + self.spliced.borrow().bytes >= WRITE_BYTES
+    }
+
     /// True if nothing that must run alone is running.
     pub fn is_open(&self) -> bool {
         self.running.lane() != Some(Lane::Alone)
@@ -255,6 +272,7 @@ impl Queue {
     pub fn push(&self, part: Part) {
         self.bytes.set(self.bytes.get() + part.bytes);
         self.is_followed.set(false);
+        self.holds_replies.set(false);
         self.parts.borrow_mut().push_back(part);
     }
 
@@ -276,26 +294,33 @@ impl Queue {
         if let Some(error) = self.failure.take() {
             return Poll::Ready(Err(error));
         }
-        while out.len() < WRITE_BYTES && !self.is_idle() {
+        // First, so that a long series of responses cannot delay them.
+        standing::write_pushed(self, conn, out)?;
+        let mut is_held = self.holds_replies.get();
+        while !self.is_idle() && !self.is_full(out) {
             let before = out.len();
             let polled = self.poll_oldest(cx, conn, out);
             if let Poll::Ready(Err(error)) = polled {
                 // The transaction may have committed, so an ordinary error would mislead.
                 reply::error(out, &error, true)?;
                 self.failure.replace(Some(error));
+                self.is_urgent.set(true);
                 break;
             }
             if polled.is_pending() {
-                if self.flushes_last.get() && !self.is_urgent.get() {
-                    return Poll::Pending;
-                }
+                is_held |= self.flushes_last.get();
                 break;
             }
             let like_before = self.answer_bytes.get() / 2;
             self.answer_bytes.set(like_before.max(out.len() - before));
         }
         if !out.is_empty() {
+            let is_last = self.ended.get() && self.is_idle();
+            if is_held && !self.is_urgent.get() && !is_last && !self.is_full(out) {
+                return Poll::Pending;
+            }
             self.is_urgent.set(false);
+            self.holds_replies.set(false);
             self.writing.set(self.unsent.count(out.len()));
             return Poll::Ready(Ok(false));
         }
@@ -315,32 +340,50 @@ impl Queue {
     ) -> Poll<Result<()>> {
         let kind = |part: &Part| (part.call.is_some(), !part.cursors.is_empty());
         let (is_direct, is_general) = self.parts.borrow().front().map(kind).unwrap_or_default();
-        let reply = match (is_direct, is_general) {
-            (true, _) => ready!(self.running.poll_direct(cx)),
-            (_, true) => DirectReply::General(ready!(self.poll_general(cx, conn, out))),
-            _ => DirectReply::General(Ok(Vec::new())),
+        let outcome = if is_direct {
+            match ready!(self.running.poll_direct(cx)) {
+                DirectReply::Encoded(reply) if self.respond(&reply, conn, out) => {
+                    return Poll::Ready(Ok(()));
+                }
+                DirectReply::Encoded(reply) => Outcome::of_reply(&reply).map_err(Failed::from),
+                DirectReply::General(outcome) => outcome,
+            }
+        } else if is_general {
+            ready!(self.poll_general(cx, conn, out))
+        } else {
+            Ok(Vec::new())
         };
         let mut part = self.parts.borrow_mut().pop_front().unwrap_or_default();
+        self.count_answered(&part, conn);
+        let part = part.call.take().map_or(part, Call::into_part);
+        Poll::Ready(self.answer(part, outcome, out))
+    }
+
+    /// Writes the response to the oldest part, a call on the short path. Returns false, and does
+    /// nothing, if the reply needs the general path.
+    fn respond(&self, reply: &Bytes, conn: &ConnInfo, out: &mut BytesMut) -> bool {
+        let mut parts = self.parts.borrow_mut();
+        let is_written = |part: &&Part| part.call.as_ref().is_some_and(|c| c.respond(reply, out));
+        let Some(part) = parts.front().filter(is_written) else {
+            return false;
+        };
+        self.count_answered(part, conn);
+        parts.pop_front();
+        true
+    }
+
+    fn count_answered(&self, part: &Part, conn: &ConnInfo) {
         self.answered.set(self.answered.get() + 1);
         self.bytes.set(self.bytes.get().saturating_sub(part.bytes));
         self.share.give_back(part.bytes);
-        if is_direct || is_general {
+        if part.call.is_some() || !part.cursors.is_empty() {
             conn.running.borrow_mut().pop_front();
         }
         match part.replies.last() {
             Some(Reply::Ready(status)) => conn.activity.ready(*status),
-            None if is_direct => conn.activity.ready(TransactionStatus::Idle),
+            None if part.call.is_some() => conn.activity.ready(TransactionStatus::Idle),
             _ => {}
         }
-        let outcome = match (reply, &part.call) {
-            (DirectReply::Encoded(reply), Some(call)) if call.respond(&reply, out) => {
-                return Poll::Ready(Ok(()));
-            }
-            (DirectReply::Encoded(reply), _) => Outcome::of_reply(&reply).map_err(Failed::from),
-            (DirectReply::General(outcome), _) => outcome,
-        };
-        let part = part.call.take().map_or(part, Call::into_part);
-        Poll::Ready(self.answer(part, outcome, out))
     }
 
     /// The outcome of the oldest part's transaction, or of its AWAIT.

@@ -41,6 +41,11 @@ impl Running {
         self.direct.as_deref()
     }
 
+    /// True if a transaction on the general path has not been taken yet.
+    pub fn has_general(&self) -> bool {
+        !self.general.borrow().is_empty() || !self.finished.borrow().is_empty()
+    }
+
     /// The lane of the running transactions, if there are any.
     pub fn lane(&self) -> Option<Lane> {
         (self.count.get() > 0).then(|| self.lane.get())

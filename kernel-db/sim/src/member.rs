@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::log::{self, Log};
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::apply::{self, AppliedReport, ApplyJob};
+use kernel_replication::partition::apply_queue::{ApplyQueue, Step};
 use kernel_replication::partition::{Durability, Input, Now, Output, Replica, ReplicaConfig};
 use kernel_storage::memory::MemState;
 use kernel_storage::{Checkpoint, LogStore, LogWrite, StateStore};
@@ -23,7 +24,10 @@ pub struct Member {
     log: Arc<Log>,
     replica: Option<Replica<MemState>>,
     pub writes: VecDeque<WaitingWrite>,
+    /// The jobs of the apply thread.
     pub applies: VecDeque<ApplyJob>,
+    /// The entries that wait for the event loop.
+    pub unapplied: ApplyQueue,
 }
 
 impl Member {
@@ -34,6 +38,7 @@ impl Member {
     /// With a log that it shares with other groups.
     pub fn on(config: ReplicaConfig, log: Arc<Log>) -> Result<Self> {
         let mut member = Self {
+            unapplied: ApplyQueue::new(config.injected),
             config,
             store: Arc::new(MemState::new()),
             log,
@@ -97,10 +102,20 @@ impl Member {
 
     /// The oldest apply job reaches the state.
     pub fn do_apply(&mut self) -> Result<Option<AppliedReport>> {
-        match self.applies.pop_front() {
-            Some(job) => apply::run(&*self.store, job).map(Some),
-            None => Ok(None),
+        let Some(job) = self.applies.pop_front() else {
+            return Ok(None);
+        };
+        let report = apply::run(&*self.store, job)?;
+        self.unapplied.reported(report);
+        Ok(Some(report))
+    }
+
+    /// The event loop takes a step of apply, if it may.
+    pub fn apply_in_gap(&mut self) -> Result<Step> {
+        if !self.unapplied.can_step(0) {
+            return Ok(Step::default());
         }
+        self.unapplied.step(&*self.store)
     }
 
     pub fn truncate(&mut self, index: u64) -> Result<()> {
@@ -161,6 +176,7 @@ impl Member {
         self.log.append(vec![write], true)?;
         self.store = Arc::new(MemState::new());
         self.applies.clear();
+        self.unapplied = ApplyQueue::new(self.config.injected);
         self.config.voters.clear();
         self.start()
     }
@@ -171,6 +187,7 @@ impl Member {
             self.config.log_tail_lost = tail_lost || !replica.may_vote();
         }
         self.applies.clear();
+        self.unapplied = ApplyQueue::new(self.config.injected);
         self.store.crash();
     }
 }

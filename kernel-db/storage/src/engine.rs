@@ -223,7 +223,7 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
             }
             if let Some(hard_state) = &write.hard_state {
                 batch
-                    .put_message(region, HARD_STATE.to_vec(), hard_state)
+                    .put(region, HARD_STATE.to_vec(), encode_hard_state(hard_state))
                     .map_err(engine_error)?;
             }
             // Behind a reset of this batch, which would take it along.
@@ -346,6 +346,20 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
             remove_file(path)
         })
     }
+}
+
+/// The message's protobuf form. Nearly every append has one, and the generated encoder is slow.
+fn encode_hard_state(state: &HardState) -> Vec<u8> {
+    let mut out = Vec::with_capacity(32);
+    for (field, mut value) in (1..).zip([state.term, state.vote, state.commit]) {
+        out.push(field << 3);
+        while value >= 0x80 {
+            out.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        out.push(value as u8);
+    }
+    out
 }
 
 /// The files in `dir` that precede the `oldest` file in use of their queue.

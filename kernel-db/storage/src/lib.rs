@@ -56,6 +56,6 @@ pub use patch::Patch;
 pub use pins::{ALL_PINS, Amendment, PINS_KEY, Pins, is_pinnable};
 pub use sorted_run::{RowOffsets, RunRow, SortedRun};
 pub use state::{
-    AppliedEntry, Checkpoint, Ended, Op, PURGE_KEY, Reading, SESSION_RING, Section, SessionRecord,
-    StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,
+    AppliedEntry, AppliedInMemory, Checkpoint, Ended, Op, PURGE_KEY, Reading, SESSION_RING,
+    Section, SessionRecord, StateMeta, StateSnapshot, StateStore, UNVERSIONED_TABLE_ID, Versioned,
 };

@@ -256,6 +256,16 @@ impl StateStore for MemState {
         Ok(())
     }
 
+    /// An entry whose index is a multiple of 16 stands for one that needs the disk.
+    fn apply_in_memory(&self, entries: &[AppliedEntry]) -> super::AppliedInMemory {
+        let in_memory = entries.iter().take_while(|entry| entry.index % 16 != 0);
+        let count = in_memory.count();
+        super::AppliedInMemory {
+            entries: self.apply(&entries[..count]).map_or(0, |()| count),
+            durable_index: self.durable_index(),
+        }
+    }
+
     fn meta(&self) -> StateMeta {
         lock(&self.now).meta.clone()
     }

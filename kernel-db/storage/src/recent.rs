@@ -186,6 +186,11 @@ impl Recent {
         self.runs.get(key).map(|row| Some(row.into()))
     }
 
+    /// True if a write of `key` needs no row from RocksDB.
+    pub(super) fn knows(&self, key: &Bytes) -> bool {
+        self.current.contains_key(&SortKey::new(key.clone())) || self.runs.get(key).is_some()
+    }
+
     /// Writes a row (`None` deletes) as of `ts`; what it replaces goes to the history, if there is one. `stored` is the row that RocksDB
     /// has. False if that must be known and is not: then nothing is done.
     pub(super) fn write(

@@ -476,6 +476,17 @@ impl StateStore for ReplaceableState {
         Ok(())
     }
 
+    fn apply_in_memory(&self, entries: &[AppliedEntry]) -> crate::AppliedInMemory {
+        if self.shared.is_observed() {
+            return crate::AppliedInMemory::default();
+        }
+        let applied = self.held().state.apply_in_memory(entries);
+        if applied.entries > 0 {
+            (self.shared).observe(self.group, &entries[..applied.entries], self);
+        }
+        applied
+    }
+
     fn meta(&self) -> StateMeta {
         self.held().state.meta()
     }

@@ -370,6 +370,15 @@ pub trait StateSnapshot: Send + Sync {
     -> Result<()>;
 }
 
+/// The result of [`StateStore::apply_in_memory`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AppliedInMemory {
+    /// The number of entries that it has applied or skipped.
+    pub entries: usize,
+    /// At most [`StateStore::durable_index`], which may read the disk.
+    pub durable_index: u64,
+}
+
 /// The state of one partition replica. `apply` is called by one thread, reads by any.
 pub trait StateStore: StateSnapshot + 'static {
     /// Applies entries in order, atomically per call: rows, history, sessions and `StateMeta` together (I8). Entries at
@@ -378,6 +387,9 @@ pub trait StateStore: StateSnapshot + 'static {
     /// The atomicity is that of a crash. A concurrent read of current rows may see any part of an
     /// entry above `applied_index`.
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()>;
+    /// As `apply`, for an event loop. It stops before the first entry that would wait for the disk
+    /// or for another thread.
+    fn apply_in_memory(&self, entries: &[AppliedEntry]) -> AppliedInMemory;
     fn meta(&self) -> StateMeta;
     /// Applied index that survives a crash: what was flushed.
     fn durable_index(&self) -> u64;

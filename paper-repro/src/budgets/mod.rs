@@ -9,32 +9,36 @@
 //! an idle time. The difference of the first two removes what a series costs once, such as pgbench's
 //! login. The third gives the rate of the timers' work, which is subtracted too.
 //!
-//! The node is about fifty times slower under callgrind. Work that a timer batches, such as apply,
-//! is therefore shared by fewer operations than at full speed.
+//! The node is about fifty times slower under callgrind. All requests that are in flight then
+//! arrive before its next turn, and share one log entry in each partition. The batches thus have
+//! the same sizes in each run.
+//!
+//! A row of the client's count runs the load generator under callgrind instead.
 
+mod callgrind;
+mod driver;
 mod node;
 mod rows;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
-use bench::{Counted, Options, Target};
+use anyhow::Context;
 use dbos_client::Transport;
 use serde::Serialize;
 
-use self::node::{Home, Node};
-use self::rows::{Row, Work};
+use self::callgrind::Callgrind;
+use self::driver::Driver;
+use self::node::{Home, LOG_WRITES, Node, SYNCS};
+use self::rows::{Row, Side, Work};
 use crate::action::block_on;
-use crate::figures::{number, rounded, runs};
+use crate::figures::{number, rounded};
 use crate::pgbench;
 
 /// After a series, the node applies and syncs its last entries within this time.
 const SETTLE: Duration = Duration::from_millis(250);
 /// It covers each of the node's frequent timers at least once.
 const IDLE: Duration = Duration::from_secs(1);
-const SERIES_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -55,10 +59,13 @@ pub struct Args {
     /// First port for the node
     #[arg(long, default_value_t = 23_000)]
     port: u16,
+    /// Be the load generator of the one named row, for the node at this URL
+    #[arg(long, hide = true)]
+    client_of: Option<String>,
 }
 
-/// Instructions, wake-ups and syncs.
-type Counts = [f64; 3];
+/// Instructions, log entries, wake-ups and syncs.
+type Counts = [f64; 4];
 
 /// One line of the output. The counts are per `unit`.
 #[derive(Serialize)]
@@ -66,6 +73,8 @@ struct Line {
     name: &'static str,
     unit: &'static str,
     instructions: u64,
+    /// Of the run that has counted the instructions.
+    entries: f64,
     wakeups: f64,
     syncs: f64,
     instructions_max: u64,
@@ -74,15 +83,16 @@ struct Line {
 }
 
 impl Line {
-    fn new(row: &Row, counts: Counts, baseline: Option<Counts>) -> Self {
-        let baseline = baseline.unwrap_or_default();
-        let each = |at: usize| (counts[at] - baseline[at]).max(0.0) / f64::from(row.units);
+    fn new(row: &Row, counts: Counts) -> Self {
+        let [instructions, others @ ..] = counts.map(|count| count.max(0.0) / f64::from(row.units));
+        let [entries, wakeups, syncs] = others.map(|count| (count * 100.0).round() / 100.0);
         Self {
             name: row.name,
             unit: row.unit,
-            instructions: each(0).round() as u64,
-            wakeups: (each(1) * 100.0).round() / 100.0,
-            syncs: (each(2) * 100.0).round() / 100.0,
+            instructions: instructions.round() as u64,
+            entries,
+            wakeups,
+            syncs,
             instructions_max: row.instructions_max,
             operations: row.operations,
         }
@@ -93,20 +103,33 @@ impl Line {
             println!("{}", serde_json::to_string(self)?);
         } else {
             let instructions = number(self.instructions as f64);
-            let [wakeups, syncs] = [self.wakeups, self.syncs].map(rounded);
-            print_cells([self.name, &instructions, &wakeups, &syncs, self.unit]);
+            let [entries, wakeups, syncs] = [self.entries, self.wakeups, self.syncs].map(rounded);
+            print_cells([
+                self.name,
+                &instructions,
+                &entries,
+                &wakeups,
+                &syncs,
+                self.unit,
+            ]);
         }
         Ok(())
     }
 }
 
-fn print_cells([name, instructions, wakeups, syncs, unit]: [&str; 5]) {
-    println!("{name:17} {instructions:>12} {wakeups:>8} {syncs:>6}  {unit}");
+fn print_cells([name, instructions, entries, wakeups, syncs, unit]: [&str; 6]) {
+    println!("{name:19} {instructions:>12} {entries:>8} {wakeups:>8} {syncs:>6}  {unit}");
 }
 
 /// Measures and prints the selected rows. Returns false if one exceeds its bound.
 pub fn run(args: &Args) -> anyhow::Result<bool> {
     let all = rows::all();
+    Transport::Tcp.select();
+    if let Some(url) = &args.client_of {
+        let row = all.iter().find(|row| args.filter == [row.name]);
+        block_on(driver::serve(url, row.context("name one row")?))??;
+        return Ok(true);
+    }
     let selected = rows::select(&all, &args.filter)?;
     let dbos = match &args.dbos {
         Some(dbos) => dbos.clone(),
@@ -115,43 +138,47 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
     let dbos = dbos
         .canonicalize()
         .with_context(|| format!("cannot find {}", dbos.display()))?;
-    node::require_valgrind()?;
-    Transport::Tcp.select();
+    callgrind::require_valgrind()?;
     if !args.json {
-        print_cells(["name", "instructions", "wake-ups", "syncs", "per"]);
+        print_cells([
+            "name",
+            "instructions",
+            "entries",
+            "wake-ups",
+            "syncs",
+            "per",
+        ]);
     }
-    let is_selected = |row: &Row| selected.iter().any(|other| other.name == row.name);
-    let is_baseline = |row: &Row| selected.iter().any(|of| of.baseline == Some(row.name));
-    let needed = all
-        .iter()
-        .filter(|row| is_selected(row) || is_baseline(row));
-    let needed: Vec<&Row> = needed.collect();
-    let (mut measured, mut within_bounds) = (BTreeMap::<&str, Counts>::new(), true);
+    let mut within_bounds = true;
     let mut report = |row: &Row, counts: Counts| -> anyhow::Result<()> {
-        measured.insert(row.name, counts);
-        if is_selected(row) {
-            let line = Line::new(row, counts, row.baseline.map(|name| measured[name]));
-            line.print(args.json)?;
-            if line.instructions > row.instructions_max {
-                let bound = number(row.instructions_max as f64);
-                eprintln!("{} exceeds its bound of {bound} instructions", row.name);
-                within_bounds = false;
-            }
+        let line = Line::new(row, counts);
+        line.print(args.json)?;
+        if line.instructions > row.instructions_max {
+            let bound = number(row.instructions_max as f64);
+            eprintln!("{} exceeds its bound of {bound} instructions", row.name);
+            within_bounds = false;
         }
         Ok(())
     };
-    for rows in needed.chunk_by(|a, b| a.durability == b.durability) {
+    for rows in selected.chunk_by(|a, b| a.durability == b.durability && a.side == b.side) {
         let home = || Home::create(&dbos, rows[0].durability, args.cores, args.port);
         block_on(async {
             let others = at_full_speed(&home()?, rows).await?;
             let home = home()?;
             // The tables and procedures are installed at full speed too.
-            drop(installed(&home, rows).await?);
-            let mut node = home.start_under_callgrind().await?;
-            node.await_first_scan().await?;
+            let mut node = installed(&home, rows).await?;
+            let mut of_node = None;
+            if rows[0].side == Side::Node {
+                drop(node);
+                let counter;
+                (node, counter) = home.start_under_callgrind().await?;
+                of_node = Some(counter);
+                node.await_first_scan().await?;
+            }
             for (row, [wakeups, syncs]) in rows.iter().zip(others) {
-                let counted = instructions(&home, &mut node, row, args).await;
-                report(row, [counted.context(row.name)?, wakeups, syncs])?;
+                let counted = instructions(&home, of_node.as_mut(), row, args).await;
+                let [instructions, entries] = counted.context(row.name)?;
+                report(row, [instructions, entries, wakeups, syncs])?;
             }
             anyhow::Ok(())
         })??;
@@ -182,27 +209,43 @@ async fn at_full_speed(home: &Home, rows: &[&Row]) -> anyhow::Result<Vec<[f64; 2
     let (node, mut all) = (installed(home, rows).await?, Vec::new());
     for row in rows {
         let driver = Driver::prepare(&home.target(), &row.work, row.operations).await?;
-        let read = || Ok([node.wakeups()?, home.syncs()?]);
+        let read = || Ok([node.wakeups()?, home.metric(SYNCS)?]);
         let counts = per_operation(driver, row.operations, read).await;
         all.push(counts.context(row.name)?);
     }
     Ok(all)
 }
 
-/// The instructions of one operation, on a node that runs under callgrind.
-async fn instructions(home: &Home, node: &mut Node, row: &Row, args: &Args) -> anyhow::Result<f64> {
-    let driver = Driver::prepare(&home.target(), &row.work, row.operations / 4).await?;
-    node.instrument(true)?;
-    let first = node.dumps;
-    let read = || Ok([node.instructions()?]);
-    let [instructions] = per_operation(driver, row.operations, read).await?;
-    node.instrument(false)?;
+/// The instructions and the log entries of one operation. Without the node's counter, the
+/// instructions are the client's.
+async fn instructions(
+    home: &Home,
+    of_node: Option<&mut Callgrind>,
+    row: &Row,
+    args: &Args,
+) -> anyhow::Result<[f64; 2]> {
+    let mut of_client;
+    let driver;
+    let counter = if let Some(counter) = of_node {
+        driver = Driver::prepare(&home.target(), &row.work, row.operations / 4).await?;
+        counter
+    } else {
+        (driver, of_client) = Driver::under_callgrind(&home.url, row, home.folder()).await?;
+        &mut of_client
+    };
+    counter.instrument(true)?;
+    let first = counter.dumps;
+    let read = || Ok([counter.instructions()?, home.metric(LOG_WRITES)?]);
+    let counts = per_operation(driver, row.operations, read).await?;
+    if row.side == Side::Node {
+        counter.instrument(false)?;
+    }
     if let Some(folder) = &args.profiles {
         std::fs::create_dir_all(folder)?;
         let kept = folder.join(format!("{}.callgrind", row.name));
-        std::fs::copy(node.profile(first + LONG_WINDOW), kept)?;
+        std::fs::copy(counter.profile(first + LONG_WINDOW), kept)?;
     }
-    Ok(instructions)
+    Ok(counts)
 }
 
 /// The number of the reading that ends the long series in [`per_operation`], from 1.
@@ -239,60 +282,6 @@ async fn per_operation<const N: usize>(
 /// Each window is a count and its seconds.
 fn difference(short: (f64, f64), long: (f64, f64), idle: (f64, f64)) -> f64 {
     long.0 - short.0 - idle.0 / idle.1 * (long.1 - short.1)
-}
-
-/// A load generator that runs exact numbers of operations.
-enum Driver {
-    Bench(Box<Counted>),
-    Pgbench { url: String, protocol: &'static str },
-}
-
-impl Driver {
-    /// Sets the load up, and runs `warm_up` operations.
-    async fn prepare(target: &Target, work: &Work, warm_up: u64) -> anyhow::Result<Self> {
-        let mut driver = match work {
-            Work::Bench { kind, in_flight } => {
-                let options = Options {
-                    kind: kind.clone(),
-                    connections: runs::CONNECTIONS,
-                    in_flight: Some(*in_flight),
-                    rate: None,
-                    duration: SERIES_TIMEOUT,
-                };
-                Self::Bench(Box::new(Counted::prepare(target, &options).await?))
-            }
-            Work::Pgbench(protocol) => Self::Pgbench {
-                url: target.urls.concat(),
-                protocol,
-            },
-        };
-        driver.run(warm_up).await?;
-        Ok(driver)
-    }
-
-    async fn run(&mut self, operations: u64) -> anyhow::Result<()> {
-        match self {
-            Self::Bench(counted) => counted.run(operations).await,
-            Self::Pgbench { url, protocol } => {
-                // A transaction loses its locks if callgrind stalls the node for too long.
-                let flags = [
-                    format!("--transactions={operations}"),
-                    "--max-tries=5".into(),
-                ];
-                let output = pgbench::built_in(url, protocol, &flags)?;
-                let all = format!("processed: {operations}/{operations}");
-                ensure!(output.contains(&all), "transactions failed: {output}");
-                Ok(())
-            }
-        }
-    }
-
-    async fn finish(self) -> anyhow::Result<()> {
-        match self {
-            Self::Bench(counted) => counted.finish().await,
-            Self::Pgbench { .. } => Ok(()),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -13,8 +13,7 @@ use dbos_client::launcher::{Launcher, node_url};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::figures::runs;
-use crate::programs;
+use super::callgrind::{self, Callgrind, value};
 use crate::systems::Durability;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -27,10 +26,16 @@ const IDLE_SHARE_MAX: f64 = 0.15;
 const POLL: Duration = Duration::from_millis(20);
 /// `dbos cluster up` serves metrics this many ports above SQL.
 const METRICS_PORT_OFFSET: u16 = 150;
-const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count ";
+pub const SYNCS: &str = "raft_engine_sync_log_duration_seconds_count";
+pub const LOG_WRITES: &str = "dbos_log_writes_total";
 /// Polling would add instructions for as long as the client takes. A timed flush would fall into
-/// one window or another by chance.
-const SETTINGS: [(&str, u32); 2] = [("busy_poll_us", 0), ("flush_interval_s", 86_400)];
+/// one window or another by chance. With the default tick, a turn of the event loop would end
+/// under callgrind before it has run all waiting requests, and so split their batch.
+const SETTINGS: [(&str, u32); 3] = [
+    ("busy_poll_us", 0),
+    ("flush_interval_s", 86_400),
+    ("tick_ms", 500),
+];
 
 /// A node's configuration with [`SETTINGS`] in place of its own values.
 fn with_settings(config: &str) -> String {
@@ -39,20 +44,6 @@ fn with_settings(config: &str) -> String {
     let settings = SETTINGS.map(|(name, value)| format!("{name} = {value}"));
     let lines: Vec<&str> = settings.iter().map(String::as_str).chain(others).collect();
     lines.join("\n") + "\n"
-}
-
-pub fn require_valgrind() -> anyhow::Result<()> {
-    for program in ["valgrind", "callgrind_control"] {
-        let found = programs::find(program, None);
-        found.with_context(|| format!("no program {program}: install valgrind"))?;
-    }
-    Ok(())
-}
-
-/// The number after `label` at the start of a line.
-fn value(text: &str, label: &str) -> Option<f64> {
-    let rest = text.lines().find_map(|line| line.strip_prefix(label))?;
-    rest.trim().parse().ok()
 }
 
 /// The files of a stopped cluster of one node, which are removed on drop.
@@ -104,12 +95,16 @@ impl Home {
         self.spawn(Command::new(&self.dbos)).await
     }
 
-    /// Callgrind counts nothing until [`Node::instrument`].
-    pub async fn start_under_callgrind(&self) -> anyhow::Result<Node> {
-        let mut command = Command::new("valgrind");
-        command.args(["--quiet", "--tool=callgrind", "--instr-atstart=no"]);
-        command.arg("--callgrind-out-file=profile").arg(&self.dbos);
-        self.spawn(command).await
+    pub async fn start_under_callgrind(&self) -> anyhow::Result<(Node, Callgrind)> {
+        let node = self
+            .spawn(callgrind::command(&self.dbos, self.folder()))
+            .await?;
+        let counter = Callgrind::of(node.child.id(), self.folder());
+        Ok((node, counter))
+    }
+
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
     }
 
     async fn spawn(&self, mut command: Command) -> anyhow::Result<Node> {
@@ -119,9 +114,6 @@ impl Home {
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         let mut node = Node {
             child: child.context("cannot start the node")?,
-            folder: folder.into(),
-            dumps: 0,
-            instructions: 0.0,
         };
         let start = Instant::now();
         while let Err(error) = self.target().version().await {
@@ -135,53 +127,25 @@ impl Home {
         Ok(node)
     }
 
-    /// The syncs of the running node's log since its start.
-    pub fn syncs(&self) -> anyhow::Result<f64> {
+    /// The value of a metric of the running node.
+    pub fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port + METRICS_PORT_OFFSET))?;
         stream.set_read_timeout(Some(STOP_TIMEOUT))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
         let mut metrics = String::new();
         stream.read_to_string(&mut metrics)?;
-        value(&metrics, SYNCS).with_context(|| format!("the node has no metric {SYNCS}"))
+        value(&metrics, &format!("{name} "))
+            .with_context(|| format!("the node has no metric {name}"))
     }
 }
 
 /// A node's process, which is stopped on drop.
 pub struct Node {
     child: Child,
-    folder: PathBuf,
-    /// The profiles that callgrind has written, and the sum of their instructions.
-    pub dumps: u32,
-    instructions: f64,
 }
 
 impl Node {
-    fn control(&self, flag: &str) -> anyhow::Result<()> {
-        let pid = self.child.id().to_string();
-        runs::output(Command::new("callgrind_control").args([flag, &pid])).map(drop)
-    }
-
-    /// Turns counting on or off. The node is ten times faster without it.
-    pub fn instrument(&self, on: bool) -> anyhow::Result<()> {
-        self.control(if on { "--instr=on" } else { "--instr=off" })
-    }
-
-    /// The instructions of all threads so far. Each call ends one profile and starts the next.
-    pub fn instructions(&mut self) -> anyhow::Result<f64> {
-        self.control("--dump")?;
-        self.dumps += 1;
-        let profile = fs::read_to_string(self.profile(self.dumps));
-        let profile = profile.context("callgrind has written no profile")?;
-        self.instructions += value(&profile, "totals:").context("a profile has no totals")?;
-        Ok(self.instructions)
-    }
-
-    /// The profile that this call of [`Node::instructions`] has ended, from 1.
-    pub fn profile(&self, number: u32) -> PathBuf {
-        self.folder.join(format!("profile.{number}"))
-    }
-
     /// Waits until a node that has just started has scanned its stores. That scan happens once,
     /// and can take more instructions than a whole series.
     pub async fn await_first_scan(&self) -> anyhow::Result<()> {

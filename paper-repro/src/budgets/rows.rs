@@ -1,6 +1,7 @@
 //! The operations whose costs are counted, and their regression bounds.
 
 use anyhow::ensure;
+use bench::messages::Shape::PingPong;
 use bench::messages::{self, Shape};
 use bench::{Kind, queues};
 
@@ -9,6 +10,9 @@ use crate::systems::Durability::{self, Fsync, Memory};
 
 const BATCH: u32 = 20;
 const RECEIVERS: u32 = 40;
+const SENDERS: u32 = 10;
+const SMALL: usize = 64;
+const LARGE: usize = 8192;
 
 pub enum Work {
     Bench {
@@ -19,6 +23,13 @@ pub enum Work {
     Pgbench(&'static str),
 }
 
+/// Whose instructions a row counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    Node,
+    Client,
+}
+
 pub struct Row {
     pub name: &'static str,
     /// What one unit is, for the output.
@@ -27,9 +38,8 @@ pub struct Row {
     pub durability: Durability,
     /// Operations of the long series, which should take a few seconds under callgrind.
     pub operations: u64,
-    /// An earlier row whose operation is subtracted from this one's.
-    pub baseline: Option<&'static str>,
-    /// The units in what remains of one operation.
+    pub side: Side,
+    /// The units in one operation.
     pub units: u32,
     /// A release build that needs more per unit has regressed.
     pub instructions_max: u64,
@@ -43,7 +53,7 @@ impl Row {
             work,
             durability: Memory,
             operations,
-            baseline: None,
+            side: Side::Node,
             units: 1,
             instructions_max: 0,
         }
@@ -54,14 +64,43 @@ fn alone(kind: Kind) -> Work {
     Work::Bench { kind, in_flight: 1 }
 }
 
-fn rounds(shape: Shape) -> Work {
-    alone(Kind::Ipc(messages::Spec {
+/// As in Figures 6 to 8.
+fn at_most_once(shape: Shape, size: usize) -> messages::Spec {
+    messages::Spec {
         shape,
-        size: 64,
+        size,
         outstanding: BATCH,
         pairs: 1,
         receivers: RECEIVERS,
-    }))
+        at_most_once: true,
+    }
+}
+
+fn exactly_once(shape: Shape, size: usize) -> messages::Spec {
+    messages::Spec {
+        at_most_once: false,
+        ..at_most_once(shape, size)
+    }
+}
+
+fn rounds(name: &'static str, spec: messages::Spec, senders: u32, instructions_max: u64) -> Row {
+    let work = Work::Bench {
+        kind: Kind::Ipc(spec),
+        in_flight: senders,
+    };
+    Row {
+        instructions_max,
+        ..Row::new(name, "round", work, if senders > 1 { 1000 } else { 400 })
+    }
+}
+
+fn fan_out(name: &'static str, shape: Shape, instructions_max: u64) -> Row {
+    Row {
+        unit: "message",
+        units: 2 * RECEIVERS,
+        operations: 50,
+        ..rounds(name, at_most_once(shape, SMALL), 1, instructions_max)
+    }
 }
 
 fn fifo(in_flight: u32) -> Work {
@@ -89,33 +128,46 @@ pub fn all() -> Vec<Row> {
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
-        Row {
-            instructions_max: 215_000,
-            ..Row::new("ping-pong", "round", rounds(Shape::PingPong), 400)
-        },
-        Row {
-            baseline: Some("ping-pong"),
-            units: 2 * (BATCH - 1),
-            instructions_max: 2_400,
-            ..Row::new("batch", "further message", rounds(Shape::Batch), 200)
-        },
-        Row {
-            units: 2 * RECEIVERS,
-            instructions_max: 56_000,
-            ..Row::new("fan-out", "message", rounds(Shape::FanOut), 30)
-        },
-        Row {
-            units: 2 * RECEIVERS,
-            instructions_max: 50_000,
-            ..Row::new("fan-out-shared", "message", rounds(Shape::FanOutShared), 30)
-        },
+        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 215_000),
+        rounds(
+            "ping-pong-10",
+            at_most_once(PingPong, SMALL),
+            SENDERS,
+            215_000,
+        ),
+        rounds(
+            "ping-pong-10-8k",
+            at_most_once(PingPong, LARGE),
+            SENDERS,
+            215_000,
+        ),
+        rounds(
+            "ping-pong-stored",
+            exactly_once(PingPong, SMALL),
+            1,
+            215_000,
+        ),
+        rounds(
+            "ping-pong-stored-8k",
+            exactly_once(PingPong, LARGE),
+            1,
+            285_000,
+        ),
+        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 291_000),
+        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 1_860_000),
+        fan_out("fan-out", Shape::FanOut, 56_000),
+        fan_out("fan-out-shared", Shape::FanOutShared, 50_000),
         Row {
             instructions_max: 88_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },
         Row {
             instructions_max: 59_000,
-            ..Row::new("fifo-64", "call", fifo(64), 3000)
+            ..Row::new("fifo-64", "call", fifo(64), 3200)
+        },
+        Row {
+            side: Side::Client,
+            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 80_000)
         },
         Row {
             instructions_max: 74_000,

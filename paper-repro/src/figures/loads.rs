@@ -109,6 +109,7 @@ fn plan_patterns(scale: Scale) -> Plan {
             shape,
             size,
             outstanding: 1,
+            at_most_once: false,
             pairs: 1,
             receivers,
         });

@@ -140,6 +140,7 @@ fn kinds() -> [Kind; 3] {
             shape: messages::Shape::SendReceive,
             size: 64,
             outstanding: 1,
+            at_most_once: false,
             pairs: 1,
             receivers: 1,
         }),

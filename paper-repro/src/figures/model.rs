@@ -167,6 +167,7 @@ fn plan(scale: Scale) -> Plan {
         shape: messages::Shape::PingPong,
         size: 64,
         outstanding: 1,
+        at_most_once: false,
         pairs: 16,
         receivers: 1,
     });

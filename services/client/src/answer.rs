@@ -1,6 +1,8 @@
-//! What a server answered, in memory of its own: what the read cache keeps and gives.
+//! What a server answered, in memory of its own: what the read cache keeps, and what the
+//! lean connection returns.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio_postgres::Row;
@@ -11,16 +13,20 @@ use crate::error::{Error, Result};
 /// Rows as a server gave them.
 #[derive(Clone)]
 pub struct Rows {
-    types: Box<[Type]>,
+    types: Arc<[Type]>,
     /// All values of all rows.
     body: Bytes,
     /// Where each value is in `body`, row by row; None: NULL.
-    cells: Box<[Cell]>,
+    cells: Vec<Cell>,
 }
 
-type Cell = Option<(u32, u32)>;
+pub(crate) type Cell = Option<(u32, u32)>;
 
 impl Rows {
+    pub(crate) fn new(types: Arc<[Type]>, body: Bytes, cells: Vec<Cell>) -> Self {
+        Self { types, body, cells }
+    }
+
     /// All columns but the last `hidden` ones.
     pub(crate) fn copy(rows: &[Row], hidden: usize) -> Result<Self> {
         let columns = rows.first().map_or(&[][..], |row| row.columns());
@@ -39,17 +45,19 @@ impl Rows {
                 cells.push(Some((place(from)?, place(body.len())?)));
             }
         }
+        cells.shrink_to_fit();
         Ok(Self {
             types: columns[..shown].iter().map(|c| c.type_().clone()).collect(),
             body: body.into(),
-            cells: cells.into(),
+            cells,
         })
     }
 
-    /// A result of `AWAIT ALL`: the length and the binary form of each value, row by row.
-    pub(crate) fn of_pushed(types: &[Type], body: &[u8]) -> Result<Self> {
+    /// A result of a standing call: the length and the binary form of each value, row by row.
+    pub(crate) fn of_pushed(types: &Arc<[Type]>, body: Bytes) -> Result<Self> {
         let end = u32::try_from(body.len()).map_err(|_| too_large())?;
-        let (mut rest, mut cells) = (body, Vec::new());
+        let mut rest = &body[..];
+        let mut cells = Vec::with_capacity(types.len());
         while let Some((length, after)) = rest.split_first_chunk() {
             let length = u32::try_from(i32::from_be_bytes(*length)).ok();
             let from = end - after.len() as u32;
@@ -60,11 +68,7 @@ impl Rows {
         if !rest.is_empty() || !cells.len().is_multiple_of(types.len()) {
             return Err(unexpected("a row is cut short"));
         }
-        Ok(Self {
-            types: types.into(),
-            body: Bytes::copy_from_slice(body),
-            cells: cells.into(),
-        })
+        Ok(Self::new(Arc::clone(types), body, cells))
     }
 
     pub(crate) fn has_same_values(&self, other: &Self) -> bool {

@@ -30,6 +30,7 @@ use crate::lane::{Lane, Shared};
 use crate::recalls;
 use crate::retry::Repeatable;
 use crate::target::Target;
+use crate::wire::{Lean, Library, Wire};
 
 /// How often a client looks whether leaders have moved while nothing fails.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,6 +98,7 @@ pub struct Client {
 struct Inner {
     shared: Arc<Shared>,
     calls: Lanes,
+    lean_calls: Lanes<Lean>,
     reads: Lanes,
     anywhere: Lane,
     /// Lanes on which nobody waits now, by partition.
@@ -107,9 +109,9 @@ struct Inner {
 }
 
 /// Lanes by partition, several to each.
-struct Lanes {
+struct Lanes<W: Wire = Library> {
     partitions: usize,
-    lanes: Vec<Lane>,
+    lanes: Vec<Lane<W>>,
 }
 
 impl Client {
@@ -182,6 +184,9 @@ impl Client {
         let calls = Lanes::new(partitions, options.connections, |place| {
             lane_of_calls(&shared, place)
         });
+        let lean_calls = Lanes::new(partitions, options.connections, |place| {
+            lane_of_calls(&shared, place)
+        });
         let reads = Lanes::new(
             partitions,
             if is_kernel { partitions } else { 0 },
@@ -192,6 +197,7 @@ impl Client {
         let inner = Arc::new(Inner {
             shared,
             calls,
+            lean_calls,
             reads,
             anywhere,
             waiting: Mutex::default(),
@@ -219,6 +225,19 @@ impl Client {
             .calls
             .of_slot(slot)
             .query(sql, params, Repeatable::No)
+            .await
+    }
+
+    /// As [`Client::call`], at about half the cost in the client. It has connections of its own.
+    pub async fn call_rows<'a>(
+        &self,
+        key: impl Into<PartitionKey<'a>>,
+        sql: &str,
+        params: Params<'_>,
+    ) -> Result<Rows> {
+        let lane = self.inner.lean_calls.of_slot(key.into().slot());
+        let _permit = self.permit().await?;
+        lane.query_waiting(sql, params, Repeatable::No, Duration::ZERO)
             .await
     }
 
@@ -474,16 +493,16 @@ fn cache_of(options: &Options, is_kernel: bool) -> Result<Option<Arc<Cache>>> {
 }
 
 /// Numbered in a session of its own, where there are sessions.
-fn lane_of_calls(shared: &Arc<Shared>, place: Place) -> Lane {
+fn lane_of_calls<W: Wire>(shared: &Arc<Shared>, place: Place) -> Lane<W> {
     match shared.cluster.kind() {
         ServerKind::KernelDb => Lane::with_session(shared.clone(), place),
         ServerKind::PostgreSql => Lane::without_session(shared.clone(), place, Repeatable::No),
     }
 }
 
-impl Lanes {
+impl<W: Wire> Lanes<W> {
     /// `wanted` lanes rounded up to a whole number per partition; none if `wanted` is 0.
-    fn new(partitions: usize, wanted: usize, lane: impl Fn(Place) -> Lane) -> Self {
+    fn new(partitions: usize, wanted: usize, lane: impl Fn(Place) -> Lane<W>) -> Self {
         let count = wanted.div_ceil(partitions) * partitions;
         let place = |i: usize| Place::Partition(u32::try_from(i % partitions).unwrap_or(0));
         Self {
@@ -493,7 +512,7 @@ impl Lanes {
     }
 
     /// Equal keys always share a lane, so that their calls keep their order.
-    fn of_slot(&self, slot: u16) -> &Lane {
+    fn of_slot(&self, slot: u16) -> &Lane<W> {
         let slot = usize::from(slot);
         let partition = slot % self.partitions;
         let per_partition = self.lanes.len() / self.partitions;

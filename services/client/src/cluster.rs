@@ -195,13 +195,16 @@ impl Cluster {
         let Place::Partition(partition) = place else {
             return false;
         };
-        let topology = self.topology();
+        let topology = lock(&self.topology);
+        if topology.leader(partition) == endpoint.node_id {
+            return false;
+        }
         let leader = topology
             .leader(partition)
             .filter(|leader| topology.nodes.iter().any(|n| n.node_id == *leader));
         // Behind a forwarded port the leader is out of reach, and the connected node forwards calls.
         let is_reachable = |leader| self.endpoint_of(&topology, leader).is_some();
-        leader != endpoint.node_id && leader.is_some_and(is_reachable)
+        leader.is_some_and(is_reachable)
     }
 
     fn endpoint_of(&self, topology: &Topology, node_id: i32) -> Option<Endpoint> {
@@ -259,7 +262,7 @@ fn kind_of(version: &str) -> ServerKind {
 
 /// Opens a connection and returns it with the server's `version()`.
 async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String)> {
-    let connection = Connection::open(seed, None).await;
+    let connection = <Connection>::open(seed, None).await;
     let connection = connection.map_err(Failure::into_error)?;
     let messages = connection.simple_query("SELECT version()").await;
     let rows = rows_of(messages.map_err(Failure::into_error)?);
@@ -268,7 +271,7 @@ async fn open_and_identify(seed: &Endpoint) -> Result<(Connection, String)> {
 }
 
 async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {
-    let connection = Connection::open(way, None).await;
+    let connection = <Connection>::open(way, None).await;
     let connection = connection.map_err(Failure::into_error)?;
     Ok((ask(&connection).await?, connection))
 }

@@ -9,8 +9,6 @@
 //! goes `SHOW dbos.request`, and one that was not counted is never numbered again. What this relies on: a statement that
 //! was counted once on a connection is counted whenever it is executed there, whether it succeeds or fails.
 
-use std::collections::HashMap;
-use std::error::Error as _;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -18,14 +16,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Row, RowStream, SimpleQueryMessage, Statement};
+use foldhash::HashMap;
+use futures::future::BoxFuture;
+use tokio_postgres::SimpleQueryMessage;
+use tokio_postgres::types::ToSql;
 
 use crate::error::{Class, Error};
-use crate::retry::{Failure, classify};
+use crate::retry::Failure;
 use crate::target::Endpoint;
-use crate::transport::{Connected, Transport};
+use crate::transport::Transport;
 use crate::window::{self, Window};
+use crate::wire::{Lean, Library, Wire, WireError};
 
 /// Prepared statements kept by a connection; a program with more texts than this prepares them again.
 const STATEMENTS_MAX: usize = 1024;
@@ -47,8 +48,8 @@ pub struct SessionStart {
 }
 
 /// A prepared statement, and whether the server counts it.
-pub struct Prepared {
-    statement: Statement,
+pub struct Prepared<W: Wire = Library> {
+    pub statement: W::Statement,
     counting: AtomicU8,
 }
 
@@ -57,22 +58,32 @@ const COUNTING_UNKNOWN: u8 = 0;
 const COUNTED: u8 = 1;
 const NOT_COUNTED: u8 = 2;
 
-pub struct Connection {
-    client: tokio_postgres::Client,
+pub struct Connection<W: Wire = Library> {
+    pub wire: W,
     endpoint: Endpoint,
     session: Option<u128>,
-    statements: Mutex<HashMap<Box<str>, Arc<Prepared>>>,
+    statements: Mutex<HashMap<Box<str>, Arc<Prepared<W>>>>,
     /// The number the server will give the next request; `None` when that is not known.
     next: Mutex<Option<u64>>,
     /// Locked after `next`. `None` if the server does not know the setting.
     window: Mutex<Option<Window>>,
     retired: AtomicBool,
     flushes_last: AtomicBool,
-    driver: tokio::task::AbortHandle,
 }
 
-impl Connection {
-    pub async fn open(endpoint: &Endpoint, session: Option<SessionStart>) -> Result<Self, Failure> {
+impl<W: Wire> Connection<W> {
+    /// The future is large, so it is in a box.
+    pub fn open(
+        endpoint: &Endpoint,
+        session: Option<SessionStart>,
+    ) -> BoxFuture<'_, Result<Self, Failure>> {
+        Box::pin(Self::open_any_release(endpoint, session))
+    }
+
+    async fn open_any_release(
+        endpoint: &Endpoint,
+        session: Option<SessionStart>,
+    ) -> Result<Self, Failure> {
         match Self::open_for(endpoint, session, true).await {
             // Release 46ffae7 refuses the option that names the partition.
             Err(Failure::Answered(error) | Failure::NotSent(error))
@@ -106,9 +117,9 @@ impl Connection {
             |_| Failure::NotSent(Error::environment(format!("{endpoint} does not answer")));
         let transport = Transport::selected().map_err(Failure::Answered)?;
         let opening = tokio::time::timeout(OPEN_TIMEOUT, transport.open(endpoint, &login));
-        let Connected { client, driver, .. } = opening.await.map_err(silent)??;
+        let (wire, _) = opening.await.map_err(silent)??;
         Ok(Self {
-            client,
+            wire,
             endpoint: endpoint.clone(),
             session: session.map(|s| s.id),
             statements: Mutex::default(),
@@ -116,7 +127,6 @@ impl Connection {
             window: Mutex::new(Some(Window::new())),
             retired: AtomicBool::new(false),
             flushes_last: AtomicBool::new(false),
-            driver: driver.abort_handle(),
         })
     }
 
@@ -131,7 +141,7 @@ impl Connection {
 
     /// False once it is closed or retired: new requests go to another connection.
     pub fn is_usable(&self) -> bool {
-        !self.retired.load(Ordering::Relaxed) && !self.client.is_closed()
+        !self.retired.load(Ordering::Relaxed) && !self.wire.is_closed()
     }
 
     /// Takes no new requests; those in flight go on.
@@ -141,22 +151,19 @@ impl Connection {
 
     /// Closes the socket at once. A dropped connection stays open until its last response.
     pub fn hang_up(&self) {
-        self.driver.abort();
+        self.wire.hang_up();
     }
 
-    pub async fn prepare(&self, sql: &str) -> Result<Arc<Prepared>, Failure> {
+    pub async fn prepare(&self, sql: &str) -> Result<Arc<Prepared<W>>, Failure> {
         if let Some(statement) = lock(&self.statements).get(sql) {
             return Ok(statement.clone());
         }
         // Preparing has no effect, so a connection lost meanwhile means that nothing was sent.
-        let statement =
-            self.client
-                .prepare(sql)
-                .await
-                .map_err(|error| match self.failure(&error, false) {
-                    Failure::Lost(error) => Failure::NotSent(error),
-                    failure => failure,
-                })?;
+        let prepared = Box::pin(self.wire.prepare(sql, &self.endpoint)).await;
+        let statement = prepared.map_err(|error| match self.failure(error, false) {
+            Failure::Lost(error) => Failure::NotSent(error),
+            failure => failure,
+        })?;
         let mut statements = lock(&self.statements);
         if statements.len() >= STATEMENTS_MAX {
             statements.clear();
@@ -184,59 +191,24 @@ impl Connection {
 
     /// Several statements in one simple query: one transaction.
     pub async fn batch(&self, sql: &str) -> Result<(), Failure> {
-        self.client
-            .batch_execute(sql)
-            .await
-            .map_err(|error| self.failure(&error, false))
-    }
-
-    pub async fn simple_query(&self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
-        self.client
-            .simple_query(sql)
-            .await
-            .map_err(|error| self.failure(&error, false))
-    }
-
-    /// Runs a statement that is not retained, with the parameter types of `like`.
-    pub async fn query_once(
-        &self,
-        sql: &str,
-        like: &Prepared,
-        params: Params<'_>,
-    ) -> Result<(), Failure> {
-        let types = like.statement.params();
-        if types.len() != params.len() {
-            let message = format!("expected {} parameters, got {}", types.len(), params.len());
-            return Err(Failure::Answered(Error::request(message)));
-        }
-        let typed: Vec<_> = params.iter().copied().zip(types.iter().cloned()).collect();
-        let result = self.client.query_typed(sql, &typed).await;
-        result.map(drop).map_err(|error| self.failure(&error, true))
-    }
-
-    /// Runs a statement without a number, and returns its rows as they arrive. The first poll sends it.
-    pub async fn stream<const N: usize>(
-        &self,
-        prepared: &Prepared,
-        params: [&(dyn ToSql + Sync); N],
-    ) -> Result<RowStream, tokio_postgres::Error> {
-        self.client.query_raw(&prepared.statement, params).await
+        let result = self.wire.simple(sql).await;
+        result.map(drop).map_err(|error| self.failure(error, false))
     }
 
     /// Runs a statement that has no number. `sent` turns true when it may be on the wire.
     pub async fn query(
         &self,
-        prepared: &Prepared,
+        prepared: &Prepared<W>,
         params: Params<'_>,
         sent: &AtomicBool,
-    ) -> Result<Vec<Row>, Failure> {
-        let mut query = pin!(self.client.query(&prepared.statement, params));
+    ) -> Result<W::Rows, Failure> {
+        let mut query = pin!(self.wire.query(&prepared.statement, params));
         let mut first = true;
         poll_fn(|cx| {
             sent.store(true, Ordering::Relaxed);
             let poll = query.as_mut().poll(cx);
             let at_once = std::mem::take(&mut first);
-            poll.map(|result| result.map_err(|error| self.failure(&error, at_once)))
+            poll.map(|result| result.map_err(|error| self.failure(error, at_once)))
         })
         .await
     }
@@ -247,11 +219,11 @@ impl Connection {
         &self,
         (number, again): (u64, bool),
         oldest: u64,
-        prepared: &Prepared,
+        prepared: &Prepared<W>,
         params: Params<'_>,
         sent: &AtomicBool,
-    ) -> Result<Vec<Row>, Failure> {
-        let mut query = pin!(self.client.query(&prepared.statement, params));
+    ) -> Result<W::Rows, Failure> {
+        let mut query = pin!(self.wire.query(&prepared.statement, params));
         let (mut resize, mut set, mut show) = (None, None, None);
         let mut polls = 0_u64;
         let result = poll_fn(|cx| {
@@ -270,11 +242,11 @@ impl Connection {
             }
             sent.store(true, Ordering::Relaxed);
             let first = query.as_mut().poll(cx);
-            let encoded = !matches!(&first, Poll::Ready(Err(error)) if is_encoding(error));
+            let encoded = !matches!(&first, Poll::Ready(Err(WireError::Local(_))));
             sent.store(encoded, Ordering::Relaxed);
             *next = Some(if encoded { number + 1 } else { number });
             if encoded && prepared.counting.load(Ordering::Relaxed) == COUNTING_UNKNOWN {
-                show = begin(self.client.simple_query("SHOW dbos.request"), cx);
+                show = begin(self.wire.simple("SHOW dbos.request"), cx);
                 *next = None;
             }
             first
@@ -295,15 +267,16 @@ impl Connection {
             && result.is_ok()
         {
             // Not knowing is harmless: the next run asks again.
-            prepared.learn_counting(number, show.await.ok());
+            prepared.learn_counting(number, show.await.ok().flatten());
         }
-        result.map_err(|error| self.failure(&error, polls == 1))
+        result.map_err(|error| self.failure(error, polls == 1))
     }
 
     /// Release 46ffae7 does not know the setting. After any other error the server's window may be
     /// too narrow, so the connection takes no further calls.
-    fn give_up_window(&self, error: &tokio_postgres::Error) {
-        if error.code().map(|state| state.code()) == Some(sqlstate::UNDEFINED_OBJECT) {
+    fn give_up_window(&self, error: &WireError) {
+        if matches!(error, WireError::Server(e) if e.sqlstate() == Some(sqlstate::UNDEFINED_OBJECT))
+        {
             *lock(&self.window) = None;
         } else {
             self.retire();
@@ -311,52 +284,56 @@ impl Connection {
     }
 
     /// Sets the number of the next request, or the window.
-    async fn set(&self, setting: &'static str, number: u64) -> Result<(), tokio_postgres::Error> {
+    async fn set(&self, setting: &'static str, number: u64) -> Result<(), WireError> {
         let set = format!("SET {setting} TO {number}");
-        self.client.batch_execute(&set).await
+        self.wire.simple(&set).await.map(drop)
     }
 
     /// `at_once`: the very first poll failed, so that an error which is not the connection's is one of encoding.
-    fn failure(&self, error: &tokio_postgres::Error, at_once: bool) -> Failure {
-        if let Some(answer) = error.as_db_error() {
-            return Failure::Answered(Error::from_server(classify(answer.code().code()), answer));
+    fn failure(&self, error: WireError, at_once: bool) -> Failure {
+        match error {
+            WireError::Server(error) => Failure::Answered(error),
+            WireError::Local(cause) if at_once => Failure::Answered(Error::request(cause)),
+            WireError::Local(cause) | WireError::Closed(cause) => {
+                self.retire();
+                let message = format!("connection to {} lost: {cause}", self.endpoint);
+                Failure::Lost(Error::new(Class::Unknown, message))
+            }
         }
-        if at_once && is_encoding(error) {
-            let cause = error
-                .source()
-                .map(|cause| format!(": {cause}"))
-                .unwrap_or_default();
-            return Failure::Answered(Error::request(format!("{error}{cause}")));
-        }
-        self.retire();
-        Failure::Lost(Error::new(
-            Class::Unknown,
-            format!("connection to {} lost: {error}", self.endpoint),
-        ))
     }
 }
 
-impl Prepared {
-    pub fn column_types(&self) -> Box<[Type]> {
-        let columns = self.statement.columns().iter();
-        columns.map(|column| column.type_().clone()).collect()
+impl Connection {
+    pub async fn simple_query(&self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Failure> {
+        let messages = self.wire.client.simple_query(sql).await;
+        messages.map_err(|error| self.failure(error.into(), false))
     }
+}
 
+impl Connection<Lean> {
+    /// Runs a statement that is not retained, with the parameter types of `like`.
+    pub async fn query_once(
+        &self,
+        sql: &str,
+        like: &Prepared<Lean>,
+        params: Params<'_>,
+    ) -> Result<(), Failure> {
+        let result = self.wire.query_once(sql, &like.statement, params).await;
+        // I11: a server that refuses a statement before it runs loses its count of requests.
+        *lock(&self.next) = None;
+        result.map_err(|error| self.failure(error, true))
+    }
+}
+
+impl<W: Wire> Prepared<W> {
     /// The server does not count it: it touches no table, and may be repeated without a number.
     pub fn is_uncounted(&self) -> bool {
         self.counting.load(Ordering::Relaxed) == NOT_COUNTED
     }
 
     /// From what the server's counter was right behind request `number`.
-    fn learn_counting(&self, number: u64, shown: Option<Vec<SimpleQueryMessage>>) {
-        let row = shown
-            .into_iter()
-            .flatten()
-            .find_map(|message| match message {
-                SimpleQueryMessage::Row(row) => row.get(0)?.parse::<u64>().ok(),
-                _ => None,
-            });
-        match row {
+    fn learn_counting(&self, number: u64, shown: Option<String>) {
+        match shown.and_then(|shown| shown.parse::<u64>().ok()) {
             Some(next) if next == number + 1 => self.counting.store(COUNTED, Ordering::Relaxed),
             Some(next) if next == number => self.counting.store(NOT_COUNTED, Ordering::Relaxed),
             _ => {}
@@ -369,14 +346,6 @@ fn begin<F: Future>(future: F, cx: &mut Context<'_>) -> Option<Pin<Box<F>>> {
     let mut future = Box::pin(future);
     let pending = future.as_mut().poll(cx).is_pending();
     pending.then_some(future)
-}
-
-/// An error that is neither the server's nor the connection's.
-fn is_encoding(error: &tokio_postgres::Error) -> bool {
-    let is_io = error
-        .source()
-        .is_some_and(|cause| cause.is::<std::io::Error>());
-    error.as_db_error().is_none() && !error.is_closed() && !is_io
 }
 
 /// The failure for an error of [`Login::connect`](crate::Login::connect).

@@ -84,19 +84,25 @@ impl Error {
         self
     }
 
+    pub(crate) fn with_details(
+        mut self,
+        detail: Option<&str>,
+        hint: Option<&str>,
+        position: Option<u32>,
+    ) -> Self {
+        self.0.detail = detail.map(str::to_owned);
+        self.0.hint = hint.map(str::to_owned);
+        self.0.position = position;
+        self
+    }
+
     pub(crate) fn from_server(class: Class, error: &tokio_postgres::error::DbError) -> Self {
         let position = match error.position() {
             Some(tokio_postgres::error::ErrorPosition::Original(position)) => Some(*position),
             _ => None,
         };
-        Self(Box::new(Inner {
-            class,
-            sqlstate: Some(error.code().code().to_owned()),
-            message: error.message().to_owned(),
-            detail: error.detail().map(str::to_owned),
-            hint: error.hint().map(str::to_owned),
-            position,
-        }))
+        let answer = Self::new(class, error.message()).sqlstate_is(error.code().code());
+        answer.with_details(error.detail(), error.hint(), position)
     }
 
     pub fn class(&self) -> Class {

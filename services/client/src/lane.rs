@@ -17,13 +17,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
-use tokio_postgres::Row;
 
 use crate::cluster::{Cluster, Place};
 use crate::connection::{Connection, Params, Prepared, SessionStart, lock};
 use crate::error::{Class, Error, Result};
 use crate::numbers::Numbers;
 use crate::retry::{Attempts, Failure, Next, Repeatable, is_about_session};
+use crate::wire::{Library, Wire};
 
 /// What an attempt gets that starts right before the deadline: cut shorter, its outcome would be unknown for no reason.
 const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(500);
@@ -41,13 +41,13 @@ pub struct Shared {
     pub connects: AtomicU64,
 }
 
-pub struct Lane {
+pub struct Lane<W: Wire = Library> {
     shared: Arc<Shared>,
     place: Place,
     /// The session of new calls.
     session: Option<Mutex<Arc<Session>>>,
     repeatable: Repeatable,
-    connection: Mutex<Option<Arc<Connection>>>,
+    connection: Mutex<Option<Arc<Connection<W>>>>,
     connecting: tokio::sync::Mutex<usize>,
 }
 
@@ -65,7 +65,7 @@ struct Ticket {
     used: bool,
 }
 
-impl Lane {
+impl<W: Wire> Lane<W> {
     /// For calls on a cluster: numbered in a session of its own.
     pub fn with_session(shared: Arc<Shared>, place: Place) -> Self {
         Self::new(
@@ -87,7 +87,7 @@ impl Lane {
     }
 
     /// The connection of the lane's next call.
-    pub async fn open(&self) -> Result<Arc<Connection>, Failure> {
+    pub async fn open(&self) -> Result<Arc<Connection<W>>, Failure> {
         self.connection(self.current_session().as_ref()).await
     }
 
@@ -125,7 +125,7 @@ impl Lane {
         sql: &str,
         params: Params<'_>,
         repeatable: Repeatable,
-    ) -> Result<Vec<Row>> {
+    ) -> Result<W::Rows> {
         self.query_waiting(sql, params, repeatable, Duration::ZERO)
             .await
     }
@@ -137,7 +137,7 @@ impl Lane {
         params: Params<'_>,
         repeatable: Repeatable,
         wait: Duration,
-    ) -> Result<Vec<Row>> {
+    ) -> Result<W::Rows> {
         let mut ticket = None;
         let deadline = self.shared.deadline.saturating_add(wait);
         let mut attempts = Attempts::new(self.repeatable.or(repeatable), deadline);
@@ -181,7 +181,7 @@ impl Lane {
         params: Params<'_>,
         ticket: &mut Option<Ticket>,
         sent: &AtomicBool,
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<W::Rows, Failure> {
         let session = ticket
             .as_ref()
             .map(|ticket| ticket.session.clone())
@@ -216,11 +216,11 @@ impl Lane {
     async fn call(
         &self,
         ticket: &mut Ticket,
-        connection: &Connection,
-        prepared: &Prepared,
+        connection: &Connection<W>,
+        prepared: &Prepared<W>,
         params: Params<'_>,
         sent: &AtomicBool,
-    ) -> Result<Vec<Row>, Failure> {
+    ) -> Result<W::Rows, Failure> {
         let again = std::mem::replace(&mut ticket.used, true);
         let oldest = lock(&ticket.session.numbers).oldest();
         let call = connection.call((ticket.number, again), oldest, prepared, params, sent);
@@ -316,7 +316,10 @@ impl Lane {
     }
 
     /// The connection to use now for a session; opens one if there is none, it is lost, or the leader is elsewhere.
-    async fn connection(&self, session: Option<&Arc<Session>>) -> Result<Arc<Connection>, Failure> {
+    async fn connection(
+        &self,
+        session: Option<&Arc<Session>>,
+    ) -> Result<Arc<Connection<W>>, Failure> {
         let id = session.map(|session| session.id);
         if let Some(connection) = self.current(id) {
             return Ok(connection);
@@ -335,14 +338,13 @@ impl Lane {
             id: s.id,
             next: lock(&s.numbers).next(),
         });
-        // In a box: futures of calls stay small.
-        let connection = Arc::new(Box::pin(Connection::open(&endpoint, start)).await?);
+        let connection = Arc::new(Connection::open(&endpoint, start).await?);
         self.shared.connects.fetch_add(1, Ordering::Relaxed);
         *lock(&self.connection) = Some(connection.clone());
         Ok(connection)
     }
 
-    fn current(&self, session: Option<u128>) -> Option<Arc<Connection>> {
+    fn current(&self, session: Option<u128>) -> Option<Arc<Connection<W>>> {
         let connection = lock(&self.connection);
         let usable = connection.as_ref().filter(|connection| {
             connection.is_usable()

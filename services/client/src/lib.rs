@@ -5,6 +5,7 @@
 //!   over all partitions, `install_schema`. All are `async`, take `&self`, and are pipelined when polled together.
 //!   On a cluster a call goes straight to the leader of its key's partition and follows it when it moves; calls are
 //!   numbered within a session, so that one whose outcome is unknown is retried and runs at most once (I11).
+//! * [`Client::call_rows`]: as `call`, over a lean connection that costs the client about half as much.
 //! * [`Client::stand`] and [`Client::watch`]: a [`StandingCall`] gets results as the leader commits them.
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
@@ -16,7 +17,7 @@
 //!
 //! Order: calls with keys of one partition that are first polled in order are sent in order, and without a failure they
 //! run in that order, but for those that write in several partitions: these run side by side with what is sent after them.
-//! A retry may run behind later calls. Whoever needs an order awaits the earlier call.
+//! `call` and `call_rows` have separate connections, and no order between them. A retry may run behind later calls. Whoever needs an order awaits the earlier call.
 //!
 //! Left out: transaction blocks, COPY, notifications.
 
@@ -46,6 +47,7 @@ mod target;
 pub mod testing;
 mod transport;
 mod window;
+mod wire;
 
 pub use answer::Rows;
 pub use cache::{CacheStats, Kept, Lease, LeaseId, RecallHook};

@@ -14,20 +14,18 @@ use std::str::FromStr;
 use std::sync::Mutex;
 
 use shm_stream::SOCKET_SUFFIX;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
+use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Config, NoTls};
 
 use crate::connection::{lock, not_connected};
 use crate::error::{Error, Result};
 use crate::login::Login;
 use crate::retry::Failure;
+use crate::wire::{Library, Wire};
 
-/// The ParameterStatus with a node's offer.
-const OFFER: &str = "dbos.unix_socket";
 const VARIABLE: &str = "DBOS_TRANSPORT";
 
 static SELECTED: Mutex<Option<Transport>> = Mutex::new(None);
@@ -77,15 +75,20 @@ impl Transport {
         let login = Login::parse(url)
             .map_err(|error| Error::environment(format!("cannot understand the URL: {error}")))?;
         let opened = self.open(&"the server", &login).await;
-        opened.map_err(Failure::into_error)
+        let (Library { client, driver, .. }, transport) = opened.map_err(Failure::into_error)?;
+        Ok(Connected {
+            client,
+            driver,
+            transport,
+        })
     }
 
-    /// Errors call the server `endpoint`.
-    pub(crate) async fn open(
+    /// Also returns the transport that it has taken. Errors call the server `endpoint`.
+    pub(crate) async fn open<W: Wire>(
         self,
         endpoint: &(impl fmt::Display + Sync),
         login: &Login,
-    ) -> Result<Connected, Failure> {
+    ) -> Result<(W, Self), Failure> {
         let config = &login.config;
         let address = match (config.get_hosts(), config.get_ports()) {
             ([Host::Tcp(host)], [port]) if self != Self::Tcp => Some((host.clone(), *port)),
@@ -99,14 +102,13 @@ impl Transport {
         {
             return Ok(connected);
         }
-        let connected = login.connect().await;
-        let (client, connection) = connected.map_err(|error| not_connected(endpoint, error))?;
-        let offer = connection.parameter(OFFER).and_then(Offer::parse);
+        let connected = login.connect_attributed().await;
+        let direct: W = connected.map_err(|error| not_connected(endpoint, error))?;
+        let offer = direct.offer().and_then(Offer::parse);
         let transport = match config.get_hosts() {
             [Host::Unix(_)] => Self::Unix,
             _ => Self::Tcp,
         };
-        let direct = Connected::new(client, connection, transport);
         let mut cause = "the server offers none at this address".to_owned();
         if let Some((offer, address)) = offer.zip(address).filter(|(o, a)| o.is_for(&a.0, a.1)) {
             match offer.log_in(self, login).await {
@@ -126,36 +128,7 @@ impl Transport {
             let hint = "use the transport auto or tcp, or check the node's socket_directory";
             return Err(Failure::Answered(Error::environment(message).hint(hint)));
         }
-        Ok(direct)
-    }
-}
-
-impl Connected {
-    async fn over(
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        config: &Config,
-        transport: Transport,
-    ) -> std::io::Result<Self> {
-        let connected = config.connect_raw(stream, NoTls).await;
-        let (client, connection) = connected.map_err(std::io::Error::other)?;
-        Ok(Self::new(client, connection, transport))
-    }
-
-    fn new(
-        client: tokio_postgres::Client,
-        connection: impl Future<Output = Result<(), tokio_postgres::Error>> + Send + 'static,
-        transport: Transport,
-    ) -> Self {
-        let driver = tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "connection ended");
-            }
-        });
-        Self {
-            client,
-            driver,
-            transport,
-        }
+        Ok((direct, transport))
     }
 }
 
@@ -188,7 +161,11 @@ impl Offer {
     }
 
     /// As [`Login::connect`], leaves the attribution out for a node that does not know it.
-    async fn log_in(&self, wanted: Transport, login: &Login) -> std::io::Result<Connected> {
+    async fn log_in<W: Wire>(
+        &self,
+        wanted: Transport,
+        login: &Login,
+    ) -> std::io::Result<(W, Transport)> {
         let is_unknown_setting = |error: &std::io::Error| {
             let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
             cause.and_then(tokio_postgres::Error::code) == Some(&SqlState::UNDEFINED_OBJECT)
@@ -199,12 +176,18 @@ impl Offer {
         }
     }
 
-    async fn connect(&self, wanted: Transport, config: &Config) -> std::io::Result<Connected> {
+    async fn connect<W: Wire>(
+        &self,
+        wanted: Transport,
+        config: &Config,
+    ) -> std::io::Result<(W, Transport)> {
         if wanted != Transport::SharedMemory {
-            return Connected::over(self.dial("").await?, config, Transport::Unix).await;
+            let wire = W::over(self.dial("").await?, config).await;
+            return Ok((wire.map_err(std::io::Error::other)?, Transport::Unix));
         }
         let stream = shm_stream::Stream::connect(self.dial(SOCKET_SUFFIX).await?).await?;
-        Connected::over(stream, config, wanted).await
+        let wire = W::over(stream, config).await;
+        Ok((wire.map_err(std::io::Error::other)?, wanted))
     }
 
     /// Connects to the node's socket whose name ends with `suffix`.
@@ -269,7 +252,7 @@ mod tests {
         let other = std::process::id() + 1;
         let offer = Offer::parse(&format!("127.0.0.1:1 {other} @{name}")).unwrap();
         let error = offer
-            .connect(Transport::Unix, &Config::new())
+            .connect::<Library>(Transport::Unix, &Config::new())
             .await
             .err()
             .unwrap();

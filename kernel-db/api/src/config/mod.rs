@@ -161,7 +161,8 @@ settings! {
     /// survives a crash of every process, but not a crash of the operating system or a power
     /// failure.
     durability: Durability = Durability::Fsync;
-    /// Milliseconds per tick of the Raft clock, the unit of the next two settings.
+    /// Milliseconds per tick of the Raft clock, the unit of the next two settings. An event loop
+    /// looks at its sockets after a fifth of a tick, or after 10 ms if that is longer.
     tick_ms: u64 = 50;
     /// Ticks without contact with a leader before a replica starts an election. The actual timeout
     /// is random, between this value and twice this value.

@@ -299,9 +299,13 @@ impl ChangeBuffer {
 
 impl ApplyObserver for ChangeBuffer {
     fn applied(&self, group: u32, entries: &[AppliedEntry], store: &dyn StateStore) {
-        if self.has_readers.load(Ordering::SeqCst) {
+        if self.is_active() {
             self.add(group, entries, &store.meta(), Instant::now());
         }
+    }
+
+    fn is_active(&self) -> bool {
+        self.has_readers.load(Ordering::SeqCst)
     }
 }
 

@@ -46,7 +46,7 @@ pub struct Counters {
     /// Writes submitted to the log writer, and their bytes.
     pub log_writes: Cell<u64>,
     pub log_bytes: Cell<u64>,
-    /// Jobs submitted to the apply thread.
+    /// Batches of committed entries submitted to apply.
     pub applies: Cell<u64>,
     /// Raft messages, before they are put together per node.
     pub raft_messages: Cell<u64>,

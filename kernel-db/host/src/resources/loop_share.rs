@@ -6,6 +6,8 @@
 //! heavy roles pause for as long as that piece took. The pause ends early when the other roles fall
 //! silent, so a role that is alone never waits. Between pauses, a heavy role that is not alone runs one
 //! connection each time that the loop looks at its sockets.
+//!
+//! While one role has a busy loop to itself, the loop times only a sample of its pieces.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -29,6 +31,9 @@ const SOLITUDE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// A role with so many pieces in one report's time keeps the loop busy.
 const BUSY_PIECES_MIN: u32 = 40;
+/// The pieces between two samples. With the sample they are a prime number, because kinds of work
+/// alternate.
+const UNTIMED_PIECES: u32 = 16;
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const ROLES_MAX: usize = 4096;
 /// A connection yields after working for so long.
@@ -44,6 +49,8 @@ struct Shares {
     /// The last role that was served and is not heavy, and when.
     light: Option<(u32, Instant)>,
     last_role: Option<u32>,
+    /// The number of the next pieces of `last_role` that need no timing.
+    untimed: u32,
     /// No role is alone until then.
     contest_end: Instant,
     heavy_end: Instant,
@@ -58,6 +65,7 @@ struct Load {
     weight_us: u64,
     pieces: u32,
     reported: Option<Instant>,
+    is_busy: bool,
     /// Its waiting connections, in their order.
     line: Rc<tokio::sync::Mutex<()>>,
 }
@@ -74,6 +82,7 @@ impl Shares {
             roles: BTreeMap::new(),
             light: None,
             last_role: None,
+            untimed: 0,
             contest_end: now,
             heavy_end: now,
             pause_end: now,
@@ -100,9 +109,13 @@ impl Shares {
             .reported
             .is_none_or(|last| now - last >= REPORT_INTERVAL)
         {
-            processors::note_calls(role, load.pieces >= BUSY_PIECES_MIN, now);
+            load.is_busy = load.pieces >= BUSY_PIECES_MIN;
+            processors::note_calls(role, load.is_busy, now);
             (load.pieces, load.reported) = (0, Some(now));
         }
+        let is_alone = load.is_busy && now >= self.contest_end;
+        self.untimed = u32::from(is_alone) * UNTIMED_PIECES;
+        load.pieces += self.untimed;
         if !load.is_heavy() {
             self.light = Some((role, now));
             return;
@@ -133,10 +146,22 @@ pub fn charge(role: u32, since: Instant) {
     SHARES.with_borrow_mut(|shares| shares.charge(role, since, Instant::now()));
 }
 
-/// As [`charge`], for one poll of a connection.
-pub fn charge_poll(role: u32, since: Instant) {
+/// False if the role's next piece of work needs no [`charge`]. The role is not paused then.
+#[inline]
+pub fn times_next(role: u32) -> bool {
+    SHARES.with_borrow_mut(|shares| {
+        let is_untimed = shares.untimed > 0 && shares.last_role == Some(role);
+        shares.untimed -= u32::from(is_untimed);
+        !is_untimed
+    })
+}
+
+/// Ends one poll of a connection. `since` is its start, if it was timed.
+pub fn charge_poll(role: u32, since: Option<Instant>) {
     SHARES.with_borrow_mut(|shares| shares.poll_start = None);
-    charge(role, since);
+    if let Some(since) = since {
+        charge(role, since);
+    }
 }
 
 /// True if the role's requests must wait.

@@ -4,6 +4,7 @@
 //! the loop's turn comes it steps everything that waits, flushes each touched group once, so that requests which arrived
 //! together share a batch, and carries the outputs out: messages of all groups for one node leave in one frame.
 
+mod applies;
 mod backlog;
 pub mod busy_poll;
 mod handback;
@@ -32,13 +33,14 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
 use protobuf::Message as _;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::protocol::GroupMessage;
 use busy_poll::Activity;
@@ -53,6 +55,7 @@ use kernel_host::peers::placement::{Placement, SYSTEM};
 use kernel_host::process::fatal;
 use kernel_host::storage::step_replica;
 use kernel_host::tasks::{spawn_blocking, spawn_local};
+use kernel_replication::partition::apply_queue::ApplyQueue;
 use kernel_replication::partition::{
     Input, MemoryUse, Now, Output, Replica, ReplicaStatus, Request, RoleChange, Task, Transaction,
     Waited,
@@ -64,12 +67,14 @@ use kernel_replication::txn_manager::RecoveryTask;
 use kernel_storage::LogStore;
 
 /// Requests begin only so long after a turn's beginning: ticks, peers and other connections do not wait for one client's heavy work.
-const TURN: Duration = Duration::from_millis(10);
+/// It is a fifth of a tick, and at least this long.
+const TURN_US_MIN: u64 = 10_000;
 
 /// A replica and what the I/O layer keeps beside it.
 pub struct Group {
     replica: RefCell<Replica<State>>,
     pub store: Arc<State>,
+    unapplied: RefCell<ApplyQueue>,
     role: Cell<RoleChange>,
     pub leadership: RefCell<Leadership>,
     /// Bytes written to the log since the state was last flushed.
@@ -91,6 +96,7 @@ impl Group {
         Self {
             replica: RefCell::new(replica),
             store,
+            unapplied: RefCell::default(),
             role: Cell::new(role),
             has_failed: Cell::new(false),
             leadership: RefCell::default(),
@@ -112,6 +118,7 @@ pub struct EventLoop {
     opener: Opener,
     inbox: RefCell<Vec<(u32, Input)>>,
     backlog: RefCell<backlog::Backlog>,
+    applies: applies::Applies,
     buffers: Cell<turn::Buffers>,
     wake: Notify,
     waiting: RefCell<Waiters>,
@@ -128,6 +135,8 @@ pub struct EventLoop {
     clock: Rc<NodeClock>,
     placement: Placement,
     started: Instant,
+    /// See [`TURN_US_MIN`].
+    turn_us: u64,
     this: Weak<Self>,
     counters: Counters,
     activity: Activity,
@@ -141,11 +150,11 @@ impl EventLoop {
     pub fn new(
         replicas: Vec<(u32, Replica<State>, Arc<State>)>,
         opener: Opener,
-        log: Arc<dyn LogStore>,
         threads: Threads,
         peers: Rc<Peers>,
         placement: Placement,
         siblings: Siblings,
+        tick_ms: u64,
     ) -> Rc<Self> {
         let groups = replicas
             .into_iter()
@@ -157,20 +166,22 @@ impl EventLoop {
             opener,
             inbox: RefCell::default(),
             backlog: RefCell::default(),
+            applies: applies::Applies::default(),
             buffers: Cell::default(),
             wake: Notify::new(),
             waiting: RefCell::default(),
             streams: streams::Streams::default(),
             next_id: Cell::new(1),
             snapshots: Cell::new(0),
+            log: threads.log(),
             threads: RefCell::new(threads),
             writes: RefCell::default(),
             postponed: postponed::Postponed::default(),
-            log,
             clock: peers.clock(),
             peers,
             placement,
             started: Instant::now(),
+            turn_us: TURN_US_MIN.max(tick_ms * 1000 / 5),
             recoveries: RefCell::default(),
             counters: Counters::default(),
             activity: Activity::default(),
@@ -343,14 +354,15 @@ impl EventLoop {
         }
         let id = self.wait_for(Waiter::Ready(sender));
         self.snapshots.set(self.snapshots.get() + 1);
-        self.threads.borrow().hurry();
+        self.await_applies();
         self.send(group, Input::SnapshotAt { id, ts, large });
         receiver
     }
 
     fn now(&self) -> Now {
+        let elapsed = self.started.elapsed();
         Now {
-            mono_us: self.started.elapsed().as_micros() as u64,
+            mono_us: elapsed.as_secs() * 1_000_000 + u64::from(elapsed.subsec_micros()),
             wall_us: wall_us(),
         }
     }
@@ -358,6 +370,7 @@ impl EventLoop {
     /// Runs until the process ends. Every other task of the runtime may run between two turns.
     pub async fn run(self: Rc<Self>, mut reports: UnboundedReceiver<Report>) {
         let mut batch = Vec::new();
+        let _applies = AbortOnDropHandle::new(spawn_local(Rc::clone(&self).apply_in_gaps()));
         loop {
             tokio::select! {
                 biased;
@@ -403,7 +416,10 @@ impl EventLoop {
                     }
                 }
             }
-            Report::Applied { group, report } => inbox.push((group, Input::Applied(report))),
+            Report::Applied { group, report } => {
+                self.applied_by_thread(group, report);
+                inbox.push((group, Input::Applied(report)));
+            }
             Report::Damaged { group, error } => self.fail_replica(group, &error),
             Report::Fatal(error) => fatal(&error),
         }
@@ -436,7 +452,7 @@ impl EventLoop {
                 }
                 Output::Apply(job) => {
                     Counters::add(&self.counters.applies, 1);
-                    self.threads.borrow().apply(&group.store, job);
+                    self.queue_apply(group, job);
                     self.hurry_apply(number, group);
                 }
                 Output::Reply { id, result, ts } => {
@@ -523,7 +539,7 @@ impl EventLoop {
     fn hurry_apply(&self, number: u32, group: &Group) {
         let role = group.role.get();
         if self.snapshots.get() > 0 || number == SYSTEM || (role.is_leader && !role.open) {
-            self.threads.borrow().hurry();
+            self.await_applies();
         }
     }
 
@@ -565,6 +581,7 @@ impl EventLoop {
 
     /// Lets the threads finish; nothing is accepted afterwards.
     pub fn stop(&self) {
+        self.hand_over_applies();
         self.threads.borrow_mut().stop();
     }
 }

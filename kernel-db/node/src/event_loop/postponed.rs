@@ -11,7 +11,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-use super::{EventLoop, Group, Input, Output, WriteJob};
+use super::{EventLoop, Group, Input, Now, Output, WriteJob};
 use kernel_host::tasks::spawn_local;
 
 /// What one event loop holds back. Each list names a group at most once.
@@ -45,14 +45,20 @@ fn add(list: &RefCell<Vec<(u32, Instant)>>, number: u32, group: &Group) {
 
 impl EventLoop {
     /// Called for each group that has had an input.
-    pub(super) fn flush_unless_postponed(&self, number: u32, group: &Group, out: &mut Vec<Output>) {
+    pub(super) fn flush_unless_postponed(
+        &self,
+        number: u32,
+        group: &Group,
+        now: Now,
+        out: &mut Vec<Output>,
+    ) {
         let postponed = &self.postponed;
         if group.replica.borrow().batch_may_wait() {
             add(&postponed.batches, number, group);
         } else {
             (postponed.batches.borrow_mut()).retain(|(other, _)| *other != number);
             if group.replica.borrow().needs_flush() {
-                self.step(number, group, self.now(), Input::Flush, out);
+                self.step(number, group, now, Input::Flush, out);
             }
         }
         let has_writes = (postponed.writes.borrow().iter()).any(|(other, _)| *other == number);

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::MessageType::{MsgHeartbeat, MsgHeartbeatResponse};
 
 use super::backlog::{Next, account_of};
-use super::{EventLoop, Input, Now, Output, Report, TURN, panicked};
+use super::{EventLoop, Input, Now, Output, Report, panicked};
 use kernel_host::process::fatal;
 use kernel_host::resources::loop_share;
+use kernel_pg_server::flush_after;
 
 /// Empty vectors whose memory the turns reuse.
 #[derive(Default)]
@@ -39,30 +40,39 @@ impl EventLoop {
     }
 
     /// A panic ends the process. A loop that stopped half-way would lead and never commit.
+    /// The connections write their replies at the end.
     pub(super) fn turn(&self) {
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {
-            fatal(&panicked("core", &*panic));
-        }
+        flush_after(|| {
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.take_turn())) {
+                fatal(&panicked("core", &*panic));
+            }
+        });
     }
 
     /// Steps all inputs, and those that follow from writes that complete at once.
     fn take_turn(&self) {
-        let end_us = (self.started.elapsed() + TURN).as_micros() as u64;
+        let mut now = self.now();
+        let end_us = now.mono_us + self.turn_us;
         let mut buffers = self.buffers.take();
         let mut inputs = std::mem::take(&mut buffers.inputs);
         let mut is_first_round = true;
         loop {
             std::mem::swap(&mut inputs, &mut self.inbox.borrow_mut());
+            // A lease rests on a time after the arrival of each input.
+            if !is_first_round {
+                now = self.now();
+            }
             for (number, input) in inputs.drain(..) {
-                self.step_or_defer(number, input, end_us, &mut buffers);
+                self.step_or_defer(number, input, &mut now, end_us, &mut buffers);
             }
             if self.has_backlog() {
                 self.step_backlog(end_us, is_first_round, &mut buffers);
+                now = self.now();
             }
             is_first_round = false;
             for number in buffers.touched.drain(..) {
                 if let Some(group) = self.group(number) {
-                    self.flush_unless_postponed(number, &group, &mut buffers.outputs);
+                    self.flush_unless_postponed(number, &group, now, &mut buffers.outputs);
                 }
             }
             self.postpone_or_release(&mut buffers.outputs);
@@ -74,6 +84,7 @@ impl EventLoop {
                 done.into_iter().for_each(|report| self.put(report));
             }
             self.siblings.send_responses();
+            self.apply_if_awaited();
             if self.inbox.borrow().is_empty() {
                 break;
             }
@@ -90,24 +101,34 @@ impl EventLoop {
         self.started + Duration::from_micros(now.mono_us)
     }
 
-    /// A request joins the backlog if the turn is over, or if its role pauses or waits there.
+    /// A request joins the backlog if the turn is over, or if its role pauses or waits there. Only a
+    /// request can take long, so only a request advances `now`.
     #[inline]
-    fn step_or_defer(&self, number: u32, input: Input, end_us: u64, buffers: &mut Buffers) {
-        let now = self.now();
-        let mut account = None;
-        if let Input::Request(request) = &input {
-            account = account_of(request);
-            let must_wait = now.mono_us >= end_us
-                || self.backlog.borrow().holds(account)
-                || account.is_some_and(|role| loop_share::is_paused(role, self.instant_of(now)));
-            if must_wait && let Input::Request(request) = input {
-                return self.backlog.borrow_mut().push(number, request);
-            }
+    fn step_or_defer(
+        &self,
+        number: u32,
+        input: Input,
+        now: &mut Now,
+        end_us: u64,
+        buffers: &mut Buffers,
+    ) {
+        let Input::Request(request) = &input else {
+            return self.step_group(number, input, *now, buffers);
+        };
+        let account = account_of(request);
+        let timed = account.filter(|role| loop_share::times_next(*role));
+        let timed = timed.map(|role| (role, Instant::now()));
+        let must_wait = now.mono_us >= end_us
+            || self.backlog.borrow().holds(account)
+            || timed.is_some_and(|(role, since)| loop_share::is_paused(role, since));
+        if must_wait && let Input::Request(request) = input {
+            return self.backlog.borrow_mut().push(number, request);
         }
-        self.step_group(number, input, now, buffers);
-        if let Some(role) = account {
-            loop_share::charge(role, self.instant_of(now));
+        self.step_group(number, input, *now, buffers);
+        if let Some((role, since)) = timed {
+            loop_share::charge(role, since);
         }
+        *now = self.now();
     }
 
     /// Steps waiting requests until the turn is over. With `owes_one` it steps at least one, so the

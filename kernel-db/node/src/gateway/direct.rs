@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::sync::atomic::AtomicBool;
 use std::sync::{self, Arc};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -59,8 +59,6 @@ pub(super) struct Calls {
     /// The calls before this sequence number have reported their cancel flags.
     reported: Cell<u64>,
     spares: RefCell<Vec<Work>>,
-    /// The connection, if it waits for the first slot.
-    waker: Cell<Option<Waker>>,
     /// When the watchdog looks at the deadlines next. No open call has an earlier one.
     alarm: Cell<Option<Instant>>,
     alarm_changed: Rc<Notify>,
@@ -135,7 +133,6 @@ impl Calls {
             first: Cell::new(0),
             reported: Cell::new(0),
             spares: RefCell::default(),
-            waker: Cell::new(None),
             alarm: Cell::new(None),
             alarm_changed: Rc::default(),
             watchdog: RefCell::default(),
@@ -275,7 +272,7 @@ impl Calls {
                 }
                 Slot::Open(_) => {
                     self.hand_over(slot);
-                    self.wake();
+                    self.info.wake();
                 }
                 _ => {}
             }
@@ -330,12 +327,6 @@ impl Calls {
         self.counter
             .count_statement(&self.info, (plan, &txn.statements[0].1), latency_us, false);
     }
-
-    fn wake(&self) {
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
-        }
-    }
 }
 
 /// Enforces the deadlines of a connection's calls. It wakes about once per statement timeout.
@@ -378,8 +369,10 @@ impl ReplySink for Calls {
                 }
             }
         }
-        if index == Some(0) {
-            self.wake();
+        match slot {
+            _ if index != Some(0) => {}
+            Slot::Committed(reply) => self.info.flush_soon(reply.len()),
+            _ => self.info.wake(),
         }
     }
 }
@@ -424,14 +417,8 @@ impl DirectCalls for Calls {
                 });
                 DirectReply::General(result.map_err(failed))
             }
-            Some(Slot::Open(_)) | None => {
-                let known = self
-                    .waker
-                    .take()
-                    .filter(|known| known.will_wake(cx.waker()));
-                self.waker.set(known.or_else(|| Some(cx.waker().clone())));
-                return Poll::Pending;
-            }
+            // `deliver` tells the connection.
+            Some(Slot::Open(_)) | None => return Poll::Pending,
         };
         slots.pop_front();
         self.first.set(self.first.get() + 1);

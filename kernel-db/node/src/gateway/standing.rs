@@ -5,7 +5,8 @@
 //!
 //! A new leader, a schema change or a repartitioning ends a registration. The task then plans and
 //! routes the statement again, and registers it with the first request id that it lacks. The leader
-//! sends the stored responses first (I11), so the client sees no gap and no repetition.
+//! sends the stored responses first (I11), so the client sees no gap and no repetition. A call that is
+//! *at most once* has no stored responses: its ids only count its credits.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -57,6 +58,7 @@ struct Call {
     writes: bool,
     session: u128,
     finishes: bool,
+    at_most_once: bool,
     /// The request id of the next result.
     next: Cell<u64>,
     /// The digest of a read's last result.
@@ -71,6 +73,8 @@ struct Call {
     forwarded: Cell<Option<(u64, u64)>>,
     /// It has cancelled its registration, to take back a credit.
     is_withdrawn: Cell<bool>,
+    /// The client wants the results that are under way, and no others.
+    is_ending: Cell<bool>,
 }
 
 struct Handle {
@@ -97,6 +101,7 @@ pub fn stand(
         context: info.context(),
         session: start.session.unwrap_or_else(rand::random),
         finishes: start.finishes,
+        at_most_once: start.at_most_once,
         next: Cell::new(first),
         last: Cell::new(None),
         credit_end: Arc::new(AtomicU64::new(first)),
@@ -105,6 +110,7 @@ pub fn stand(
         local: RefCell::default(),
         forwarded: Cell::default(),
         is_withdrawn: Cell::default(),
+        is_ending: Cell::default(),
     });
     call.route()?;
     let count = &gateway.event_loop.loops().standing_calls;
@@ -127,6 +133,10 @@ pub fn stand(
     Ok(Box::new(Handle { call, _task }))
 }
 
+fn finished() -> Error {
+    Error::new(sqlstate::NO_DATA, "the standing call has finished")
+}
+
 /// What the leader runs for a request that another gateway has forwarded for a standing call.
 pub(super) fn forwarded(
     txn: Arc<SqlTransaction>,
@@ -143,6 +153,7 @@ pub(super) fn forwarded(
         awaited: Arc::new(standing.awaited.into()),
         last: standing.last,
         finishes: standing.finishes,
+        at_most_once: standing.at_most_once,
     }))
 }
 
@@ -159,6 +170,12 @@ impl Registration for Handle {
             call.is_withdrawn.set(true);
             call.leave_leader();
         }
+    }
+
+    fn end(&self) {
+        self.call.is_ending.set(true);
+        self.call.leave_leader();
+        self.call.granted.notify_one();
     }
 
     fn grant(&self, credit_end: u64) {
@@ -193,6 +210,9 @@ impl Call {
             let (began, before) = (Instant::now(), self.next.get());
             let error = self.register(group, may_repeat).await;
             may_repeat = true;
+            if self.is_ending.get() {
+                return finished();
+            }
             if error.sqlstate() == sqlstate::QUERY_CANCELED && self.is_withdrawn.take() {
                 continue;
             }
@@ -256,7 +276,7 @@ impl Call {
         if may_repeat && let Err(error) = self.fetch_moved(&work).await {
             return error;
         }
-        loop {
+        while !self.is_ending.get() {
             let forwarded = match self.gateway.cluster.leader_of(group) {
                 Leader::Here => return self.register_here(group, work).await,
                 Leader::Node(node) => self.forward(group, node, &work).await,
@@ -272,6 +292,7 @@ impl Call {
                 Err(error) => return error,
             }
         }
+        finished()
     }
 
     /// I11: after a schema change or a repartitioning, another partition may have the responses.
@@ -279,12 +300,12 @@ impl Call {
         let gateway = &self.gateway;
         let may_have_moved = gateway.schema.age() < REPEATED_WITHIN
             || gateway.placement.partitions() != gateway.config.partitions;
-        if !self.writes || !may_have_moved {
+        if !self.writes || self.at_most_once || !may_have_moved {
             return Ok(());
         }
         let patience = Duration::from_millis(gateway.config.leader_wait_ms);
         loop {
-            self.wait_for_credit().await;
+            self.wait_for_credit().await?;
             let (request, deadline) = ((self.session, self.next.get()), Instant::now() + patience);
             let stored =
                 (gateway.txns).stored_anywhere(request, work.fingerprint(), deadline.into_std());
@@ -302,10 +323,14 @@ impl Call {
         }
     }
 
-    async fn wait_for_credit(&self) {
-        while self.next.get() >= self.credit_end.load(Ordering::Relaxed) {
+    async fn wait_for_credit(&self) -> Result<()> {
+        while !self.is_ending.get() {
+            if self.next.get() < self.credit_end.load(Ordering::Relaxed) {
+                return Ok(());
+            }
             self.granted.notified().await;
         }
+        Err(finished())
     }
 
     async fn register_here(self: &Rc<Self>, group: u32, txn: Arc<SqlTransaction>) -> Error {
@@ -330,6 +355,7 @@ impl Call {
             awaited: Arc::clone(&self.awaited),
             last: self.last.get(),
             finishes: self.finishes,
+            at_most_once: self.at_most_once,
         };
         (self.gateway.event_loop).submit_stream(stream, group, |id, seen| {
             let cancel: Arc<AtomicBool> = Arc::default();
@@ -364,7 +390,7 @@ impl Call {
     /// Asks the leader on `node` for the next result.
     async fn forward(&self, group: u32, node: u64, work: &SqlTransaction) -> Result<Bytes> {
         let gateway = &self.gateway;
-        self.wait_for_credit().await;
+        self.wait_for_credit().await?;
         let plan = Arc::clone(&self.plan.borrow());
         let execute = Execute {
             group,
@@ -381,6 +407,7 @@ impl Call {
             standing: Some(peer::Standing {
                 last: self.last.get(),
                 finishes: self.finishes,
+                at_most_once: self.at_most_once,
                 awaited: self.awaited.load(Ordering::Relaxed),
             }),
             ..Execute::default()

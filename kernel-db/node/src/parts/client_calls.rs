@@ -126,7 +126,11 @@ impl Backend for Parts {
         Some(self.gateway_of(conn).meter_for(conn))
     }
 
-    fn served(&self, conn: &ConnInfo, since: std::time::Instant) {
+    fn begin_serving(&self, conn: &ConnInfo) -> Option<std::time::Instant> {
+        loop_share::times_next(conn.account).then(std::time::Instant::now)
+    }
+
+    fn served(&self, conn: &ConnInfo, since: Option<std::time::Instant>) {
         loop_share::charge_poll(conn.account, since);
     }
 

@@ -11,14 +11,12 @@ use std::task::{Context, Poll};
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::time::Sleep;
 
-use super::{Signals, StandingCall, take_row_count};
+use super::values::put_result;
+use super::{Signals, StandingCall, drain_ready};
 use crate::backend::{ConnInfo, Outcome};
 use crate::explicit::done;
-use crate::queue::{Part, Queue, Reply, WRITE_BYTES};
-use crate::reply;
+use crate::queue::{Part, Queue, Reply};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::binary;
-use kernel_sql_types::codec::value::{take, take_borrowed, take_count};
 
 /// What the last statement of a [`Part`] waits for.
 pub enum Awaited {
@@ -53,7 +51,7 @@ pub(crate) fn poll(
                     Poll::Ready(Ok(vec![done("AWAIT", None)]))
                 }
                 Ok(()) => {
-                    if !holds && !out.is_empty() || out.len() >= WRITE_BYTES {
+                    if !holds && !out.is_empty() {
                         queue.is_urgent.set(true);
                     }
                     Poll::Pending
@@ -66,9 +64,6 @@ pub(crate) fn poll(
         call.withdraw();
     }
     signals.is_waiting.set(polled.is_pending());
-    signals
-        .waker
-        .set(polled.is_pending().then(|| cx.waker().clone()));
     polled
 }
 
@@ -119,30 +114,9 @@ fn stream(queue: &Queue, part: &mut Part, signals: &Signals, out: &mut BytesMut)
     for reply in part.replies.drain(..at) {
         queue.encode(reply, out)?;
     }
-    let mut ready = signals.ready.borrow_mut();
-    while out.len() < WRITE_BYTES
-        && let Some(listed) = ready.pop_front()
-    {
-        let Some(call) = listed.upgrade() else {
-            continue;
-        };
-        let has_ended = call.error.borrow().is_some();
-        match call.take() {
-            Some((id, reply)) => put_row(queue, &call, id, Some(&reply), out)?,
-            None if has_ended => {
-                put_row(queue, &call, call.next.get(), None, out)?;
-                call.is_ready.set(false);
-                continue;
-            }
-            None => {}
-        }
-        if has_ended || !call.results.borrow().is_empty() {
-            ready.push_back(listed);
-        } else {
-            call.is_ready.set(false);
-        }
-    }
-    Ok(())
+    drain_ready(&signals.ready, queue, out, |call, id, result, out| {
+        put_row(queue, call, id, result, out)
+    })
 }
 
 /// Appends a DataRow of `AWAIT ALL`. Without a result it says that the call has ended.
@@ -154,39 +128,9 @@ fn put_row(
     out: &mut BytesMut,
 ) -> Result<()> {
     let start = out.len();
-    out.reserve(result.map_or(0, |reply| reply.len() + reply.len() / 8));
     out.extend_from_slice(&[b'D', 0, 0, 0, 0, 0, 3]);
     out.put_u32(call.name.len() as u32);
     out.extend_from_slice(call.name.as_bytes());
     out.put_i32(8);
-    out.put_u64(id);
-    let result_at = out.len();
-    out.put_i32(-1);
-    let written = match result.map(|reply| put_values(reply, out)) {
-        Some(Some(())) => reply::patch(out, result_at, out.len() - result_at - 4),
-        Some(None) => Err(Error::internal("a reply is damaged")),
-        None => Ok(()),
-    };
-    let written = written.and_then(|()| reply::patch(out, start + 1, out.len() - start - 1));
-    if written.is_err() {
-        out.truncate(start);
-    }
-    queue.is_urgent.set(true);
-    written
-}
-
-/// Appends the length and the binary form of each value, row by row.
-fn put_values(reply: &Bytes, out: &mut BytesMut) -> Option<()> {
-    let rest = &mut &reply[..];
-    for _ in 0..take_row_count(rest)? {
-        for _ in 0..take_count(rest)? {
-            if let Some(bytes) = take_borrowed(rest, true) {
-                out.put_i32(i32::try_from(bytes.len()).ok()?);
-                out.extend_from_slice(bytes);
-            } else {
-                binary::put_with_length(&take(reply, rest)?, out);
-            }
-        }
-    }
-    Some(())
+    put_result(queue, start, id, result, out)
 }

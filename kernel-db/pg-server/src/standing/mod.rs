@@ -2,30 +2,36 @@
 //!
 //! WATCH registers a statement with the backend, which then adds its results to a [`StandingCall`].
 //! They wait there until the client asks for them: `AWAIT name` returns the next one as an ordinary
-//! result, and `AWAIT ALL` streams those of all calls (`awaits`).
+//! result, and `AWAIT ALL` streams those of all calls (`awaits`). A call with `PUSH` needs no request:
+//! its results are messages of their own (`push`).
 //!
 //! A call gets credit only for results beyond those that have left for the socket. So a client that
 //! stops reading has at most its credits' worth of results here. WATCH reserves memory for that many
 //! small results, and large ones count in `Unsent`.
 
 mod awaits;
+mod push;
 mod statements;
+mod values;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
-use std::task::Waker;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use foldhash::HashMap;
 
 use super::backend::{Column, ConnInfo};
 use super::budget::Held;
+use super::queue::Queue;
+use super::writer::Writer;
 pub(crate) use awaits::{Awaited, poll};
-use kernel_base::error::Error;
+use kernel_base::error::{Error, Result};
 use kernel_sql_types::codec::value::{take_count, take_len, take_text};
+pub(crate) use push::{PUSH_MESSAGE, take_control, write_pushed};
 pub use statements::cannot_stand;
 pub(crate) use statements::{await_all, columns, plan, run};
+pub(crate) use values::Spliced;
 
 /// Where the results of a standing call begin.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +42,8 @@ pub struct StandingStart {
     pub request: Option<u64>,
     /// The call only returns its stored responses.
     pub finishes: bool,
+    /// The results are not stored.
+    pub at_most_once: bool,
 }
 
 /// The backend's side of a standing call. Dropping it ends the call.
@@ -46,6 +54,8 @@ pub trait Registration {
     fn withdraw(&self, credit_end: u64);
     /// The client has the results with ids below `awaited`, and will not ask for them again.
     fn confirm(&self, awaited: u64);
+    /// Ends the call with *no data*, behind the results that are under way.
+    fn end(&self);
 }
 
 /// The results of one standing call that its client has not been sent.
@@ -60,7 +70,8 @@ pub struct StandingCall {
     results: RefCell<VecDeque<Bytes>>,
     /// Why no further result follows them.
     error: RefCell<Option<Error>>,
-    /// It is in [`Signals::ready`].
+    pub(crate) is_pushed: bool,
+    /// It is in a list of [`Signals`].
     is_ready: Cell<bool>,
     signals: Rc<Signals>,
     registration: OnceCell<Box<dyn Registration>>,
@@ -70,26 +81,57 @@ pub struct StandingCall {
 /// The standing calls of one connection, by name.
 pub(crate) type Calls = RefCell<HashMap<String, Rc<StandingCall>>>;
 
-/// What wakes a connection's AWAIT.
+/// The calls that have a result or an error to send.
+type Ready = RefCell<VecDeque<Weak<StandingCall>>>;
+
+/// What tells a connection's writer of results.
 #[derive(Default)]
 pub(crate) struct Signals {
-    /// The calls that have news for `AWAIT ALL`.
-    ready: RefCell<VecDeque<Weak<StandingCall>>>,
-    waker: Cell<Option<Waker>>,
+    /// For `AWAIT ALL`.
+    ready: Ready,
+    pushed: Ready,
+    pub writer: Rc<Writer>,
     is_waiting: Cell<bool>,
     is_canceled: Cell<bool>,
 }
 
 impl Signals {
-    fn wake(&self) {
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
-        }
-    }
-
     fn forget_ended(&self) {
         (self.ready.borrow_mut()).retain(|call| call.strong_count() > 0);
+        (self.pushed.borrow_mut()).retain(|call| call.strong_count() > 0);
     }
+}
+
+/// Passes the results of the listed calls to `put`, in turn, until `out` is full. The end of a call
+/// has no result.
+fn drain_ready(
+    ready: &Ready,
+    queue: &Queue,
+    out: &mut BytesMut,
+    put: impl Fn(&StandingCall, u64, Option<&Bytes>, &mut BytesMut) -> Result<()>,
+) -> Result<()> {
+    let mut ready = ready.borrow_mut();
+    while !queue.is_full(out)
+        && let Some(listed) = ready.pop_front()
+    {
+        let Some(call) = listed.upgrade() else {
+            continue;
+        };
+        let has_ended = call.error.borrow().is_some();
+        let has_more = match call.take() {
+            Some((id, reply)) => {
+                put(&call, id, Some(&reply), out)?;
+                has_ended || !call.results.borrow().is_empty()
+            }
+            None if has_ended => put(&call, call.next.get(), None, out).map(|()| false)?,
+            None => false,
+        };
+        call.is_ready.set(has_more);
+        if has_more {
+            ready.push_back(listed);
+        }
+    }
+    Ok(())
 }
 
 impl ConnInfo {
@@ -97,7 +139,7 @@ impl ConnInfo {
     pub fn cancel_await(&self) -> bool {
         let signals = &self.signals;
         signals.is_canceled.set(signals.is_waiting.get());
-        signals.wake();
+        signals.writer.wake();
         signals.is_waiting.get()
     }
 }
@@ -105,21 +147,29 @@ impl ConnInfo {
 impl StandingCall {
     /// Adds the next result, as its partition has encoded it.
     pub fn push(self: &Rc<Self>, reply: Bytes) {
+        self.announce(reply.len());
         self.results.borrow_mut().push_back(reply);
-        self.announce();
     }
 
     /// Ends the call behind the results that it has.
     pub fn end(self: &Rc<Self>, error: Error) {
         self.error.replace(Some(error));
-        self.announce();
+        self.announce(0);
     }
 
-    fn announce(self: &Rc<Self>) {
+    fn announce(self: &Rc<Self>, bytes: usize) {
+        let signals = &self.signals;
         if !self.is_ready.replace(true) {
-            (self.signals.ready.borrow_mut()).push_back(Rc::downgrade(self));
+            let ready = if self.is_pushed {
+                &signals.pushed
+            } else {
+                &signals.ready
+            };
+            ready.borrow_mut().push_back(Rc::downgrade(self));
         }
-        self.signals.wake();
+        if self.is_pushed || signals.is_waiting.get() {
+            signals.writer.flush_soon(bytes);
+        }
     }
 
     /// The oldest result and its request id.
@@ -145,6 +195,12 @@ impl StandingCall {
             self.credit_end.set(self.next.get());
             registration.withdraw(self.next.get());
         }
+    }
+
+    /// The client has the results before `awaited`, and its credits count from there.
+    fn renew(&self, awaited: u64) {
+        self.confirm(awaited);
+        self.grant(awaited, self.credits.max(1));
     }
 
     /// Allows `credits` results from `awaited` on.

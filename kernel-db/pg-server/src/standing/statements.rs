@@ -125,8 +125,7 @@ pub(crate) fn await_all(reader: &Reader, params: &[Value]) -> Result<Awaited> {
             return Err(wrong());
         };
         if let Some(call) = reader.queue.standing.borrow().get(&name[..]) {
-            call.confirm(id.unsigned_abs());
-            call.grant(id.unsigned_abs(), call.credits.max(1));
+            call.renew(id.unsigned_abs());
         }
     }
     Ok(Awaited::All {
@@ -152,6 +151,7 @@ async fn watch(reader: &mut Reader, options: &Watch, mut bound: Bound) -> Result
         next: Cell::new(first),
         results: RefCell::default(),
         error: RefCell::default(),
+        is_pushed: options.is_pushed,
         is_ready: Cell::new(false),
         signals: Rc::clone(&reader.info.signals),
         registration: OnceCell::new(),
@@ -201,7 +201,12 @@ fn check_options(reader: &Reader, options: &Watch) -> Result<StandingStart> {
     if options.request == Some(0) {
         return Err(Error::invalid_parameter("REQUEST must be at least 1"));
     }
+    if options.at_most_once && options.finishes {
+        let message = "FINISH returns stored results, and AT MOST ONCE stores none";
+        return Err(Error::invalid_parameter(message));
+    }
     Ok(StandingStart {
+        at_most_once: options.at_most_once,
         session: options.session.as_deref().map(parse_session).transpose()?,
         request: options.request,
         finishes: options.finishes,

@@ -1,4 +1,4 @@
-//! Apply: committed entries become rows. Runs off the event loop, on leader and follower alike.
+//! Apply: committed entries become rows. Runs on leader and follower alike.
 //!
 //! I7: apply sees bytes only; no SQL, clock or randomness, so that all replicas end with the same state. An error here
 //! must stop the node: a replica that skips an entry is no replica.
@@ -42,33 +42,6 @@ impl ApplyJob {
         }
         self.entries.extend(later.entries);
         self.members.extend(later.members);
-    }
-
-    /// Splits the job into at least one step. Each ends with the entry that brings it to `bytes`.
-    pub fn into_steps(self, bytes: usize) -> impl Iterator<Item = Self> {
-        let (group, mut install, mut is_first) = (self.group, self.install, true);
-        let mut entries = self.entries.into_iter();
-        let mut members = self.members.into_iter().peekable();
-        std::iter::from_fn(move || {
-            if !std::mem::take(&mut is_first) && entries.len() == 0 {
-                return None;
-            }
-            let mut step = Self {
-                group,
-                install: install.take(),
-                ..Self::default()
-            };
-            let mut taken = 0;
-            while taken < bytes
-                && let Some(entry) = entries.next()
-            {
-                taken += entry.data.len();
-                let changed = members.next_if(|(index, _)| *index == entry.index);
-                step.members.extend(changed);
-                step.entries.push(entry);
-            }
-            Some(step)
-        })
     }
 }
 
@@ -169,31 +142,59 @@ fn decode<S: StateStore>(
     if !normal || entry.data.is_empty() {
         return Ok((applied, 0));
     }
-    let (ops, payload) = super::decode::payload(&entry.data).map_err(|error| {
+    let mut payload = decode_payload(&entry, &mut applied)?;
+    let floor = payload.floor;
+    let patched = std::mem::take(&mut payload.patched);
+    let sections = std::mem::take(&mut payload.sections);
+    add_plain_parts(payload, &mut applied)?;
+    for payload::Patched { key, patch } in patched {
+        let op = patched_op(key, patches::decode(patch)?, &mut applied);
+        applied.ops.push(op);
+    }
+    if let Some(values) = values {
+        for section in sections {
+            add_section(section, values, &mut applied)?;
+        }
+    }
+    Ok((applied, floor))
+}
+
+/// As [`decode`]. None for an entry that needs stored rows or does not decode: [`run`] deals with it.
+pub(super) fn decode_plain(entry: &Entry) -> Option<(AppliedEntry, u64)> {
+    let mut applied = AppliedEntry {
+        index: entry.index,
+        term: entry.term,
+        ..AppliedEntry::default()
+    };
+    let payload = decode_payload(entry, &mut applied).ok()?;
+    let floor = payload.floor;
+    if !payload.patched.is_empty() || !payload.sections.is_empty() {
+        return None;
+    }
+    add_plain_parts(payload, &mut applied).ok()?;
+    Some((applied, floor))
+}
+
+fn decode_payload(entry: &Entry, applied: &mut AppliedEntry) -> Result<payload::LogPayload> {
+    super::decode::payload(&entry.data, applied).map_err(|error| {
         Error::internal(format!(
             "log entry {} does not decode: {error}",
             entry.index
         ))
-    })?;
+    })
+}
+
+/// Adds all of `payload` but its patches and sections.
+#[inline]
+fn add_plain_parts(payload: payload::LogPayload, applied: &mut AppliedEntry) -> Result<()> {
     applied.ts = payload.ts;
     applied.ceiling = payload.ceiling;
-    applied.ops = ops;
     for other in payload.ops {
         applied.ops.push(op(other)?);
     }
     for payload::Replaced { key, value, ts } in payload.replaced {
         applied.replaced.push((key, Versioned { ts, value }));
     }
-    for payload::Patched { key, patch } in payload.patched {
-        let op = patched_op(key, patches::decode(patch)?, &mut applied);
-        applied.ops.push(op);
-    }
-    if let Some(values) = values {
-        for section in payload.sections {
-            add_section(section, values, &mut applied)?;
-        }
-    }
-    applied.sessions.reserve_exact(payload.sessions.len());
     for record in payload.sessions {
         let session = session_id(&record.session)?;
         if record.awaits_from > 0 {
@@ -205,12 +206,10 @@ fn decode<S: StateStore>(
             reply: record.reply,
         });
     }
-    applied.evicted = payload
-        .evicted
-        .iter()
-        .map(|id| session_id(id))
-        .collect::<Result<_>>()?;
-    Ok((applied, payload.floor))
+    for id in payload.evicted {
+        applied.evicted.push(session_id(&id)?);
+    }
+    Ok(())
 }
 
 fn add_section<S: StateStore>(
@@ -328,20 +327,6 @@ mod tests {
             assert_eq!(store.replies().unwrap().len(), 1);
             assert_eq!((store.meta().applied_index, store.meta().ceiling), (2, 9));
         }
-    }
-
-    #[test]
-    fn steps_keep_the_checkpoint_first_and_members_with_their_entry() {
-        let job = ApplyJob {
-            install: Some(Checkpoint::default()),
-            entries: (1..=5).map(|index| entry(index, vec![0; 60])).collect(),
-            members: vec![(3, Bytes::new())],
-            ..ApplyJob::default()
-        };
-        let shape = |s: ApplyJob| (s.install.is_some(), s.entries.len(), s.members.len());
-        let steps: Vec<_> = job.into_steps(100).map(shape).collect();
-        assert_eq!(steps, [(true, 2, 0), (false, 2, 1), (false, 1, 0)]);
-        assert_eq!(ApplyJob::default().into_steps(100).count(), 1);
     }
 
     #[test]

@@ -101,7 +101,7 @@ impl Batch {
     }
 
     pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &StoredResponse) {
-        self.bytes += outcome.parts().1.len() + 32;
+        self.bytes += outcome.len() + 32;
         self.sessions.push(SessionReply {
             session,
             number,

@@ -1,39 +1,47 @@
-//! Reads the puts and deletes of a log payload without an intermediate message.
+//! Reads the puts, deletes and stored responses of a log payload without an intermediate message.
 //!
 //! They are most of an entry, and `encode` writes them in one run and in one form. Everything else,
-//! and any change in another form, is left to the generated decoder.
+//! and any of them in another form, is left to the generated decoder.
 
 use bytes::Bytes;
 use prost::encoding::decode_varint;
 use prost::{DecodeError, Message as _};
 
 use super::apply::payload::LogPayload;
-use super::encode::{OP_DELETE, OP_PUT, PAYLOAD_OP, PUT_FRESH, PUT_KEY, PUT_VALUE};
-use kernel_storage::Op;
+use super::encode::{
+    OP_DELETE, OP_PUT, PAYLOAD_OP, PAYLOAD_SESSION, PUT_FRESH, PUT_KEY, PUT_VALUE,
+    SESSION_AWAITS_FROM, SESSION_ID, SESSION_NUMBER, SESSION_REPLY,
+};
+use kernel_storage::{AppliedEntry, Op, SessionRecord};
 
 /// Room for the changes of a typical small entry.
 const OPS_RESERVED: usize = 8;
 
-/// The first changes of `data`, and the payload without them. Its `ops` follow those changes.
-pub fn payload(data: &Bytes) -> Result<(Vec<Op>, LogPayload), DecodeError> {
+/// Adds the first changes and responses of `data` to `entry`. Returns the payload without them.
+pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<LogPayload, DecodeError> {
     let mut rest = &data[..];
     while let Some(after) = skip_other_field(rest) {
         rest = after;
     }
     let mut payload = LogPayload::decode(data.slice(..data.len() - rest.len()))?;
-    let mut ops = Vec::with_capacity(OPS_RESERVED);
+    entry.ops.reserve(OPS_RESERVED);
     while let Some((op, after)) = row_change(data, rest) {
-        ops.push(op);
+        entry.ops.push(op);
         rest = after;
     }
-    payload.merge(data.slice(data.len() - rest.len()..))?;
-    Ok((ops, payload))
+    while let Some(after) = add_response(data, rest, entry) {
+        rest = after;
+    }
+    if !rest.is_empty() {
+        payload.merge(data.slice_ref(rest))?;
+    }
+    Ok(payload)
 }
 
-/// The bytes after the first field, if that has a one-byte key and is not a change.
+/// The bytes after the first field, if that has a one-byte key and is no change or response.
 fn skip_other_field(bytes: &[u8]) -> Option<&[u8]> {
     let (&key, mut rest) = bytes.split_first()?;
-    if key == PAYLOAD_OP || key >= 0x80 {
+    if key == PAYLOAD_OP || key == PAYLOAD_SESSION || key >= 0x80 {
         return None;
     }
     // The low bits are the wire type: a number, or bytes.
@@ -70,4 +78,31 @@ fn row_change<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<(Op, &'a [u8])> {
     };
     let (key, value) = (data.slice_ref(key), data.slice_ref(value));
     Some((Op::Put { key, value, fresh }, after))
+}
+
+/// The value of the first field and the bytes after it, if that field has `key`.
+fn number_field(bytes: &[u8], key: u8) -> Option<(u64, &[u8])> {
+    let mut rest = bytes.strip_prefix(&[key])?;
+    Some((decode_varint(&mut rest).ok()?, rest))
+}
+
+/// Returns the bytes after the first field, if that is a stored response.
+fn add_response<'a>(data: &Bytes, bytes: &'a [u8], entry: &mut AppliedEntry) -> Option<&'a [u8]> {
+    let (record, after) = field(bytes, PAYLOAD_SESSION)?;
+    let (id, record) = field(record, SESSION_ID)?;
+    let session = u128::from_be_bytes(id.try_into().ok()?);
+    let (number, record) = number_field(record, SESSION_NUMBER)?;
+    let (reply, record) = field(record, SESSION_REPLY)?;
+    if !record.is_empty() {
+        let (awaits_from @ 1.., []) = number_field(record, SESSION_AWAITS_FROM)? else {
+            return None;
+        };
+        entry.released.push((session, awaits_from));
+    }
+    entry.sessions.push(SessionRecord {
+        session,
+        number,
+        reply: data.slice_ref(reply),
+    });
+    Some(after)
 }

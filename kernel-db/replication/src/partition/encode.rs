@@ -20,7 +20,7 @@ pub const fn number_field(number: u8) -> u8 {
 }
 
 pub const PAYLOAD_OP: u8 = bytes_field(3);
-const PAYLOAD_SESSION: u8 = bytes_field(4);
+pub const PAYLOAD_SESSION: u8 = bytes_field(4);
 pub const OP_PUT: u8 = bytes_field(1);
 pub const OP_DELETE: u8 = bytes_field(2);
 const OP_DELETE_RANGE: u8 = bytes_field(3);
@@ -29,10 +29,10 @@ pub const PUT_VALUE: u8 = bytes_field(2);
 pub const PUT_FRESH: u8 = number_field(3);
 const RANGE_FROM: u8 = bytes_field(1);
 const RANGE_TO: u8 = bytes_field(2);
-const SESSION_ID: u8 = bytes_field(1);
-const SESSION_NUMBER: u8 = number_field(2);
-const SESSION_REPLY: u8 = bytes_field(3);
-const SESSION_AWAITS_FROM: u8 = number_field(4);
+pub const SESSION_ID: u8 = bytes_field(1);
+pub const SESSION_NUMBER: u8 = number_field(2);
+pub const SESSION_REPLY: u8 = bytes_field(3);
+pub const SESSION_AWAITS_FROM: u8 = number_field(4);
 /// The field number of `PreparedRecord::writes`.
 const RECORD_WRITES: u32 = 3;
 
@@ -118,7 +118,7 @@ impl SessionReply {
     fn body_len(&self) -> usize {
         let number_len = |number| 1 + encoded_len_varint(number);
         let release = usize::from(self.awaits_from > 0) * number_len(self.awaits_from);
-        let kept = self.response.parts().1.len() + 1;
+        let kept = self.response.len() + 1;
         field_len(16) + number_len(self.number) + field_len(kept) + release
     }
 
@@ -128,14 +128,12 @@ impl SessionReply {
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let (tag, reply) = self.response.parts();
         put_head(out, PAYLOAD_SESSION, self.body_len());
         put_field(out, SESSION_ID, &self.session.to_be_bytes());
         out.push(SESSION_NUMBER);
         encode_varint(self.number, out);
-        put_head(out, SESSION_REPLY, reply.len() + 1);
-        out.push(tag);
-        out.extend_from_slice(reply);
+        put_head(out, SESSION_REPLY, self.response.len() + 1);
+        self.response.encode(out);
         if self.awaits_from > 0 {
             out.push(SESSION_AWAITS_FROM);
             encode_varint(self.awaits_from, out);
@@ -199,15 +197,22 @@ mod tests {
                 prop_assert_eq!(data.len() - before, op_len(op, &[]));
             }
             for (session, number, awaits_from, reply) in replies.iter().cloned() {
-                let (before, response) = (data.len(), StoredResponse::Reply(reply));
+                let before = data.len();
+                let response = StoredResponse::of_reply(reply, None);
                 let record = SessionReply { session, number, response, awaits_from };
                 record.encode(&mut data);
                 prop_assert_eq!(data.len() - before, record.encoded_len());
             }
-            let (mut fast, rest) = super::super::decode::payload(&data.clone().into()).unwrap();
-            fast.extend(rest.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()));
-            prop_assert_eq!(&fast, &ops);
-            prop_assert_eq!(rest.sessions.len(), replies.len());
+            let mut fast = kernel_storage::AppliedEntry::default();
+            let rest = super::super::decode::payload(&data.clone().into(), &mut fast).unwrap();
+            fast.ops.extend(rest.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()));
+            prop_assert_eq!(&fast.ops, &ops);
+            prop_assert_eq!(fast.sessions.len() + rest.sessions.len(), replies.len());
+            for (read, (session, number, awaits_from, reply)) in fast.sessions.iter().zip(&replies) {
+                prop_assert_eq!((read.session, read.number), (*session, *number));
+                prop_assert_eq!(&read.reply[1..], &reply[..]);
+                prop_assert_eq!(fast.released.contains(&(*session, *awaits_from)), *awaits_from > 0);
+            }
             let read = payload::LogPayload::decode(Bytes::from(data)).unwrap();
             let back: Vec<Op> = read.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()).collect();
             prop_assert_eq!(back, ops);

@@ -401,7 +401,7 @@ impl<S: StateStore> Executor<S> {
                 }
             }
         }
-        let (result, wrote) = match self.run(config, now, &*txn, &request) {
+        let mut ran = match self.run(config, now, &*txn, &request) {
             Ok(ran) => ran,
             // Undone: it is run again from the start, others go on.
             Err(stopped) => {
@@ -409,9 +409,13 @@ impl<S: StateStore> Executor<S> {
                 return false;
             }
         };
-        let mut rests = if wrote { Rests::Effect } else { Rests::Overlay };
+        let mut rests = if ran.wrote {
+            Rests::Effect
+        } else {
+            Rests::Overlay
+        };
         if let Some((session, number)) = session
-            && let Some(outcome) = StoredResponse::of_request(&result, asker)
+            && let Some(outcome) = ran.stored(asker)
         {
             if config.injected.is(InjectedBug::ForgottenSessionWrite) {
                 self.sessions.record(session, number, outcome);
@@ -421,8 +425,8 @@ impl<S: StateStore> Executor<S> {
             }
             rests = Rests::Effect;
         }
-        let again = result.as_ref().is_err_and(|e| e.class() == Class::Retry);
-        self.hold(id, result, rests);
+        let again = (ran.result.as_ref()).is_err_and(|e| e.class() == Class::Retry);
+        self.hold(id, ran.result, rests);
         !again
     }
 
@@ -437,7 +441,7 @@ impl<S: StateStore> Executor<S> {
     /// I4: a reply waits for the newest entry that it may rest on; only what rests on committed state goes to the reads.
     fn hold(&mut self, id: u64, result: Result<Bytes>, rests: Rests) {
         // I13: that later commits are above what the asker has seen must outlive this leader.
-        if self.is_dirty() || self.seen > self.ceiling_proposed {
+        if self.is_dirty() || !self.batch.held.is_empty() || self.seen > self.ceiling_proposed {
             self.batch.held.push(Held {
                 id,
                 result,

@@ -3,12 +3,13 @@
 //!
 //! * [`Replica`]: one member of the group as a state machine; the leader's executor, its batches, sessions and reads.
 //! * [`Overlay`]: the leader's view of the current state, uncommitted writes included.
-//! * [`apply`]: committed entries become rows, on every member.
+//! * [`apply`]: committed entries become rows, on every member. [`apply_queue`] decides on which thread.
 //! * [`Transaction`], [`Store`]: what is executed, and what it sees.
 //! * `locks`, `queues`, `waits`, `watches`, `changes`, `records`, `in_doubt`: what transactions that run elsewhere hold, wait for, may have missed,
 //!   have prepared, and have decided here (`txn::messages`); `named`: their values are in the log once.
 
 pub mod apply;
+pub mod apply_queue;
 mod batch;
 pub(crate) mod change_log;
 mod changes;

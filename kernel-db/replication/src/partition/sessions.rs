@@ -29,8 +29,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use super::apply::payload::{self, ErrorReply};
 use super::batch::Batch;
 use kernel_base::error::{Class, Error, Result, Subject};
-use kernel_base::fingerprint::{self, Fingerprint};
-use kernel_base::unsent::Unsent;
+use kernel_base::fingerprint::{self, Fingerprint, TRAILER_BYTES};
 use kernel_storage::StateStore;
 
 /// Requests of one session whose outcome is kept.
@@ -40,12 +39,13 @@ pub const WINDOW: u64 = 1024;
 const OK: u8 = 0;
 const FAILED: u8 = 1;
 
-/// The outcome of a request as it is kept.
+/// The outcome of a request as it is kept. Its record is a tag, the body and the fingerprint's trailer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StoredResponse {
-    Reply(Bytes),
-    /// An `ErrorReply`, encoded.
-    Failed(Bytes),
+pub struct StoredResponse {
+    tag: u8,
+    /// The reply, or an encoded `ErrorReply`.
+    body: Bytes,
+    fingerprint: Option<Fingerprint>,
 }
 
 /// What is known of a numbered request.
@@ -114,7 +114,7 @@ impl<S: StateStore> Sessions<S> {
         };
         let seen = self.look_up(key, number);
         if let (Seen::Done(outcome), Some(asker)) = (&seen, asker)
-            && outcome.fingerprint().is_some_and(|first| first != asker)
+            && outcome.fingerprint.is_some_and(|first| first != asker)
         {
             let message = format!(
                 "request id {number} of this session was used for another statement or other parameters"
@@ -315,7 +315,7 @@ impl<S: StateStore> Sessions<S> {
 impl Session {
     fn put(&mut self, number: u64, outcome: StoredResponse) {
         self.newest = self.newest.max(number);
-        self.owner = self.owner.or_else(|| Some(outcome.fingerprint()?.owner));
+        self.owner = self.owner.or_else(|| Some(outcome.fingerprint?.owner));
         let place = (number % WINDOW) as usize;
         if self.ring.len() <= place {
             self.ring.resize(place + 1, None);
@@ -356,14 +356,19 @@ impl Session {
 }
 
 impl StoredResponse {
+    /// It shares the memory of `reply`, which must not count in `Unsent`.
+    pub fn of_reply(reply: Bytes, asker: Option<Fingerprint>) -> Self {
+        Self {
+            tag: OK,
+            body: reply,
+            fingerprint: asker,
+        }
+    }
+
     /// None if it must not be kept: the request may be tried again.
-    pub fn of(result: &Result<Bytes>) -> Option<Self> {
+    pub fn of(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Self> {
         match result {
-            // A copy: the reply's own memory counts until its client has it.
-            Ok(reply) if Unsent::counts(reply.len()) => {
-                Some(Self::Reply(Bytes::copy_from_slice(reply)))
-            }
-            Ok(reply) => Some(Self::Reply(reply.clone())),
+            Ok(reply) => Some(Self::of_reply(reply.clone(), asker)),
             Err(error) if error.class() == Class::Request => {
                 let reply = ErrorReply {
                     class: 0,
@@ -378,65 +383,56 @@ impl StoredResponse {
                         constraint: subject.constraint.clone(),
                     }),
                 };
-                Some(Self::Failed(reply.encode_to_vec().into()))
+                Some(Self {
+                    tag: FAILED,
+                    body: reply.encode_to_vec().into(),
+                    fingerprint: asker,
+                })
             }
             Err(_) => None,
         }
     }
 
-    /// As `of` and then `with`, but a large reply is copied only once.
-    pub fn of_request(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Self> {
-        match result {
-            Ok(reply) if asker.is_some() => Some(Self::Reply(reply.clone()).with(asker)),
-            _ => Self::of(result).map(|outcome| outcome.with(asker)),
-        }
+    /// The length of its record without the tag.
+    pub fn len(&self) -> usize {
+        self.body.len() + self.fingerprint.map_or(0, |_| TRAILER_BYTES)
     }
 
-    pub fn with(self, asker: Option<Fingerprint>) -> Self {
-        match self {
-            Self::Reply(reply) => Self::Reply(fingerprint::append(reply, asker)),
-            Self::Failed(error) => Self::Failed(fingerprint::append(error, asker)),
-        }
-    }
-
-    fn fingerprint(&self) -> Option<Fingerprint> {
-        Fingerprint::of_stored(self.parts().1)
-    }
-
-    fn len(&self) -> usize {
-        self.parts().1.len()
-    }
-
-    /// The first byte of its record, and the others.
-    pub fn parts(&self) -> (u8, &Bytes) {
-        match self {
-            Self::Reply(reply) => (OK, reply),
-            Self::Failed(error) => (FAILED, error),
+    /// Appends its record.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.push(self.tag);
+        out.extend_from_slice(&self.body);
+        if let Some(fingerprint) = self.fingerprint {
+            out.extend_from_slice(&fingerprint.trailer());
         }
     }
 
     /// As it is stored.
     pub fn record(&self) -> Bytes {
-        let (tag, rest) = self.parts();
-        [&[tag], &rest[..]].concat().into()
+        let mut record = Vec::with_capacity(1 + self.len());
+        self.encode(&mut record);
+        record.into()
     }
 
     /// The reverse of `record`.
     pub fn from_record(record: &Bytes) -> Result<Self> {
-        match record.first() {
-            Some(&OK) => Ok(Self::Reply(record.slice(1..))),
-            Some(&FAILED) => Ok(Self::Failed(record.slice(1..))),
-            _ => Err(Error::internal("a stored request result is malformed")),
-        }
+        let Some(&tag @ (OK | FAILED)) = record.first() else {
+            return Err(Error::internal("a stored request result is malformed"));
+        };
+        let (body, fingerprint) = fingerprint::split(record.slice(1..));
+        Ok(Self {
+            tag,
+            body,
+            fingerprint,
+        })
     }
 
     /// What the request was answered.
     pub fn result(self) -> Result<Bytes> {
-        let encoded = match self {
-            Self::Reply(reply) => return Ok(fingerprint::strip(reply)),
-            Self::Failed(encoded) => encoded,
-        };
-        let reply = ErrorReply::decode(encoded).map_err(|error| {
+        if self.tag == OK {
+            return Ok(self.body);
+        }
+        let reply = ErrorReply::decode(self.body).map_err(|error| {
             Error::internal(format!("a stored request result does not decode: {error}"))
         })?;
         let mut error = Error::new(&reply.sqlstate, reply.message);
@@ -468,7 +464,7 @@ pub fn encode_outcome(result: &Result<Bytes>) -> Option<Bytes> {
 
 /// As [`encode_outcome`], with the request's fingerprint.
 pub fn encode_outcome_for(result: &Result<Bytes>, asker: Option<Fingerprint>) -> Option<Bytes> {
-    StoredResponse::of_request(result, asker).map(|outcome| outcome.record())
+    StoredResponse::of(result, asker).map(|outcome| outcome.record())
 }
 
 /// The reverse of `encode_outcome`.
@@ -486,7 +482,7 @@ mod tests {
     fn outcomes_that_left_memory_are_told_from_the_store() {
         let store = Arc::new(MemState::default());
         let mut sessions = Sessions::load(&store, 8, 1_000).unwrap();
-        let outcome = |number: u64| StoredResponse::Reply(vec![number as u8; 100].into());
+        let outcome = |number: u64| StoredResponse::of_reply(vec![number as u8; 100].into(), None);
         for number in 1..=40 {
             assert_eq!(sessions.record(7, number, outcome(number)), None);
             assert!(sessions.bytes <= 1_000);
@@ -527,7 +523,8 @@ mod tests {
     fn i11_a_released_id_never_runs_again_under_any_leader() {
         let store = Arc::new(MemState::default());
         let mut sessions = Sessions::load(&store, 8, 1 << 20).unwrap();
-        let (mut batch, outcome) = (Batch::default(), StoredResponse::Reply("rows".into()));
+        let mut batch = Batch::default();
+        let outcome = StoredResponse::of_reply("rows".into(), None);
         for number in 1..=5 {
             batch.add_outcome(7, number, &outcome);
             sessions.record(7, number, outcome.clone());
@@ -562,7 +559,7 @@ mod tests {
     fn an_evicted_session_is_refused_before_and_after_that_is_applied() {
         let store = Arc::new(MemState::default());
         let mut sessions = Sessions::load(&store, 1, 1_000).unwrap();
-        let reply = || StoredResponse::Reply(Bytes::new());
+        let reply = || StoredResponse::of_reply(Bytes::new(), None);
         assert_eq!(sessions.record(1, 1, reply()), None);
         assert_eq!(sessions.record(2, 1, reply()), Some(1));
         let refused =

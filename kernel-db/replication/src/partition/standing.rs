@@ -59,9 +59,15 @@ pub struct Standing {
     /// The call sends its stored responses, and then stores an error under the next id. That error
     /// also ends every older registration of the session.
     pub finishes: bool,
+    /// The results are not stored, so a lost connection or leader loses those that are under way.
+    pub at_most_once: bool,
 }
 
 impl Standing {
+    pub(super) fn stores_results(&self) -> bool {
+        !self.at_most_once && !self.txn.read_only()
+    }
+
     pub fn digest(reply: &[u8]) -> u64 {
         xxh3_64(reply)
     }
@@ -94,6 +100,8 @@ struct Call {
     written: Vec<Bytes>,
     /// It must run, whatever the rows are.
     is_stale: bool,
+    /// Its last turn gave a result, and restored the baseline.
+    has_consumed: bool,
     /// When it becomes stale without a write.
     wake_us: u64,
     refusal: Option<Error>,
@@ -141,6 +149,7 @@ impl StandingCalls {
             baseline: None,
             written: Vec::new(),
             is_stale: true,
+            has_consumed: false,
             wake_us: u64::MAX,
             refusal: None,
         };
@@ -170,6 +179,21 @@ impl StandingCalls {
         if let Some(call) = self.calls.get_mut(&request.id) {
             call.resting = Some(request);
         }
+    }
+
+    /// As `rest`, for a call whose result has consumed all that had changed.
+    pub fn rest_after_result(&mut self, mut request: Request) {
+        request.waited.parked = true;
+        if let Some(call) = self.calls.get_mut(&request.id) {
+            call.resting = Some(request);
+            call.has_consumed = true;
+        }
+    }
+
+    /// True if a write has woken a consumer, as one did before its last result.
+    pub fn expects_result(&mut self, id: u64) -> bool {
+        let call = self.calls.get_mut(&id).filter(|c| !c.written.is_empty());
+        call.is_some_and(|call| std::mem::take(&mut call.has_consumed))
     }
 
     /// Takes the request of a call that rests. With `refusal` the call ends at its next turn.
@@ -289,7 +313,7 @@ impl StandingCalls {
         self.touched_us = now_us;
         let session = |call: &Call| {
             let standing = call.standing.upgrade()?;
-            let is_stored = !standing.txn.read_only() && call.progress.next > 1;
+            let is_stored = standing.stores_results() && call.progress.next > 1;
             is_stored.then_some((standing.session, call.progress))
         };
         self.calls.values().filter_map(session).collect()

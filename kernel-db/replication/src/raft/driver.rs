@@ -29,9 +29,18 @@ const MESSAGES_IN_FLIGHT_MAX: usize = 32;
 /// Bytes of committed entries handed out at once.
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
+/// What raft-rs must be told when a write is done.
+enum Origin {
+    /// The number of a ready.
+    Ready(u64),
+    /// An entry of the only member.
+    Entry { index: u64, term: u64 },
+}
+
 /// A ready whose write, or whose predecessors' writes, are not done.
 struct Pending {
-    number: u64,
+    token: u64,
+    origin: Origin,
     /// First index of the entries being written; None if the ready wrote none.
     first: Option<u64>,
     writes: bool,
@@ -42,6 +51,9 @@ pub struct Driver {
     node: RawNode<LogView>,
     config: DriverConfig,
     pending: VecDeque<Pending>,
+    last_token: u64,
+    /// The writes of the only member's entries, until the next `drain`.
+    appended: Vec<Effect>,
     last_vote: (u64, u64),
     /// The commit index in the log.
     last_commit: u64,
@@ -115,6 +127,8 @@ impl Driver {
         let mut driver = Self {
             node,
             pending: VecDeque::new(),
+            last_token: 0,
+            appended: Vec::new(),
             last_vote: (hard_state.term, hard_state.vote),
             last_commit: 0,
             last_member: member,
@@ -149,9 +163,52 @@ impl Driver {
             return Proposed::Deposed;
         }
         let before = self.node.raft.raft_log.last_index();
+        if self.can_append_alone() {
+            return self.append_alone(before + 1, data);
+        }
         let result = self.node.propose(Vec::new(), data);
         self.draw_timeout();
         appended(&result, before, self.node.raft.raft_log.last_index())
+    }
+
+    /// True if the group has no other member, and raft-rs holds nothing that the log view lacks.
+    fn can_append_alone(&self) -> bool {
+        let raft = &self.node.raft;
+        let unstable = &raft.raft_log.unstable;
+        self.is_alone()
+            && self.conf().learners.is_empty()
+            && raft.lead_transferee.is_none()
+            && unstable.entries.is_empty()
+            && unstable.snapshot.is_none()
+    }
+
+    /// The only member sends its entry to no one, so the entry goes straight to the log. It passes
+    /// raft-rs once, when its write is done and commits it (I9).
+    fn append_alone(&mut self, index: u64, data: Vec<u8>) -> Proposed {
+        let raft = &mut self.node.raft;
+        let term = raft.term;
+        let entries = vec![Entry {
+            index,
+            term,
+            data: data.into(),
+            ..Entry::default()
+        }];
+        if !raft.maybe_increase_uncommitted_size(&entries) {
+            return Proposed::Refused;
+        }
+        raft.mut_store().append(&entries);
+        raft.raft_log.unstable.offset = index + 1;
+        self.last_token += 1;
+        self.pending.push_back(Pending {
+            token: self.last_token,
+            origin: Origin::Entry { index, term },
+            first: Some(index),
+            writes: true,
+            messages: Vec::new(),
+        });
+        let write = self.write(self.last_token, entries);
+        self.appended.extend(write);
+        Proposed::At(index)
     }
 
     /// Proposes a change of members, as the leader of `term` only; raft-rs allows one at a time.
@@ -209,7 +266,7 @@ impl Driver {
 
     /// The write with this token is done, and so are all before it. Returns the messages that waited for it.
     pub fn persisted(&mut self, token: u64, effects: &mut Vec<Effect>) {
-        while self.pending.front().is_some_and(|p| p.number <= token) {
+        while self.pending.front().is_some_and(|p| p.token <= token) {
             self.finish_front(effects);
         }
         self.finish_unwritten(effects);
@@ -226,6 +283,11 @@ impl Driver {
         log.trim_cache(self.config.cache_bytes_max);
     }
 
+    /// Drops the cached entries up to `index`, which no member and no apply will ask for.
+    pub fn uncache(&mut self, index: u64) {
+        self.node.mut_store().uncache(index);
+    }
+
     /// Drops the cached entries that are written.
     pub fn empty_cache(&mut self) {
         self.node.mut_store().trim_cache(0);
@@ -234,7 +296,10 @@ impl Driver {
     fn finish_front(&mut self, effects: &mut Vec<Effect>) {
         // I9: raft-rs hands out committed entries only as far as it was told, here, that they are written.
         if let Some(done) = self.pending.pop_front() {
-            self.node.on_persist_ready(done.number);
+            match done.origin {
+                Origin::Ready(number) => self.node.on_persist_ready(number),
+                Origin::Entry { index, term } => self.node.raft.on_persist_entries(index, term),
+            }
             if !done.messages.is_empty() {
                 effects.push(Effect::Send(done.messages));
             }
@@ -266,6 +331,9 @@ impl Driver {
 
     /// Collects what raft-rs wants done; call after inputs, before the outputs are carried out.
     pub fn drain(&mut self, effects: &mut Vec<Effect>) {
+        if !self.appended.is_empty() {
+            effects.append(&mut self.appended);
+        }
         if self.node.store().take_wanted() {
             effects.push(Effect::WantCheckpoint);
         }
@@ -306,12 +374,15 @@ impl Driver {
             }
             self.node.mut_store().append(&entries);
             let first = entries.first().map(|entry| entry.index);
+            self.last_token += 1;
+            let token = self.last_token;
             let write = match &snapshot {
-                Some(_) => Some(self.restart(number, entries)),
-                None => self.write(number, entries),
+                Some(_) => Some(self.restart(token, entries)),
+                None => self.write(token, entries),
             };
             self.pending.push_back(Pending {
-                number,
+                token,
+                origin: Origin::Ready(number),
                 first,
                 writes: write.is_some(),
                 messages: after,

@@ -304,6 +304,15 @@ impl LogView {
         }
     }
 
+    /// Drops the written entries up to `index` from the cache.
+    pub fn uncache(&mut self, index: u64) {
+        let index = index.min(self.written);
+        while let Some(entry) = self.cache.front().filter(|entry| entry.index <= index) {
+            self.cache_bytes -= entry_bytes(entry);
+            self.cache.pop_front();
+        }
+    }
+
     /// Forgets entries up to `index`, as far as they are written.
     pub fn truncate(&mut self, index: u64) -> Result<()> {
         let index = index.min(self.written);
@@ -312,11 +321,7 @@ impl LogView {
         }
         let term = self.term_of(index)?;
         self.index.drop_front(index - self.boundary.0, index);
-        while self.cache.front().is_some_and(|entry| entry.index <= index) {
-            if let Some(entry) = self.cache.pop_front() {
-                self.cache_bytes -= entry_bytes(&entry);
-            }
-        }
+        self.uncache(index);
         self.boundary = (index, term);
         Ok(())
     }

@@ -19,7 +19,7 @@ use crate::txn::messages::{
 };
 use crate::txn::two_phase::{Ended, Turn, TwoPhase};
 use kernel_base::error::{Error, Result};
-use kernel_base::fingerprint::{self, Fingerprint};
+use kernel_base::fingerprint::Fingerprint;
 
 /// From the start of the commit to the time after which the coordinator refuses it.
 const DECIDE_WITHIN: Duration = Duration::from_secs(10);
@@ -251,7 +251,7 @@ impl TxnManager {
         let work = Message::LookUp(LookUp {
             session: Bytes::copy_from_slice(&session.to_be_bytes()),
             number,
-            fingerprint: fingerprint::append(Bytes::new(), asker),
+            fingerprint: asker.map_or_else(Bytes::new, |asker| asker.trailer().to_vec().into()),
         });
         loop {
             match self.call_once(home, work.clone()).await {

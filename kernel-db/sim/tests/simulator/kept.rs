@@ -114,6 +114,8 @@ fn of_groups() -> Vec<Kept> {
         kept("seen-forgotten", 0, true, true, 1500, &[]),
         kept("lost-wake-up", 0, false, true, 4219, &[]),
         kept("standing-call-rests-early", 0, true, true, 3000, &[]),
+        kept("unstored-result-early", 0, true, true, 3000, &[]),
+        kept("apply-overtakes", 0, true, true, 1000, &[]),
         kept("rollback-before-decided", 0, false, false, 4747, &[]),
         kept("leases-forgotten", 0, false, true, 10000, FIRST).at(2),
         kept("range-not-locked", 22, false, false, 9493, &[4, 5]).at(32),

@@ -30,6 +30,7 @@
 //! Left out: the SQL layer, and the row that holds the topology.
 
 mod absences;
+mod applies;
 mod branches;
 mod check;
 mod clients;

@@ -264,8 +264,21 @@ impl Plan {
     /// other run of `kept.rs` has these seeds.
     pub fn has_standing_calls(&self) -> bool {
         let is_wanted = matches!(self.fault_seed % 16, 10 | 11 | 14)
-            || self.sought == Some(InjectedBug::StandingCallRestsEarly);
+            || self.sought == Some(InjectedBug::StandingCallRestsEarly)
+            || self.sought == Some(InjectedBug::UnstoredResultEarly);
         is_wanted && self.queue_max > 4 && self.sessions_max > 3
+    }
+
+    /// The consumers' standing calls are at most once.
+    pub fn stores_no_results(&self) -> bool {
+        self.sought.map_or(self.fault_seed % 16 == 14, |bug| {
+            bug == InjectedBug::UnstoredResultEarly
+        })
+    }
+
+    /// Event loops apply small entries themselves. In other bugs' runs only the threads apply.
+    pub fn applies_in_gaps(&self) -> bool {
+        matches!(self.sought, None | Some(InjectedBug::ApplyOvertakes))
     }
 
     /// Clients notify, listen and take an advisory lock.

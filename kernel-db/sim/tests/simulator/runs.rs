@@ -398,10 +398,10 @@ fn slot_moves_lose_nothing() {
     check_slot_moves(3);
 }
 
-/// Every run that can has standing calls.
-fn check_standing_calls(runs: u64) {
+/// Every run that can has standing calls, of the kind in which `sought` could show.
+fn check_standing_calls(runs: u64, sought: InjectedBug) {
     let plan = |seed| Plan {
-        sought: Some(InjectedBug::StandingCallRestsEarly),
+        sought: Some(sought),
         ..Plan::of_seed(seed)
     };
     let totals = run_all(number("SEED", 0), runs, plan).unwrap_or_else(|failure| {
@@ -421,13 +421,19 @@ fn check_standing_calls(runs: u64) {
 
 #[test]
 fn standing_calls_deliver_each_result_once() {
-    check_standing_calls(4);
+    check_standing_calls(4, InjectedBug::StandingCallRestsEarly);
+}
+
+#[test]
+fn at_most_once_delivers_no_result_twice_or_before_its_commit() {
+    check_standing_calls(4, InjectedBug::UnstoredResultEarly);
 }
 
 #[test]
 #[ignore = "long: make test-long"]
 fn long_standing_calls_deliver_each_result_once_whatever_fails() {
-    check_standing_calls(number("RUNS", 100));
+    check_standing_calls(number("RUNS", 100), InjectedBug::StandingCallRestsEarly);
+    check_standing_calls(number("RUNS", 100), InjectedBug::UnstoredResultEarly);
 }
 
 #[test]

@@ -4,10 +4,13 @@
 //! `n`, in every registration. The watcher reads the number of messages that were sent, which must
 //! grow from result to result. A run comes to rest only when both have seen the last message.
 //!
+//! A consumer that is *at most once* may miss messages. It must get none twice, none out of order,
+//! and none before the entry that takes it has committed.
+//!
 //! Clients lose their connections, and leave registrations behind that go on using their credits.
 //! They release the stored responses of the results that they have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -76,6 +79,9 @@ impl Transaction for Work {
 struct Subscriber {
     group: u32,
     consumes: bool,
+    at_most_once: bool,
+    /// The messages that any of its registrations has got, if it is at most once.
+    received: BTreeSet<u64>,
     /// The request id of its next result.
     next: u64,
     /// The number in its last result.
@@ -109,6 +115,8 @@ impl Subscribers {
             [true, false].map(|consumes| Subscriber {
                 group,
                 consumes,
+                at_most_once: consumes && plan.stores_no_results(),
+                received: BTreeSet::new(),
                 next: 1,
                 last: None,
                 current: None,
@@ -129,7 +137,13 @@ impl Subscribers {
     pub fn have_all(&self, group: u32, store: &dyn StateSnapshot) -> bool {
         let has_all = |subscriber: &Subscriber| {
             let sent = store.get(&key((SENT, 0))).ok().flatten();
-            sent.is_none_or(|sent| subscriber.last == Some(decode(&sent.value)[0]))
+            let Some(last) = sent.map(|sent| decode(&sent.value)[0]) else {
+                return true;
+            };
+            if subscriber.at_most_once {
+                return matches!(store.get(&key((QUEUE, last))), Ok(None));
+            }
+            subscriber.last == Some(last)
         };
         self.all.iter().filter(|s| s.group == group).all(has_all)
     }
@@ -151,7 +165,10 @@ impl Subscribers {
         };
         let end = registration.credit_end.as_ref();
         let has_credit = end.is_none_or(|end| registration.next < end.load(Ordering::Relaxed));
-        let is_right = if subscriber.consumes {
+        let is_right = if subscriber.at_most_once {
+            number.is_some_and(|number| subscriber.received.insert(number))
+                && (!is_current || number > subscriber.last)
+        } else if subscriber.consumes {
             number == Some(registration.next)
         } else {
             !is_current || number > subscriber.last
@@ -175,6 +192,24 @@ impl Subscribers {
 }
 
 impl World {
+    /// I4: if the leader has applied all that is committed, a message that it delivers is gone.
+    pub fn check_is_taken(&self, node: u64, group: u32, id: u64, reply: &Bytes) -> Result<()> {
+        let subscriber = &self.subscribers.all[self.subscribers.registrations[&id].subscriber];
+        let member = self.nodes[node as usize - 1].machine.member(group);
+        let status = member.replica().map(|replica| replica.status());
+        if !subscriber.at_most_once || status.is_none_or(|s| s.applied < s.commit) {
+            return Ok(());
+        }
+        let number = decode(reply)[0];
+        let sent = member.store().get(&key((SENT, 0)))?;
+        let is_sent = sent.is_some_and(|sent| decode(&sent.value)[0] >= number);
+        if is_sent && member.store().get(&key((QUEUE, number)))?.is_none() {
+            return Ok(());
+        }
+        let message = format!("I4: n{node} delivers message {number} before its commit");
+        Err(Error::internal(message))
+    }
+
     /// Each subscriber takes a step, and each group may get messages.
     pub fn subscribers_step(&mut self) -> Result<()> {
         self.after(1_000, 150_000, Event::Subscribers);
@@ -246,6 +281,7 @@ impl World {
             awaited: Arc::clone(&awaited),
             last: (subscriber.last).map(|last| Standing::digest(&encode(&[last]))),
             finishes: false,
+            at_most_once: subscriber.at_most_once,
         };
         let registration = Registration {
             subscriber: index,

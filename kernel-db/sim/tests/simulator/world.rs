@@ -69,6 +69,8 @@ pub enum Event {
     Deliver(u32, u64, Message),
     LogDone(u64, u64),
     ApplyDone(u64, u32, u64),
+    /// The event loop has time for a step of apply.
+    Gap(u64, u32, u64),
     Drained(u64, u32, u64),
     StateFlush(u64, u32),
     /// Time to make one, off the event loop.
@@ -109,6 +111,7 @@ impl Event {
             | Event::StateFlush(node, _)
             | Event::LogDone(node, _)
             | Event::ApplyDone(node, ..)
+            | Event::Gap(node, ..)
             | Event::Drained(node, ..)
             | Event::Checkpoint(node, ..)
             | Event::Probe(node, _)
@@ -327,12 +330,9 @@ impl World {
             Event::Deliver(group, number, message) => self.deliver(group, number, message),
             Event::LogDone(node, life) if self.lives(node, life) => self.log_done(node),
             Event::ApplyDone(node, group, life) if self.lives(node, life) => {
-                let member = self.node(node).machine.member_mut(group);
-                match member.do_apply()? {
-                    Some(report) => self.input(node, group, Input::Applied(report)),
-                    None => Ok(()),
-                }
+                self.apply_done(node, group)
             }
+            Event::Gap(node, group, life) if self.lives(node, life) => self.gap(node, group),
             Event::Drained(node, group, life) if self.lives(node, life) => {
                 self.node(node).drain_due[group as usize - 1] = false;
                 self.input(node, group, Input::Flush)
@@ -342,7 +342,9 @@ impl World {
                 let made = self.node(node).machine.member(group).checkpoint(&members);
                 self.input(node, group, Input::Checkpointed(made))
             }
-            Event::LogDone(..) | Event::ApplyDone(..) | Event::Drained(..) => Ok(()),
+            Event::LogDone(..) | Event::ApplyDone(..) | Event::Gap(..) | Event::Drained(..) => {
+                Ok(())
+            }
             Event::TurnEnd(id, life) if self.lives(id.0, life) => self.end_turn(id),
             Event::Checkpoint(..) | Event::TurnEnd(..) => Ok(()),
             Event::Shipped(node, group, to, arrived) => {
@@ -525,21 +527,11 @@ impl World {
                     self.at(free, Event::LogDone(node, life));
                 }
             }
-            Output::Apply(job) => {
-                self.totals
-                    .add("snapshots installed", u64::from(job.install.is_some()));
-                let mut took = self.disk_time(node);
-                if job.install.is_some() && self.plan.installs_slowly() {
-                    took += self.rng.range(200_000, 2_000_000);
-                }
-                let (now, place) = (self.now, self.node(node));
-                place.machine.member_mut(group).applies.push_back(job);
-                let free = &mut place.apply_free[group as usize - 1];
-                *free = (*free).max(now) + took;
-                let (free, life) = (*free, place.machine.life);
-                self.at(free, Event::ApplyDone(node, group, life));
-            }
+            Output::Apply(job) => self.queue_apply(node, group, job),
             Output::Reply { id, result, .. } if self.subscribers.owns(id) => {
+                if let Ok(reply) = &result {
+                    self.check_is_taken(node, group, id, reply)?;
+                }
                 let is_result = self.subscribers.hear(id, result)?;
                 self.totals.add("standing results", is_result.into());
             }

@@ -3,6 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
 
 use crate::Value;
+use crate::array::Elements;
 use crate::codec::value::encode;
 use kernel_base::context::Context;
 use kernel_base::fingerprint::Fingerprint;
@@ -39,11 +40,22 @@ impl RequestHash {
                 Value::Enum { label, .. } => hash(label.as_bytes(), seed),
                 Value::Bytea(bytes) => hash(bytes, seed),
                 Value::Array { items, .. } => {
-                    self.add_params(items);
+                    self.add_elements(items);
                     hash(&(items.len() as u64).to_le_bytes(), self.params)
                 }
                 other => hash(&encode(other), seed),
             };
+        }
+    }
+
+    /// As `add_params`, without decoding the elements.
+    fn add_elements(&mut self, elements: &Elements) {
+        let Some(strings) = elements.strings() else {
+            return self.add_params(elements);
+        };
+        for string in strings {
+            let seed = self.params;
+            self.params = string.map_or_else(|| hash(&[], !seed), |bytes| hash(bytes, seed));
         }
     }
 

@@ -9,7 +9,7 @@ use super::{Args, FnCtx, mismatch, string};
 use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{self, Bool, Int4, Text};
 use kernel_sql_types::Value;
-use kernel_sql_types::array::{self, Dimension};
+use kernel_sql_types::array::{self, Dimension, Elements};
 use kernel_sql_types::compare::{GroupKey, not_distinct};
 use kernel_sql_types::errors::wrong_subscript_count;
 
@@ -24,7 +24,7 @@ pub(super) static FUNCTIONS: &[Overload] = &[
     f("array_upper", &[ANY_ARRAY, Int4], Int4, |args, _| dimension(args, Dimension::upper)),
     f("array_ndims", &[ANY_ARRAY], Int4, dimension_count),
     f("array_dims", &[ANY_ARRAY], Text, dimensions_text),
-    f("cardinality", &[ANY_ARRAY], Int4, |args, _| Ok(Value::Int4(items(&args[0]).len() as i32))),
+    f("cardinality", &[ANY_ARRAY], Int4, |args, _| Ok(Value::Int4(array::items(&args[0]).map_or(0, Elements::len) as i32))),
     f("array_to_string", &[ANY_ARRAY, Text], Text, to_string).stable(),
     f("array_to_string", &[ANY_ARRAY, Text, Text], Text, to_string).stable().accepts_null(),
     f("array_append", &[LIST, ITEM], LIST, append).accepts_null(),
@@ -182,7 +182,10 @@ fn subscripts(args: &[Value]) -> Result<impl Iterator<Item = i32>> {
         Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
     })?;
     check_equality(&args[0])?;
-    let numbered = items(&args[0]).iter().zip(lower..);
+    // An encoded array knows that it has no NULL.
+    let is_absent = args[1].is_null() && !array::items(&args[0]).is_some_and(Elements::has_nulls);
+    let searched = if is_absent { &[] } else { items(&args[0]) };
+    let numbered = searched.iter().zip(lower..);
     Ok(numbered
         .filter(|(item, _)| not_distinct(item, &args[1]))
         .map(|(_, subscript)| subscript))

@@ -20,9 +20,7 @@ fn function(name: &'static str, ret: DataType, eval: Eval) -> Function {
 pub fn array_element(ret: DataType) -> Function {
     function("array_element", ret, |args, _| {
         let subscripts: Vec<i64> = args[1..].iter().filter_map(Value::as_int).collect();
-        Ok(array::element(&args[0], &subscripts)
-            .cloned()
-            .unwrap_or(Value::Null))
+        Ok(array::element(&args[0], &subscripts).unwrap_or(Value::Null))
     })
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::array::Shape;
+use super::array::{Elements, Shape};
 use super::numeric::Decimal;
 use super::record::Record;
 pub use super::types::DataType;
@@ -69,7 +69,7 @@ pub enum Value {
     Array {
         element: DataType,
         /// Values of type `element` or NULLs. The last subscript varies fastest.
-        items: Arc<[Value]>,
+        items: Elements,
         /// None for an empty array, and for one dimension that starts at 1.
         shape: Option<Arc<Shape>>,
     },
@@ -94,7 +94,7 @@ impl Value {
                 .max(number.scale().unsigned_abs())
                 .max(8) as usize,
             Value::Record(record) => list_bytes(record),
-            Value::Array { items, .. } => list_bytes(items),
+            Value::Array { items, .. } => items.encoded_size().unwrap_or_else(|| list_bytes(items)),
             Value::Null
             | Value::Bool(_)
             | Value::Int2(_)

@@ -14,6 +14,7 @@ use super::write::{NextRun, apply_rare, is_rare, spill_as_batch, spill_as_file, 
 use super::{RECENT_BYTES_MAX, RocksState, Writer, amended};
 use crate::gaps::Gaps;
 use crate::pins::{Amendment, PINS_KEY, Pins};
+use crate::recent::Recent;
 use crate::segments::SegmentFiles;
 use crate::state::{AppliedEntry, Op, StateMeta, StateStore, Versioned, has_history};
 use kernel_base::error::{Error, Result};
@@ -28,6 +29,57 @@ const LOCK_OPS: usize = 16;
 /// True for a write whose value goes to a segment. A row without history is too short-lived.
 fn is_large(op: &Op) -> bool {
     matches!(op, Op::Put { key, value, .. } if value.len() >= VALUE_BYTES_MIN && has_history(key))
+}
+
+/// True if the entry has only small puts and deletes, and stored responses.
+fn is_plain(entry: &AppliedEntry) -> bool {
+    entry.sections.is_empty()
+        && entry.runs.is_empty()
+        && !is_rare(entry)
+        && !entry.ops.iter().any(is_large)
+}
+
+/// True if the history needs a row that only RocksDB has.
+fn needs_stored_rows(entry: &AppliedEntry, recent: &Recent) -> bool {
+    entry.ops.iter().any(|op| match op {
+        Op::Put { fresh: true, .. } => false,
+        Op::Put { key, .. } | Op::Delete { key } => has_history(key) && !recent.knows(key),
+        Op::DeleteRange { .. } => true,
+    })
+}
+
+/// Writes a put or a delete. Returns its key and value if it needs RocksDB's row first.
+#[inline]
+fn write_op<'o>(
+    recent: &mut Recent,
+    op: &'o Op,
+    ts: u64,
+    history: bool,
+) -> Option<(&'o Bytes, Option<&'o Bytes>)> {
+    let (key, value, fresh) = match op {
+        Op::Put { key, value, fresh } => (key, Some(value), *fresh),
+        Op::Delete { key } => (key, None, false),
+        Op::DeleteRange { .. } => unreachable!("an entry with a range deletion is rare"),
+    };
+    let stored = match (fresh, history && has_history(key)) {
+        (true, _) => Some(None),
+        (false, true) => None,
+        // That there may be one is enough.
+        (false, false) => Some(Some(Versioned {
+            ts,
+            value: Bytes::new(),
+        })),
+    };
+    (!recent.write(key, value, (ts, history), stored)).then_some((key, value))
+}
+
+fn keep_responses(recent: &mut Recent, entry: &AppliedEntry) {
+    for record in &entry.sessions {
+        recent.keep_reply(record);
+    }
+    for &(session, below) in &entry.released {
+        recent.release(session, below);
+    }
 }
 
 impl RocksState {
@@ -57,17 +109,70 @@ impl RocksState {
         }
         *self.lock_meta() = meta;
         writer.broken = false;
-        let own = self.read_recent().bytes();
-        self.reclaim.wrote(own.saturating_sub(writer.counted));
-        let all = self.count(&mut writer, own);
-        let bound = self.shared.buffer_bytes;
-        let own_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
-        let spared_bytes = RECENT_BYTES_MIN.min(self.shared.partition_share / 2);
-        if own > own_max || (all > bound && own > spared_bytes) {
+        let bytes = self.read_recent().bytes();
+        self.note_recent_bytes(&mut writer, bytes);
+        if self.must_spill(&writer) {
             writer.head_start = 0;
             self.spill(&mut writer)?;
         }
         Ok(())
+    }
+
+    /// See `StateStore::apply_in_memory`. Returns the number of entries that it is done with.
+    pub(super) fn apply_without_waiting(&self, entries: &[AppliedEntry]) -> Option<usize> {
+        let mut writer = self.writer.try_lock().ok()?;
+        if writer.broken || self.must_spill(&writer) {
+            return None;
+        }
+        let mut meta = self.meta();
+        let mut done = entries.partition_point(|entry| entry.index <= meta.applied_index);
+        let plain = Vec::from_iter(entries[done..].iter().take_while(|entry| is_plain(entry)));
+        // A watch may hear of a change early, and twice.
+        self.watches.note(&plain);
+        let mut recent = self.recent.try_write().ok()?;
+        let history = self.keeps_history();
+        // Until the applied index is there too: I8.
+        writer.broken = true;
+        for entry in plain {
+            // These rows are in RocksDB, so they are right even if the entry is not applied here.
+            for (key, row) in &entry.replaced {
+                recent.learn(key, row);
+            }
+            if history && needs_stored_rows(entry, &recent) {
+                break;
+            }
+            if !history && !entry.ops.is_empty() {
+                self.forgotten.fetch_max(entry.ts, Ordering::SeqCst);
+            }
+            for op in &entry.ops {
+                // Only the deletion of a row that RocksDB lacks makes a known key unknown.
+                if let Some((key, value)) = write_op(&mut recent, op, entry.ts, history) {
+                    recent.write(key, value, (entry.ts, history), Some(None));
+                }
+            }
+            keep_responses(&mut recent, entry);
+            meta.advance(entry);
+            done += 1;
+        }
+        let bytes = recent.bytes();
+        drop(recent);
+        *self.lock_meta() = meta;
+        writer.broken = false;
+        self.note_recent_bytes(&mut writer, bytes);
+        Some(done)
+    }
+
+    fn note_recent_bytes(&self, writer: &mut Writer, bytes: usize) {
+        self.reclaim.wrote(bytes.saturating_sub(writer.counted));
+        self.count(writer, bytes);
+    }
+
+    fn must_spill(&self, writer: &Writer) -> bool {
+        let all = self.shared.recent_bytes.load(Ordering::Relaxed);
+        let bound = self.shared.buffer_bytes;
+        let bytes_max = (RECENT_BYTES_MAX - writer.head_start).min(bound);
+        let spared_bytes = RECENT_BYTES_MIN.min(self.shared.partition_share / 2);
+        writer.counted > bytes_max || (all > bound && writer.counted > spared_bytes)
     }
 
     /// The entry with references in place of its large values.
@@ -258,13 +363,7 @@ impl RocksState {
                 self.apply_ops(run.ts, &run.to_ops())?;
             }
         }
-        let mut recent = self.write_recent();
-        for record in &entry.sessions {
-            recent.keep_reply(record);
-        }
-        for &(session, below) in &entry.released {
-            recent.release(session, below);
-        }
+        keep_responses(&mut self.write_recent(), entry);
         Ok(())
     }
 
@@ -278,27 +377,7 @@ impl RocksState {
                 self.forgotten.fetch_max(ts, Ordering::SeqCst);
             }
             for op in ops {
-                let (key, value, fresh) = match op {
-                    Op::Put { key, value, fresh } => (key, Some(value), *fresh),
-                    Op::Delete { key } => (key, None, false),
-                    Op::DeleteRange { .. } => {
-                        return Err(Error::internal(
-                            "a range deletion cannot be buffered with row changes",
-                        ));
-                    }
-                };
-                let stored = match (fresh, history && has_history(key)) {
-                    (true, _) => Some(None),
-                    (false, true) => None,
-                    // That there may be one is enough.
-                    (false, false) => Some(Some(Versioned {
-                        ts,
-                        value: Bytes::new(),
-                    })),
-                };
-                if !recent.write(key, value, (ts, history), stored) {
-                    unread.push((key, value));
-                }
+                unread.extend(write_op(&mut recent, op, ts, history));
             }
             drop(recent);
             if unread.is_empty() {

@@ -198,11 +198,11 @@ impl RocksState {
     }
 
     /// Keeps the sum over all partitions.
-    fn count(&self, writer: &mut Writer, bytes: usize) -> usize {
+    fn count(&self, writer: &mut Writer, bytes: usize) {
         let before = std::mem::replace(&mut writer.counted, bytes);
         let all = &self.shared.recent_bytes;
         all.fetch_sub(before, Ordering::Relaxed);
-        all.fetch_add(bytes, Ordering::Relaxed) + bytes
+        all.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// False if no version in RocksDB has ended after `ts`, as for most fresh snapshots.
@@ -419,6 +419,13 @@ impl StateSnapshot for RocksState {
 impl StateStore for RocksState {
     fn apply(&self, entries: &[AppliedEntry]) -> Result<()> {
         self.apply_all(entries)
+    }
+
+    fn apply_in_memory(&self, entries: &[AppliedEntry]) -> crate::AppliedInMemory {
+        crate::AppliedInMemory {
+            entries: self.apply_without_waiting(entries).unwrap_or(0),
+            durable_index: self.durable.load(Ordering::SeqCst),
+        }
     }
 
     fn meta(&self) -> StateMeta {

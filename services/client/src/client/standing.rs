@@ -3,14 +3,18 @@
 //! A call has a session of its own, and counts the results that it has returned. After any failure it
 //! registers again with the first request id that it lacks, and the leader sends the stored responses
 //! first (I11). All state is in the [`StandingCall`], so its futures may be dropped at any time.
+//!
+//! A call that is *at most once* has no stored responses. Before it leaves a working connection, it
+//! therefore lets the server end it, behind the results that are under way.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use futures::future::{join, maybe_done, poll_immediate};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -24,7 +28,7 @@ use crate::error::{Class, Error, Result};
 use crate::key::PartitionKey;
 use crate::lane::Lane;
 use crate::retry::{Attempts, Failure, Repeatable, is_about_session};
-use crate::rows::field;
+use crate::wire::Pushed;
 
 /// After results of this size the client confirms them, so that the leader releases their stored
 /// responses before it writes them to its state store.
@@ -35,6 +39,7 @@ const UNCONFIRMED_BYTES_MAX: usize = 64 << 10;
 pub struct StandOptions {
     credits: u64,
     is_alone: bool,
+    at_most_once: bool,
     may_repeat: bool,
     pub(super) poll: Duration,
     pub(super) wait: Duration,
@@ -45,6 +50,7 @@ impl Default for StandOptions {
         Self {
             credits: 16,
             is_alone: false,
+            at_most_once: false,
             may_repeat: false,
             poll: Duration::from_millis(50),
             wait: Duration::ZERO,
@@ -63,6 +69,13 @@ impl StandOptions {
     /// Gives the call a connection of its own. By default, all calls to one node share one.
     pub fn alone(mut self) -> Self {
         self.is_alone = true;
+        self
+    }
+
+    /// The leader stores no result, which saves it logging each one. A lost connection or leader
+    /// then loses the results that are under way, without an error. None arrives twice.
+    pub fn at_most_once(mut self) -> Self {
+        self.at_most_once = true;
         self
     }
 
@@ -111,12 +124,21 @@ pub struct StandingCall {
 
 struct Registered {
     route: Route,
-    types: Box<[Type]>,
+    types: Arc<[Type]>,
+    /// The leader does not store its results.
+    is_unstored: bool,
+    /// The server has been asked to end the call.
+    is_ending: bool,
     /// The server counts the credits from this request id.
     granted: u64,
     /// The size of the results from `granted` on.
     unconfirmed_bytes: usize,
     since: Instant,
+    /// When to look next whether the leader has moved, or at an earlier deadline.
+    timer: Pin<Box<Sleep>>,
+    /// The time of the next look, and the next request id at the last one.
+    look: Instant,
+    looked_at: u64,
 }
 
 impl Client {
@@ -197,36 +219,45 @@ impl StandingCall {
         self.next_until(Instant::now().checked_add(wait)).await
     }
 
-    /// Runs [`Client::call`] of `call` beside [`StandingCall::next_within`]. If this standing call is
-    /// alone on its connection, and one node leads both partitions, that takes one write and one read.
+    /// Runs [`Client::call`] of `call` beside [`StandingCall::next_within`].
     pub async fn call_and_next(
         &mut self,
         call: Call<'_>,
         wait: Duration,
     ) -> (Result<Vec<Row>>, Result<Option<Rows>>) {
         let client = self.client.clone();
-        let place = place_of(&client, call.key.slot());
-        let mut feed = (self.registered.as_ref())
-            .map(|registered| Arc::clone(&registered.route.feed))
-            .filter(|feed| feed.calls() == 1 && feed.serves(&client.inner.shared, place));
-        // The server would hold back the response to a later Parse.
-        if let Some(own) = &feed
-            && !matches!(
-                timeout(FOLLOW_INTERVAL, own.connection.prepare(call.sql)).await,
-                Ok(Ok(_))
-            )
-        {
-            feed = None;
-        }
-        let Some(feed) = feed else {
-            let called = client.call(call.key, call.sql, call.params);
+        join(
+            client.call(call.key, call.sql, call.params),
+            self.next_within(wait),
+        )
+        .await
+    }
+
+    /// Runs [`Client::call_rows`] of `call` beside [`StandingCall::next_within`]. If this standing call
+    /// is alone on its connection, and one node leads both partitions, that takes one write and one read.
+    pub async fn exchange(
+        &mut self,
+        call: Call<'_>,
+        wait: Duration,
+    ) -> (Result<Rows>, Result<Option<Rows>>) {
+        let is_near = |registered: &&Registered| {
+            self.statement.options.is_alone
+                && registered.route.is_pushed
+                && (registered.route.feed).serves(
+                    &self.client.inner.shared,
+                    place_of(&self.client, call.key.slot()),
+                )
+        };
+        let Some(registered) = self.registered.as_ref().filter(is_near) else {
+            let client = self.client.clone();
+            let called = client.call_rows(call.key, call.sql, call.params);
             // In a box: futures of calls stay small.
             return Box::pin(join(called, self.next_within(wait))).await;
         };
+        let feed = Arc::clone(&registered.route.feed);
+        feed.connection.wire.hold_next_response();
         let called = (feed.lane).query_waiting(call.sql, call.params, Repeatable::No, wait);
         let mut called = pin!(maybe_done(called));
-        poll_immediate(called.as_mut()).await;
-        self.renew_credits(true);
         let mut next = pin!(self.next_within(wait));
         let next = poll_fn(|cx| {
             let _ = called.as_mut().poll(cx);
@@ -235,7 +266,7 @@ impl StandingCall {
         let next = next.await;
         if poll_immediate(called.as_mut()).await.is_none() {
             // No result has carried the response.
-            feed.reopen(None, false);
+            feed.connection.wire.release_responses();
             called.as_mut().await;
         }
         let called = called.take_output().expect("it was just awaited");
@@ -245,7 +276,10 @@ impl StandingCall {
     /// Ends the call, and returns the results that it has produced and not yet returned.
     pub async fn finish(mut self) -> Result<Vec<Rows>> {
         let mut left = Vec::new();
-        (self.registered, self.finishes) = (None, true);
+        self.finishes = true;
+        self.registered
+            .take_if(|registered| !registered.is_unstored);
+        self.registered.iter_mut().for_each(Registered::end);
         if let Some(repeated) = self.repeated.take().filter(|_| self.statement.writes) {
             left.extend(repeated.finish().await?.filter(|rows| !rows.is_empty()));
         } else if self.statement.writes && self.has_begun {
@@ -335,7 +369,6 @@ impl StandingCall {
     }
 
     async fn receive(&mut self, deadline: Option<Instant>) -> Result<Option<Rows>, Failure> {
-        self.renew_credits(false);
         let registered = match self.registered {
             Some(ref mut registered) => registered,
             None => {
@@ -346,61 +379,100 @@ impl StandingCall {
                 self.registered.insert(registered)
             }
         };
-        let route = &mut registered.route;
-        let row = loop {
-            let look = Instant::now() + FOLLOW_INTERVAL;
-            let until = deadline.map_or(look, |deadline| deadline.min(look));
-            let received = timeout_at(until, route.rows.recv()).await;
-            if let Ok(Some(row)) = received {
-                break row;
+        registered.renew_credits(self.position.next, self.statement.options.credits);
+        let pushed = loop {
+            if let Some(deadline) =
+                deadline.filter(|deadline| *deadline < registered.timer.deadline())
+            {
+                registered.timer.as_mut().reset(deadline);
             }
-            let place = place_of(&self.client, self.slot);
-            if received.is_ok() || !route.feed.serves(&self.client.inner.shared, place) {
-                let message = "the standing call has lost its connection to the leader";
-                return Err(Failure::Lost(Error::new(Class::Unknown, message)));
-            } else if until < look {
+            if let Some(pushed) = poll_fn(|cx| registered.poll(cx)).await? {
+                break pushed;
+            }
+            let now = Instant::now();
+            if now >= registered.look {
+                let place = place_of(&self.client, self.slot);
+                let is_served = registered
+                    .route
+                    .feed
+                    .serves(&self.client.inner.shared, place);
+                registered.look_at(now, self.position.next, is_served)?;
+            }
+            registered.timer.as_mut().reset(registered.look);
+            if deadline.is_some_and(|deadline| deadline <= now) {
                 return Ok(None);
             }
         };
-        let id: i64 = field(&row, 1).map_err(Failure::Answered)?;
-        let result: Option<&[u8]> = field(&row, 2).map_err(Failure::Answered)?;
-        if let Some(result) = result.filter(|_| id.cast_unsigned() == self.position.next) {
-            let rows = Rows::of_pushed(&registered.types, result).map_err(Failure::Answered)?;
-            registered.unconfirmed_bytes += result.len();
-            self.position.next += 1;
-            return Ok(Some(rows));
-        }
-        if result.is_none() {
-            // The call has ended. It leaves `self` first, because this future may be dropped.
-            route.is_watched = false;
-            let (feed, error) = (Arc::clone(&route.feed), format!("AWAIT {}", route.name));
-            self.registered = None;
-            timeout(FOLLOW_INTERVAL, feed.connection.batch(&error))
-                .await
-                .unwrap_or(Ok(()))?;
+        let id = pushed.request;
+        match pushed.result {
+            Some(result) if id == self.position.next => {
+                registered.unconfirmed_bytes += result.len();
+                let rows = Rows::of_pushed(&registered.types, result).map_err(Failure::Answered)?;
+                self.position.next += 1;
+                return Ok(Some(rows));
+            }
+            Some(_) => {}
+            // It ends in order to move to the leader.
+            None if registered.is_ending && !self.finishes => {}
+            None => {
+                // The call has ended. It leaves `self` first, because this future may be dropped.
+                registered.route.is_watched = false;
+                let feed = Arc::clone(&registered.route.feed);
+                let reason = format!("AWAIT {}", registered.route.name);
+                self.registered = None;
+                let reason = Box::pin(timeout(FOLLOW_INTERVAL, feed.connection.batch(&reason)));
+                reason.await.unwrap_or(Ok(()))?;
+            }
         }
         let message = format!("the standing call was interrupted at request {id}");
         Err(Failure::Lost(Error::new(Class::Unknown, message)))
     }
+}
 
-    /// Tells the server which results have arrived, once half of the credits are used. With `holds`
-    /// it sends an `AWAIT ALL` in any case.
-    fn renew_credits(&mut self, holds: bool) {
-        let (Some(registered), next) = (&mut self.registered, self.position.next) else {
-            return;
-        };
-        let is_due = next - registered.granted >= self.statement.options.credits.div_ceil(2)
-            || registered.unconfirmed_bytes >= UNCONFIRMED_BYTES_MAX;
-        if is_due {
-            (registered.granted, registered.unconfirmed_bytes) = (next, 0);
+impl Registered {
+    /// The next result, or None when the timer has run out.
+    fn poll(&mut self, cx: &mut std::task::Context<'_>) -> Poll<Result<Option<Pushed>, Failure>> {
+        if let Poll::Ready(pushed) = self.route.results.poll_recv(cx) {
+            return Poll::Ready(pushed.map(Some).ok_or_else(lost));
         }
-        if is_due || holds {
-            let route = &registered.route;
-            route
-                .feed
-                .reopen(is_due.then_some((&route.name, next)), holds);
+        ready!(self.timer.as_mut().poll(cx));
+        Poll::Ready(Ok(None))
+    }
+
+    /// Gives the registration up if it has been silent since the last look, at a node that does not
+    /// serve its partition. `next` is the request id of the next result.
+    fn look_at(&mut self, now: Instant, next: u64, is_served: bool) -> Result<(), Failure> {
+        self.look = now + FOLLOW_INTERVAL;
+        let is_silent = std::mem::replace(&mut self.looked_at, next) == next;
+        if !is_silent || is_served {
+            return Ok(());
+        }
+        if self.is_unstored && !self.is_ending {
+            self.end();
+            return Ok(());
+        }
+        Err(lost())
+    }
+
+    fn end(&mut self) {
+        self.is_ending = true;
+        self.route.feed.connection.wire.end_call(&self.route.name);
+    }
+
+    /// Tells the server which results have arrived, once half of the credits are used.
+    fn renew_credits(&mut self, next: u64, credits: u64) {
+        let holds_much = !self.is_unstored && self.unconfirmed_bytes >= UNCONFIRMED_BYTES_MAX;
+        if next - self.granted >= credits.div_ceil(2) || holds_much {
+            self.granted = next;
+            self.unconfirmed_bytes = 0;
+            self.route.return_credits(next);
         }
     }
+}
+
+fn lost() -> Failure {
+    let message = "the standing call has lost its connection to the leader";
+    Failure::Lost(Error::new(Class::Unknown, message))
 }
 
 /// Sends WATCH to the leader of `slot`.
@@ -411,25 +483,44 @@ async fn register(
 ) -> Result<Registered, Failure> {
     let (shared, options) = (&client.inner.shared, statement.options);
     let feeds = &client.inner.feeds;
-    let Some(route) = (feeds.route(shared, place_of(client, slot), options.is_alone)).await? else {
+    let Some(mut route) = (feeds.route(shared, place_of(client, slot), options.is_alone)).await?
+    else {
         let error = Error::request("this node has no standing calls");
         let error = error.sqlstate_is(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE);
         return Err(Failure::Answered(error));
     };
-    let watch = format!(
-        "WATCH {} (SESSION '{:032x}', REQUEST {}, CREDITS {}{}) AS {}",
-        route.name,
-        position.id,
-        position.next,
-        options.credits,
-        if finishes { ", FINISH" } else { "" },
-        statement.sql
-    );
-    let connection = &route.feed.connection;
+    let is_unstored = options.at_most_once && statement.writes && !finishes;
+    let watch = |newer_options: &str| {
+        format!(
+            "WATCH {} (SESSION '{:032x}', REQUEST {}, CREDITS {}{}{newer_options}) AS {}",
+            route.name,
+            position.id,
+            position.next,
+            options.credits,
+            if finishes { ", FINISH" } else { "" },
+            statement.sql
+        )
+    };
+    let pushed = watch(if is_unstored {
+        ", PUSH, AT MOST ONCE"
+    } else {
+        ", PUSH"
+    });
+    let awaited = watch("");
+    let connection = Arc::clone(&route.feed.connection);
     let watching = async {
         let prepared = connection.prepare(&statement.sql).await?;
-        (connection.query_once(&watch, &prepared, &statement.params())).await?;
-        Ok(prepared.column_types())
+        let params = statement.params();
+        match connection.query_once(&pushed, &prepared, &params).await {
+            // A node of protocol 14 knows neither option.
+            Err(Failure::Answered(error)) if error.sqlstate() == Some(sqlstate::SYNTAX_ERROR) => {
+                connection.query_once(&awaited, &prepared, &params).await?;
+                route.is_pushed = false;
+                route.return_credits(position.next);
+            }
+            watched => watched?,
+        }
+        Ok(Arc::clone(&prepared.statement.columns))
     };
     let patience = shared.attempt_timeout.unwrap_or(shared.deadline);
     let types = timeout(patience, watching).await.unwrap_or_else(|_| {
@@ -437,12 +528,18 @@ async fn register(
         let message = format!("{} does not answer", connection.endpoint());
         Err(Failure::Lost(Error::new(Class::Unknown, message)))
     })?;
+    let timer = Box::pin(sleep(FOLLOW_INTERVAL));
     Ok(Registered {
+        is_unstored: is_unstored && route.is_pushed,
+        is_ending: false,
         route,
         types,
         granted: position.next,
         unconfirmed_bytes: 0,
         since: Instant::now(),
+        look: timer.deadline(),
+        looked_at: position.next,
+        timer,
     })
 }
 

@@ -19,6 +19,7 @@ use crate::attribution;
 use crate::error::{Error, LOGIN_REFUSED, Result};
 use crate::stagger::first_success;
 pub use demands::without_inherited_demands;
+pub(crate) use failure::of_attempt;
 use failure::{TLS_FAILED, refused};
 pub(crate) use text::take_parameters;
 pub use text::{url_encode, without_password};
@@ -31,6 +32,20 @@ const TLS_PARAMETERS: [&str; 4] = ["sslmode", "sslrootcert", "sslcert", "sslkey"
 
 /// The half of a connection that must be polled while its client is in use.
 pub type Driver = Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+
+/// A connection that one attempt to log in can give.
+pub trait Dial: Sized + Send {
+    fn dial(config: Config, tls: MakeRustlsConnect) -> impl Future<Output = Result<Self>> + Send;
+}
+
+impl Dial for (Client, Driver) {
+    async fn dial(config: Config, tls: MakeRustlsConnect) -> Result<Self> {
+        config
+            .connect(tls)
+            .await
+            .map_err(|error| of_attempt(&error))
+    }
+}
 
 /// A server's address, and how to log in there. `Debug` leaves out the password.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,7 +74,7 @@ impl Login {
         ]
         .concat();
         let (rest, given) = text::take_parameters(text, &keys);
-        let mut config: Config = rest.parse().map_err(|error| failure::of_attempt(&error))?;
+        let mut config: Config = rest.parse().map_err(|error| of_attempt(&error))?;
         let has_sign = |host: &Host| matches!(host, Host::Tcp(name) if name.contains('@'));
         if config.get_hosts().iter().any(has_sign) {
             return Err(Error::environment("write an @ in a password as %40"));
@@ -212,7 +227,7 @@ impl Login {
         Box::pin(self.connect_attributed())
     }
 
-    async fn connect_attributed(&self) -> Result<(Client, Driver)> {
+    pub(crate) async fn connect_attributed<D: Dial>(&self) -> Result<D> {
         match self.connect_as(&self.attributed()).await {
             // A node without provenance refuses the attribution's settings.
             Err(error)
@@ -225,7 +240,7 @@ impl Login {
         }
     }
 
-    async fn connect_as(&self, config: &Config) -> Result<(Client, Driver)> {
+    async fn connect_as<D: Dial>(&self, config: &Config) -> Result<D> {
         let hosts = self.config.get_hosts();
         let is_unix = !hosts.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
         let (first, second) = match self.tls.mode {
@@ -264,14 +279,14 @@ impl Login {
         }
     }
 
-    async fn attempt(&self, config: &Config, mode: SslMode) -> Result<(Client, Driver)> {
+    async fn attempt<D: Dial>(&self, config: &Config, mode: SslMode) -> Result<D> {
         let connector = match mode {
             SslMode::Disable => Tls::default().connector(),
             _ => self.tls.connector(),
         };
         let mut config = config.clone();
-        let connected = config.ssl_mode(mode).connect(connector.map_err(refused)?);
-        connected.await.map_err(|error| failure::of_attempt(&error))
+        config.ssl_mode(mode);
+        D::dial(config, connector.map_err(refused)?).await
     }
 }
 
@@ -280,7 +295,7 @@ impl Login {
 pub async fn cancel(token: &CancelToken) -> Result<()> {
     let connector = Tls::default().connector().map_err(Error::environment)?;
     let sent = token.cancel_query(connector).await;
-    sent.map_err(|error| failure::of_attempt(&error))
+    sent.map_err(|error| of_attempt(&error))
 }
 
 /// The password of a task's login, if `config` names that login. It outranks `PGPASSWORD`, which a

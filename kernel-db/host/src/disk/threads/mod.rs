@@ -37,12 +37,7 @@ const BACKGROUND_SYNC: Duration = Duration::from_millis(200);
 
 /// Apply begins a round once in so long, unless somebody waits for it: with more entries at a time, more of its rows are in the
 /// processor's caches.
-const APPLY_PAUSE: Duration = Duration::from_millis(20);
-
-/// Apply yields the processor after this time, so that it delays a commit by no more.
-const APPLY_SLICE: Duration = Duration::from_micros(100);
-/// Apply looks at the clock after this many bytes of entries. It does not split an entry.
-const APPLY_STEP_BYTES: usize = 2 << 10;
+pub const APPLY_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the threads tell the event loop.
 pub enum Report {
@@ -242,6 +237,10 @@ impl Threads {
         }
     }
 
+    pub fn log(&self) -> Arc<dyn LogStore> {
+        Arc::clone(&self.log)
+    }
+
     pub fn disk_watch(&self) -> Arc<DiskWatch> {
         Arc::clone(&self.state.disk)
     }
@@ -416,9 +415,8 @@ fn apply_loop(
     let mut next = Instant::now();
     let mut damaged: Vec<Weak<State>> = Vec::new();
     while let Ok(first) = jobs.recv() {
-        let is_awaited = rest_until(next, hurried);
-        let began = Instant::now();
-        next = began + APPLY_PAUSE;
+        rest_until(next, hurried);
+        next = Instant::now() + APPLY_PAUSE;
         let mut merged: BTreeMap<u32, (Arc<State>, ApplyJob)> = BTreeMap::new();
         for (store, job) in std::iter::once(first).chain(jobs.try_iter()) {
             if damaged
@@ -434,10 +432,9 @@ fn apply_loop(
                 }
             }
         }
-        let mut slice = Slice::new(if is_awaited { began } else { next }, hurried);
         let _work = disk.state_work.begin();
         for (group, (store, job)) in merged {
-            let report = match apply_in_steps(&store, job, || _ = slice.end_if_due()) {
+            let report = match apply::run(&*store, job) {
                 Ok(report) => Report::Applied { group, report },
                 // A replica that was dropped meanwhile is to go.
                 Err(_) if store.is_doomed() => continue,
@@ -457,62 +454,14 @@ fn apply_loop(
     }
 }
 
-/// Calls `between` after each step, and returns one report for the whole job.
-fn apply_in_steps(
-    store: &State,
-    job: ApplyJob,
-    mut between: impl FnMut(),
-) -> Result<AppliedReport> {
-    let mut all = AppliedReport::default();
-    for step in job.into_steps(APPLY_STEP_BYTES) {
-        let report = apply::run(store, step)?;
-        let floor = all.floor.max(report.floor);
-        all = AppliedReport { floor, ..report };
-        between();
-    }
-    Ok(all)
-}
-
-/// The time for which apply has held the processor.
-struct Slice<'a> {
-    began: Instant,
-    /// When the next round is due. A round that lasts beyond it lets the backlog grow.
-    round_end: Instant,
-    hurried: &'a AtomicBool,
-}
-
-impl<'a> Slice<'a> {
-    fn new(round_end: Instant, hurried: &'a AtomicBool) -> Self {
-        Self {
-            began: Instant::now(),
-            round_end,
-            hurried,
-        }
-    }
-
-    /// Yields the processor, unless apply is falling behind or a reader waits for it. Returns true
-    /// if it has yielded.
-    fn end_if_due(&mut self) -> bool {
-        let now = Instant::now();
-        let is_urgent = now >= self.round_end || self.hurried.load(Ordering::Acquire);
-        if is_urgent || now < self.began + APPLY_SLICE {
-            return false;
-        }
-        std::thread::yield_now();
-        self.began = Instant::now();
-        true
-    }
-}
-
-/// Ends early by `Threads::hurry`, also by one that came before. Returns true in that case.
-fn rest_until(end: Instant, hurried: &AtomicBool) -> bool {
+/// Ends early by `Threads::hurry`, also by one that came before.
+fn rest_until(end: Instant, hurried: &AtomicBool) {
     while !hurried.swap(false, Ordering::AcqRel) {
         let Some(rest) = end.checked_duration_since(Instant::now()) else {
-            return false;
+            return;
         };
         std::thread::park_timeout(rest);
     }
-    true
 }
 
 #[cfg(test)]

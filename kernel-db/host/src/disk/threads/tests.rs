@@ -181,21 +181,6 @@ fn what_the_busy_log_refuses_in_place_goes_to_the_log_writer() {
 }
 
 #[test]
-fn apply_yields_after_a_slice_unless_it_is_behind_or_awaited() {
-    let later = Instant::now() + Duration::from_secs(60);
-    for (round_end, hurried, yields) in [
-        (later, false, true),
-        (later, true, false),
-        (Instant::now(), false, false),
-    ] {
-        let hurried = AtomicBool::new(hurried);
-        let mut slice = Slice::new(round_end, &hurried);
-        std::thread::sleep(APPLY_SLICE);
-        assert_eq!(slice.end_if_due(), yields);
-    }
-}
-
-#[test]
 fn jobs_that_wait_share_a_sync_and_the_next_one_comes_a_round_later() {
     const ROUND: Duration = Duration::from_millis(100);
     let (log, state) = (MemLog::new(), LogState::default());
@@ -224,7 +209,7 @@ fn apply_is_hurried_though_the_wake_up_was_used_up() {
         AtomicBool::new(true),
         Instant::now() + Duration::from_secs(60),
     );
-    assert!(rest_until(end, &hurried));
+    rest_until(end, &hurried);
     assert!(Instant::now() < end);
     assert!(!hurried.into_inner(), "once");
 }

@@ -5,10 +5,11 @@
 //! to avoid a deadlock: the gateways detect cycles (`txn_manager/deadlock/`).
 
 use super::{Executor, refusal};
+use crate::partition::batch::Rests;
 use crate::partition::locks::Conflict;
 use crate::partition::overlay::view::lock_not_available;
 use crate::partition::queues::{Behind, Parked, Turn, Wait, Want};
-use crate::partition::replica::{Now, Output, Request};
+use crate::partition::replica::{Now, Output, Request, Task};
 use crate::txn::messages::{
     Blocker, Interrupt, LockMode, LockTable, Requester, Span, TxnId, WaitPolicy, Waiter,
 };
@@ -148,8 +149,13 @@ impl<S: StateStore> Executor<S> {
         out: &mut Vec<Output>,
     ) {
         for request in left {
-            self.requests -= 1;
-            out.push(refusal(request.id, error()));
+            if matches!(&request.task, Task::Stand(standing) if standing.at_most_once) {
+                // The error must not overtake its results, which no one can ask for again.
+                self.hold(request.id, Err(error()), Rests::Overlay);
+            } else {
+                self.requests -= 1;
+                out.push(refusal(request.id, error()));
+            }
         }
         self.requeue_woken();
     }

@@ -10,12 +10,15 @@ use crate::partition::journal::Journal;
 use crate::partition::overlay::view::{Blocked, TxnView};
 use crate::partition::queues::{self, Behind, Want};
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
+use crate::partition::sessions::StoredResponse;
 #[cfg(feature = "injected-bugs")]
 use crate::partition::waits::Parked;
 use crate::txn::messages::{Requester, Span};
 use kernel_base::error::{Error, Restart, Result, caught};
+use kernel_base::fingerprint::Fingerprint;
 use kernel_base::injected_bugs::{InjectedBug, Injection};
 use kernel_base::transaction::{Budget, Line, Store, Transaction, TxnEnv, Wait};
+use kernel_base::unsent::Unsent;
 use kernel_storage::StateStore;
 
 /// Keys and ranges that one waiting transaction may have read.
@@ -33,12 +36,39 @@ pub(super) enum Stopped {
     },
 }
 
+/// A run that has ended.
+pub(super) struct Finished {
+    pub result: Result<Bytes>,
+    /// A large reply again, without its share of `Unsent`. That share must end when the client has
+    /// the reply, so a stored response cannot hold `result`.
+    uncounted: Option<Bytes>,
+    pub wrote: bool,
+}
+
+impl Finished {
+    pub fn of(result: Result<Bytes>) -> Self {
+        Self {
+            result,
+            uncounted: None,
+            wrote: false,
+        }
+    }
+
+    /// None if the request may be tried again.
+    pub fn stored(&mut self, asker: Option<Fingerprint>) -> Option<StoredResponse> {
+        match self.uncounted.take() {
+            Some(reply) => Some(StoredResponse::of_reply(reply, asker)),
+            None => StoredResponse::of(&self.result, asker),
+        }
+    }
+}
+
 /// What becomes of a run that has met a lock or the open batch.
-fn wait_behind(blocked: Blocked, env: &TxnEnv) -> Result<(Result<Bytes>, bool), Stopped> {
+fn wait_behind(blocked: Blocked, env: &TxnEnv) -> Result<Finished, Stopped> {
     if env.budget.has_set_lock_timeout() && matches!(blocked, Blocked::By { .. }) {
         // Only the gateway can end the wait, and let the function catch that.
         let error = Error::restart(Restart::TooLong, "the statement must wait at the gateway");
-        return Ok((Err(error), false));
+        return Ok(Finished::of(Err(error)));
     }
     let pid = env.context.as_ref().map_or(0, |context| context.pid);
     Err(Stopped::Blocked(blocked, pid))
@@ -53,7 +83,7 @@ impl<S: StateStore> Executor<S> {
         now: Now,
         txn: &dyn Transaction,
         request: &Request,
-    ) -> Result<(Result<Bytes>, bool), Stopped> {
+    ) -> Result<Finished, Stopped> {
         let seed = self.next_seed(config);
         let (waited_us, mut noted) = (request.waited.us, txn.may_wait());
         let mut pass = Pass::default();
@@ -69,7 +99,7 @@ impl<S: StateStore> Executor<S> {
             if noted || pass.plain.is_some() {
                 view.note_reads();
             }
-            let result = run_once(config, txn, &mut view, &mut env);
+            let ran = run_once(config, txn, &mut view, &mut env);
             self.steps += env.budget.used();
             if let Some(blocked) = view.blocked() {
                 // Whatever it made of the error it got; nothing of this run is kept or told.
@@ -95,7 +125,7 @@ impl<S: StateStore> Executor<S> {
                 return self.wait_for(spans, until_us, line);
             }
             let asked = env.lease.and_then(|own| Some((own.asked?, own.lists)));
-            if let (Some((ask, lists)), Ok(reply)) = (asked, &result)
+            if let (Some((ask, lists)), Ok(reply)) = (asked, &ran.result)
                 && txn.read_only()
                 && !view.wrote()
             {
@@ -108,12 +138,17 @@ impl<S: StateStore> Executor<S> {
                 };
                 view.rollback();
                 match self.leased(config, now, asked, pass)? {
-                    Leased::Reply(reply, recorded) => return Ok((Ok(reply), recorded)),
+                    Leased::Reply(reply, recorded) => {
+                        return Ok(Finished {
+                            wrote: recorded,
+                            ..Finished::of(Ok(reply))
+                        });
+                    }
                     Leased::Again(next) => pass = next,
                 }
                 continue;
             }
-            return Ok(finish(view, txn, result, config.injected));
+            return Ok(finish(view, txn, ran, config.injected));
         }
     }
 
@@ -122,9 +157,9 @@ impl<S: StateStore> Executor<S> {
         spans: Vec<Span>,
         until_us: u64,
         line: Option<Line>,
-    ) -> Result<(Result<Bytes>, bool), Stopped> {
+    ) -> Result<Finished, Stopped> {
         match self.watched_too_much(&spans) {
-            Some(error) => Ok((Err(error), false)),
+            Some(error) => Ok(Finished::of(Err(error))),
             None => Err(Stopped::Waits {
                 spans,
                 until_us,
@@ -206,10 +241,16 @@ impl<S: StateStore> Executor<S> {
             if config.injected.is(InjectedBug::LostWakeUp) {
                 written.truncate(1);
             }
-            self.queue.extend(self.waits.changed(&written, now.mono_us));
+            for request in self.waits.changed(&written, now.mono_us) {
+                self.queue.push_back(request);
+            }
+            written.clear();
+            self.overlay.written = written;
             self.queue_woken_if_due();
         }
-        self.queue.extend(self.waits.promoted(now.mono_us));
+        for request in self.waits.promoted(now.mono_us) {
+            self.queue.push_back(request);
+        }
         self.overlay.watched = self.waits.watching();
     }
 
@@ -246,11 +287,20 @@ pub(super) fn run_once(
     txn: &dyn Transaction,
     store: &mut dyn Store,
     env: &mut TxnEnv,
-) -> Result<Bytes> {
+) -> Finished {
     let reply = caught(|| txn.run(store, env));
-    match txn.is_for_client() {
-        true => config.unsent.admit(reply),
-        false => reply,
+    if !txn.is_for_client() {
+        return Finished::of(reply);
+    }
+    let large = reply
+        .as_ref()
+        .ok()
+        .filter(|r| Unsent::counts(r.len()))
+        .cloned();
+    let result = config.unsent.admit(reply);
+    Finished {
+        uncounted: large.filter(|_| result.is_ok()),
+        ..Finished::of(result)
     }
 }
 
@@ -258,23 +308,20 @@ pub(super) fn run_once(
 pub(super) fn finish<S: StateStore>(
     view: TxnView<'_, S>,
     txn: &dyn Transaction,
-    result: Result<Bytes>,
+    mut ran: Finished,
     injected: Injection,
-) -> (Result<Bytes>, bool) {
-    match result {
-        Err(error) if injected.is(InjectedBug::FailureKept) => (Err(error), view.commit()),
-        Ok(_) if txn.read_only() && view.wrote() => {
-            view.rollback();
-            let error = Error::internal("a read-only transaction has written rows");
-            (Err(error), false)
-        }
-        Ok(reply) => (Ok(reply), view.commit()),
-        Err(error) => {
-            // I5: what a transaction wrote was in memory only; nothing of a failed one stays there.
-            view.rollback();
-            (Err(error), false)
-        }
+) -> Finished {
+    if ran.result.is_err() && !injected.is(InjectedBug::FailureKept) {
+        // I5: what a transaction wrote was in memory only; nothing of a failed one stays there.
+        view.rollback();
+    } else if ran.result.is_ok() && view.wrote() && txn.read_only() {
+        view.rollback();
+        let error = Error::internal("a read-only transaction has written rows");
+        return Finished::of(Err(error));
+    } else {
+        ran.wrote = view.commit();
     }
+    ran
 }
 
 fn still_waiting() -> Error {

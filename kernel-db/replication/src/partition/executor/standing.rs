@@ -1,7 +1,7 @@
 //! One turn of a standing call: it sends a stored response, runs, or rests.
 //!
 //! A run of a transaction that may write gives a result if it returns a row or writes. That result is
-//! stored in the run's own entry (I11). A run of a read gives a result if it differs from the last.
+//! stored in the run's own entry (I11), unless the call has chosen *at most once*. A run of a read gives a result if it differs from the last.
 //! Any other run is undone and takes no request id.
 //!
 //! Every run begins with no time waited. The timeout of `wait_for_change` therefore only makes the
@@ -14,11 +14,11 @@ use bytes::Bytes;
 
 use super::lease::Pass;
 use super::queueing::Patience;
-use super::run::{Stopped, environment, finish, run_once};
+use super::run::{Finished, Stopped, environment, finish, run_once};
 use super::{Executor, log_full_error};
-use crate::partition::batch::Rests;
+use crate::partition::batch::{Held, Rests};
 use crate::partition::replica::{Now, Output, ReplicaConfig, Request};
-use crate::partition::sessions::{Seen, StoredResponse};
+use crate::partition::sessions::Seen;
 use crate::partition::standing::{Progress, Standing, baseline};
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
@@ -44,7 +44,7 @@ enum Ran {
     /// A new result of a read.
     Read(Bytes, Watch),
     /// A result of a transaction that may write, or any error.
-    Finished(Result<Bytes>),
+    Finished(Finished),
 }
 
 impl<S: StateStore> Executor<S> {
@@ -95,7 +95,7 @@ impl<S: StateStore> Executor<S> {
             return self.waits.standing.rest(request);
         }
         let mut session = None;
-        if !standing.txn.read_only() {
+        if standing.stores_results() {
             // An older registration may have used the id, so this comes before the baseline.
             let (key, seen) = (self.sessions).find(standing.session, progress.next, progress.asker);
             match seen {
@@ -109,10 +109,16 @@ impl<S: StateStore> Executor<S> {
                 Seen::Refused(error) => return self.end_standing(id, error),
             }
         }
-        if self.is_unchanged(id) {
+        // The watches of a consumer stay as they are, so only a run without a result notes its reads.
+        let expects_result = self.waits.standing.expects_result(id);
+        if !expects_result && self.is_unchanged(id) {
             return self.waits.standing.rest(request);
         }
-        match self.run_standing(config, now, &standing, id, progress) {
+        let mut ran = self.run_standing(config, now, &standing, id, progress, !expects_result);
+        if expects_result && matches!(ran, Ran::Nothing(_)) {
+            ran = self.run_standing(config, now, &standing, id, progress, true);
+        }
+        match ran {
             Ran::Blocked(stopped) => self.stop(now, request, stopped),
             Ran::Nothing(watch) => self.park_standing(now, &standing, request, watch),
             Ran::Read(reply, watch) => {
@@ -124,23 +130,49 @@ impl<S: StateStore> Executor<S> {
                     self.park_standing(now, &standing, request, watch);
                 }
             }
-            Ran::Finished(result) => {
+            Ran::Finished(mut ran) => {
                 let mut rests = Rests::Overlay;
                 if let Some(session) = session
-                    && let Some(stored) = StoredResponse::of_request(&result, progress.asker)
+                    && let Some(stored) = ran.stored(progress.asker)
                 {
                     self.record_outcome(session, progress.next, stored);
                     let awaited = standing.awaited.load(Ordering::Relaxed);
                     self.sessions.release(session, awaited, &mut self.batch);
                     rests = Rests::Effect;
                 }
-                let goes_on = self.count_result(&standing, id, &result, None);
-                self.hold(id, result, rests);
+                let goes_on = self.count_result(&standing, id, &ran.result, None);
+                if session.is_none() && ran.result.is_ok() {
+                    self.hold_unstored(config, id, ran.result, out);
+                } else {
+                    self.hold(id, ran.result, rests);
+                }
                 if goes_on {
                     self.after_write(config, now, request);
                 }
             }
         }
+    }
+
+    /// I4: the result waits for the open batch. So does one whose run has written nothing, which
+    /// keeps the results in order.
+    fn hold_unstored(
+        &mut self,
+        config: &ReplicaConfig,
+        id: u64,
+        result: Result<Bytes>,
+        out: &mut Vec<Output>,
+    ) {
+        self.batch.wanted = true;
+        if config.injected.is(InjectedBug::UnstoredResultEarly) {
+            self.requests -= 1;
+            return out.push(Output::Reply { id, result, ts: 0 });
+        }
+        self.batch.held.push(Held {
+            id,
+            result,
+            rests: Rests::Effect,
+            stamped: None,
+        });
     }
 
     /// Accounts for a reply that is about to be held. Returns true if the call goes on.
@@ -169,7 +201,7 @@ impl<S: StateStore> Executor<S> {
         self.wake(config, now);
         if self.is_unchanged(request.id) || config.injected.is(InjectedBug::StandingCallRestsEarly)
         {
-            self.waits.standing.rest(request);
+            self.waits.standing.rest_after_result(request);
         } else {
             self.queue.push_back(request);
         }
@@ -217,10 +249,11 @@ impl<S: StateStore> Executor<S> {
         standing: &Standing,
         id: u64,
         progress: Progress,
+        notes_reads: bool,
     ) -> Ran {
         if standing.finishes {
             let error = Error::new(sqlstate::NO_DATA, "the standing call has finished");
-            return Ran::Finished(Err(error));
+            return Ran::Finished(Finished::of(Err(error)));
         }
         let (txn, seed) = (&*standing.txn, self.next_seed(config));
         let mut env = environment(config, now, seed, 0, &Pass::default());
@@ -230,8 +263,10 @@ impl<S: StateStore> Executor<S> {
         let mut view = self.overlay.begin_under(locks);
         view.can_move = txn.is_for_client();
         view.set_patient(Patience::of(self.queues.turn(id), now).0.is_some());
-        view.note_reads();
-        let result = run_once(config, txn, &mut view, &mut env);
+        if notes_reads {
+            view.note_reads();
+        }
+        let ran = run_once(config, txn, &mut view, &mut env);
         self.steps += env.budget.used().max(1);
         if let Some(blocked) = view.blocked() {
             let pid = env.context.map_or(0, |context| context.pid);
@@ -243,17 +278,17 @@ impl<S: StateStore> Executor<S> {
             until_us: until_us.unwrap_or(u64::MAX),
             line,
         };
-        match result {
+        match &ran.result {
             _ if until_us.is_some() => Ran::Nothing(watch),
             Ok(reply) if txn.read_only() && !view.wrote() => {
-                if progress.last == Some(Standing::digest(&reply)) {
+                if progress.last == Some(Standing::digest(reply)) {
                     Ran::Nothing(watch)
                 } else {
-                    Ran::Read(reply, watch)
+                    Ran::Read(reply.clone(), watch)
                 }
             }
-            Ok(reply) if !view.wrote() && !(standing.has_rows)(&reply) => Ran::Nothing(watch),
-            result => Ran::Finished(finish(view, txn, result, config.injected).0),
+            Ok(reply) if !view.wrote() && !(standing.has_rows)(reply) => Ran::Nothing(watch),
+            _ => Ran::Finished(finish(view, txn, ran, config.injected)),
         }
     }
 }

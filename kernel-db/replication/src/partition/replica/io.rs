@@ -323,7 +323,7 @@ pub enum Output {
         write: LogWrite,
         sync: bool,
     },
-    /// For the apply thread (`apply::run`), in order; answered by `Input::Applied`. A failure must stop the node.
+    /// For an `ApplyQueue` or `apply::run`, in order; answered by `Input::Applied`. A failure must stop the node.
     Apply(ApplyJob),
     Reply {
         id: u64,

@@ -328,17 +328,22 @@ impl<S: StateStore> Replica<S> {
         }
         self.durable = self.durable.max(report.durable);
         self.floor = self.floor.max(report.floor);
+        self.driver.uncache(self.applied.min(self.held_by_all()));
+    }
+
+    /// Every member holds the log up to this index.
+    fn held_by_all(&self) -> u64 {
+        if self.driver.is_leader() {
+            self.driver.held_by_all()
+        } else {
+            self.floor
+        }
     }
 
     /// I10: the log goes only behind state that is durable here, and behind the slowest member as long as it is not too
     /// large; a member that is cut off gets a checkpoint.
     fn truncate(&mut self, out: &mut Vec<Output>) -> Result<()> {
-        let held_by_all = if self.driver.is_leader() {
-            self.driver.held_by_all()
-        } else {
-            self.floor
-        };
-        let index = held_by_all.max(self.outgrown());
+        let index = self.held_by_all().max(self.outgrown());
         let durable = if self.config.injected.is(InjectedBug::TruncationBeforeFlush) {
             self.applied
         } else {

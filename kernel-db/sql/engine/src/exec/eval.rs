@@ -214,7 +214,7 @@ fn eval_array(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<V
             value!(list, array, frame, ctx);
             value!(index, index, frame, ctx);
             let found = index.as_int().and_then(|i| array::element(list, &[i]));
-            Ok(found.cloned().unwrap_or(Value::Null))
+            Ok(found.unwrap_or(Value::Null))
         }
         Expr::Lookup { lookup, args } => {
             if lookup.computes_sequence(args) {

@@ -3,7 +3,6 @@
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use super::arena::Pooled;
 use super::compiled::{self, take};
@@ -67,7 +66,7 @@ enum Cursor<'p> {
     /// The result of an expression, and the number of its next row.
     Returned(compiled::Rows, usize),
     /// The array of `unnest`, and the index of its next element.
-    Elements(Arc<[Value]>, usize),
+    Elements(crate::array::Elements, usize),
     Series(Series<'p>),
     Done,
 }
@@ -85,7 +84,7 @@ impl<'p> Cursor<'p> {
                 ctx.steps(cost::of_values(&args))?;
                 match (function.name, &args[..]) {
                     ("unnest", [Value::Array { items, .. }]) => {
-                        Ok(Self::Elements(Arc::clone(items), 0))
+                        Ok(Self::Elements(items.clone(), 0))
                     }
                     _ => (function.rows)(function, &args, ctx).map(Self::Rows),
                 }

@@ -20,6 +20,8 @@ pub struct Watch {
     pub request: Option<u64>,
     pub credits: u64,
     pub finishes: bool,
+    pub at_most_once: bool,
+    pub is_pushed: bool,
     pub statement: String,
     /// Characters of the command before the statement.
     pub offset: u32,
@@ -73,9 +75,15 @@ impl Watch {
             "request" => self.request = Some(number(words)?),
             "credits" => self.credits = number(words)?,
             "finish" => self.finishes = true,
+            "push" => self.is_pushed = true,
+            "at" => {
+                words.expect("MOST")?;
+                words.expect("ONCE")?;
+                self.at_most_once = true;
+            }
             other => {
                 return Err(Error::syntax(format!("option \"{other}\" not recognized"))
-                    .hint("WATCH takes CREDITS, SESSION, REQUEST and FINISH"));
+                    .hint("WATCH takes CREDITS, SESSION, REQUEST, FINISH, AT MOST ONCE and PUSH"));
             }
         }
         Ok(())

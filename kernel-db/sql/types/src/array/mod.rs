@@ -4,14 +4,17 @@
 //! nothing else. An empty array has no dimensions.
 
 mod binary;
+mod elements;
 mod subscript;
 mod text;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub use binary::from_binary;
+pub use binary::{from_shared_binary, send_head};
 pub(crate) use binary::{receive, send};
+pub(crate) use elements::Layout;
+pub use elements::{Elements, Strings};
 pub use subscript::{slice, with_element};
 pub(crate) use text::{parse, parse_vector, parse_with, write_text};
 
@@ -190,7 +193,7 @@ pub fn type_of(element: DataType, shape: Option<&Shape>) -> DataType {
 }
 
 /// The elements of an array value.
-pub fn items(value: &Value) -> Option<&Arc<[Value]>> {
+pub fn items(value: &Value) -> Option<&Elements> {
     match value {
         Value::Array { items, .. } => Some(items),
         _ => None,
@@ -209,7 +212,7 @@ pub fn dimensions(value: &Value) -> Vec<Dimension> {
 }
 
 /// The element at these subscripts; `None` outside of the array.
-pub fn element<'a>(array: &'a Value, subscripts: &[i64]) -> Option<&'a Value> {
+pub fn element(array: &Value, subscripts: &[i64]) -> Option<Value> {
     let Value::Array { items, shape, .. } = array else {
         return None;
     };
@@ -226,7 +229,7 @@ pub fn element<'a>(array: &'a Value, subscripts: &[i64]) -> Option<&'a Value> {
         }
         offset = offset * dimension.length as usize + index as usize;
     }
-    items.get(offset)
+    items.cloned_at(offset)
 }
 
 /// An array of the same dimensions whose elements `convert` makes.

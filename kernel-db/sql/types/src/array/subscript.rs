@@ -18,13 +18,11 @@ pub fn slice(array: &Value, bounds: &[[i64; 2]]) -> Result<Value> {
     ) = (array, bounds)
     {
         let index = |bound: i64| bound.clamp(0, items.len() as i64) as usize;
-        let part = items
-            .get(index(from.saturating_sub(1))..index(*to))
-            .unwrap_or_default();
-        let is_whole = part.len() == items.len();
+        let end = index(*to);
+        let start = index(from.saturating_sub(1)).min(end);
         return Ok(Value::Array {
             element: *element,
-            items: if is_whole { items.clone() } else { part.into() },
+            items: items.slice(start..end),
             shape: None,
         });
     }

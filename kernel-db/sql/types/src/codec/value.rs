@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::array::{self, Dimension, Shape};
+use crate::array::{self, Dimension, Elements, Layout, Shape};
 use crate::numeric::small::Small;
 use crate::record::{Field, Record, RowKind, RowType};
 use crate::{DataType, Value};
@@ -71,11 +71,14 @@ pub fn length_max(value: &Value) -> usize {
                 .flat_map(|(_, fields)| fields);
             list(record) + fields.map(|field| 16 + field.name.len()).sum::<usize>()
         }
-        Value::Array { items, .. } => list(items),
+        Value::Array { items, .. } => {
+            (items.encoded_size()).map_or_else(|| list(items), |size| 64 + size)
+        }
         other => 20 + other.bytes(),
     }
 }
 
+#[inline]
 pub fn put_len(out: &mut Vec<u8>, mut n: u64) {
     while n >= 0x80 {
         out.push((n & 0x7f) as u8 | 0x80);
@@ -199,14 +202,27 @@ fn take_composite(values: Vec<Value>, rest: &mut &[u8]) -> Option<Value> {
     )))
 }
 
-fn put_array(out: &mut Vec<u8>, element: DataType, items: &[Value], shape: Option<&Shape>) {
+fn put_array(out: &mut Vec<u8>, element: DataType, items: &Elements, shape: Option<&Shape>) {
     let tag = if shape.is_some() {
         tag::SHAPED_ARRAY
     } else {
         tag::ARRAY
     };
     put_fixed(out, tag, &element.oid().to_le_bytes());
-    put_all(out, items);
+    put_len(out, items.len() as u64);
+    if let Some(encoded) = items.encoded_as(Layout::General) {
+        out.extend_from_slice(encoded);
+    } else if let Some(strings) = items.strings() {
+        let tag = string_tag(strings.is_text);
+        for string in strings {
+            match string {
+                Some(string) => put_varying(out, tag, string),
+                None => out.push(tag::NULL),
+            }
+        }
+    } else {
+        items.iter().for_each(|item| put(out, item));
+    }
     if let Some(shape) = shape {
         out.extend([u8::from(shape.is_vector), shape.dimensions.len() as u8]);
         for dimension in &shape.dimensions {
@@ -222,6 +238,7 @@ fn fixed<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     Some(*head)
 }
 
+#[inline]
 pub fn take_len(rest: &mut &[u8]) -> Option<u64> {
     let mut n = 0;
     for shift in (0..64).step_by(7) {
@@ -235,12 +252,14 @@ pub fn take_len(rest: &mut &[u8]) -> Option<u64> {
 }
 
 /// A count of things that take at least a byte each, so that a damaged one cannot ask for memory.
+#[inline]
 pub fn take_count(rest: &mut &[u8]) -> Option<usize> {
     usize::try_from(take_len(rest)?)
         .ok()
         .filter(|count| *count <= rest.len())
 }
 
+#[inline]
 fn take_bytes<'r>(rest: &mut &'r [u8]) -> Option<&'r [u8]> {
     let length = take_count(rest)?;
     rest.split_off(..length)
@@ -270,6 +289,7 @@ pub fn take_into(whole: &Bytes, rest: &mut &[u8], out: &mut Vec<Value>) -> Optio
 }
 
 /// Takes a `text`, or a `bytea` if `or_bytea`, without copying it. Any other value stays in `rest`.
+#[inline]
 pub fn take_borrowed<'r>(rest: &mut &'r [u8], or_bytea: bool) -> Option<&'r [u8]> {
     let (&tag, mut tail) = rest.split_first()?;
     if tag != tag::TEXT && !(or_bytea && tag == tag::BYTEA) {
@@ -305,6 +325,36 @@ fn take_list(whole: &Bytes, rest: &mut &[u8], depth: usize) -> Option<Vec<Value>
     Some(values)
 }
 
+fn take_elements(
+    whole: &Bytes,
+    rest: &mut &[u8],
+    element: DataType,
+    depth: usize,
+) -> Option<Elements> {
+    let mut after = *rest;
+    let count = take_count(&mut after)?;
+    let Some(encoded) = Elements::take_encoded(whole, &mut after, Layout::General, element, count)
+    else {
+        return take_list(whole, rest, depth).map(Elements::from);
+    };
+    *rest = after;
+    Some(encoded)
+}
+
+fn string_tag(is_text: bool) -> u8 {
+    if is_text { tag::TEXT } else { tag::BYTEA }
+}
+
+/// Takes a `text` or a `bytea`, without copying or validating it. The inner None is NULL.
+#[inline]
+pub(crate) fn take_string<'r>(rest: &mut &'r [u8], is_text: bool) -> Option<Option<&'r [u8]>> {
+    match *rest.split_off_first()? {
+        tag::NULL => Some(None),
+        tag if tag == string_tag(is_text) => take_bytes(rest).map(Some),
+        _ => None,
+    }
+}
+
 fn take_type(rest: &mut &[u8]) -> Option<DataType> {
     DataType::from_oid(u32::from_le_bytes(fixed(rest)?))
 }
@@ -321,7 +371,7 @@ fn take_nested(whole: &Bytes, rest: &mut &[u8], depth: usize) -> Option<Value> {
         ),
         tag::ARRAY | tag::SHAPED_ARRAY => {
             let element = take_type(rest)?;
-            let items: Arc<[Value]> = take_list(whole, rest, depth)?.into();
+            let items = take_elements(whole, rest, element, depth)?;
             let shape = match tag {
                 tag::ARRAY => None,
                 _ => Some(Arc::new(take_shape(rest, items.len())?)),

@@ -96,6 +96,9 @@ pub struct BenchArgs {
     /// For the ipc shape batch: messages sent before waiting for replies [default: 20]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub outstanding: Option<u32>,
+    /// For ipc on a cluster, except send-receive: the receivers' results are not stored
+    #[arg(long)]
+    pub at_most_once: bool,
     /// For ipc, except send-receive: concurrent rounds, each with its own mailboxes (the same as
     /// --in-flight)
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]

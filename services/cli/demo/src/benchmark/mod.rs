@@ -274,6 +274,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         "size" => ipc || blocks || queue,
         "cache" => reads && database,
         "outstanding" => round == Some(Shape::Batch),
+        "at-most-once" => ipc && round != Some(Shape::SendReceive) && database,
         "pairs" => ipc && round != Some(Shape::SendReceive),
         "receivers" => idle || has_receivers,
         "steps" => args.kind == BenchKind::Compute,
@@ -296,6 +297,7 @@ fn refuse_without_effect(args: &BenchArgs, kind: Option<&Kind>) -> Result<()> {
         ("size", args.size.is_some()),
         ("cache", args.cache.is_some()),
         ("outstanding", args.outstanding.is_some()),
+        ("at-most-once", args.at_most_once),
         ("pairs", args.pairs.is_some()),
         ("receivers", args.receivers.is_some()),
         ("accounts", args.accounts.is_some()),
@@ -361,6 +363,7 @@ fn ipc(args: &BenchArgs, shape: messages::Shape) -> Result<Kind> {
         // As many as are in flight.
         pairs: 1,
         receivers,
+        at_most_once: args.at_most_once,
     }))
 }
 

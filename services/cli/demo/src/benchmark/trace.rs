@@ -24,7 +24,7 @@ pub struct TraceArgs {
         "scale", "against", "reload",
         "workers", "keep_rows", "shape", "size", "cache", "outstanding", "pairs", "receivers",
         "multi_partition", "accounts", "hot", "stored", "connections", "in_flight", "rate",
-        "duration", "provenance"])]
+        "duration", "provenance", "at_most_once"])]
     pub trace: Option<PathBuf>,
     /// With --trace: give the scheduler the true run times in place of the users' estimates
     #[arg(long, requires = "trace")]

@@ -11,6 +11,7 @@
 //! share the access paths, the index maintenance and the step budget, and give the same results and
 //! errors.
 
+mod first_rows;
 mod insert;
 mod integer;
 mod rewrite;
@@ -63,7 +64,9 @@ impl Statement {
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
         match &self.shape {
             Shape::Select(select) => select.can_run(ctx),
-            _ => true,
+            Shape::Update(update) => update.search.can_run(ctx),
+            Shape::Delete(delete) => delete.search.can_run(ctx),
+            Shape::Insert(_) => true,
         }
     }
 

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use super::first_rows::{FirstRows, Window};
 use super::rewrite::{Rewrite, Wanted};
 use super::scalar::{Scalar, all_hold};
 use super::select::direct;
@@ -12,29 +13,46 @@ use crate::exec::arena::Pooled;
 use crate::exec::heads::{self, Fields};
 use crate::exec::write::{WRITE_LOCK, lock_row, update_lock};
 use crate::exec::writer::RowWriter;
-use crate::exec::{ExecCtx, Frame, capture, scan};
-use crate::plan::{self, Expr, RowRules, Step};
+use crate::exec::{ExecCtx, Frame, capture, limit, scan};
+use crate::plan::{self, Access, Expr, JoinKind, RowRules, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::RowLock;
+use kernel_base::transaction::{Property, RowLock};
 
 pub(super) struct Update {
-    search: Search,
+    pub search: Search,
     rewrite: Rewrite,
 }
 
 pub(super) struct Delete {
-    search: Search,
+    pub search: Search,
 }
 
 /// Finds the rows of a statement, and computes what it returns.
-struct Search {
+pub(super) struct Search {
+    path: Path,
     /// Conditions that read no row.
     filter: Vec<Scalar>,
     conditions: Vec<Scalar>,
     wanted: Vec<Option<DataType>>,
     fields: Fields,
     returning: Option<Vec<Scalar>>,
+}
+
+/// The way to the rows of a search.
+enum Path {
+    /// The access path of its step.
+    Planned,
+    Counted(Box<Counted>),
+    Window(Box<Window>),
+}
+
+/// The first rows of a range that pass `conditions`.
+struct Counted {
+    access: Access,
+    conditions: Vec<Scalar>,
+    limit: Expr,
+    locks_rows: bool,
 }
 
 /// The rows that a search has found.
@@ -79,20 +97,57 @@ impl Compiler {
         mut wanted: Wanted<'_>,
     ) -> Option<Search> {
         let [step] = steps else { return None };
-        direct(step).filter(|(table, ..)| table.columns.len() == step.width)?;
+        let Source::Table { table, .. } = &step.source else {
+            return None;
+        };
+        let is_single = step.kind == JoinKind::Inner && step.hash.is_none() && !step.keep;
+        if !is_single || step.offset > 0 || table.columns.len() != step.width {
+            return None;
+        }
+        let mut fields = heads::fields_of(step);
+        let path = if let Some(first) = FirstRows::named_by(step) {
+            let conditions = || first.step.on.iter().chain(&first.step.after);
+            wanted.read_by(conditions());
+            fields = fields
+                .zip(heads::fields_of(first.step))
+                .map(|(a, b)| a.max(b));
+            first.step.expressions(&mut |expr| self.note(expr));
+            self.note(first.limit);
+            Path::Counted(Box::new(Counted {
+                access: Access::Range(first.range.clone()),
+                conditions: self.scalars(conditions()),
+                limit: first.limit.clone(),
+                locks_rows: first.locks_rows,
+            }))
+        } else if let Some(window) = Window::of(step) {
+            window.expressions(&mut |expr| self.note(expr));
+            Path::Window(Box::new(window))
+        } else {
+            direct(step)?;
+            step.expressions(&mut |expr| self.note(expr));
+            Path::Planned
+        };
         wanted.read_by(step.on.iter().chain(&step.after));
         wanted.read_by(returning.iter().flatten());
         Some(Search {
+            path,
             filter: self.scalars(filter),
-            conditions: self.conditions(step)?,
+            conditions: self.scalars(step.on.iter().chain(&step.after)),
             wanted: wanted.finish(),
-            fields: heads::fields_of(step),
+            fields,
             returning: returning.as_ref().map(|list| self.scalars(list)),
         })
     }
 }
 
 impl Search {
+    /// A subquery that locks its rows may have to skip some, which only the general executor does.
+    #[inline]
+    pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
+        !matches!(&self.path, Path::Counted(counted) if counted.locks_rows)
+            || !ctx.store.has(Property::MayBeLocked)
+    }
+
     /// Finds the rows and locks them.
     #[inline]
     fn run(
@@ -102,21 +157,49 @@ impl Search {
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Found> {
-        let Some((table, access, _)) = steps.first().and_then(direct) else {
+        let Some(Source::Table { table, access, .. }) = steps.first().map(|step| &step.source)
+        else {
             return Err(Error::internal("a compiled write without its table"));
         };
         let (mut stored, mut values) = (Pooled::new(), Pooled::new());
-        if all_hold(&self.filter, frame, ctx)? {
-            let _ = scan::rows((table, self.fields), access, frame, ctx, &mut |ctx, row| {
-                let begin = values.len();
-                codec::row::decode_wanted(row, &self.wanted, &mut values)?;
-                match all_hold(&self.conditions, &frame.with_row(&values[begin..]), ctx)? {
-                    true => stored.push(row.clone()),
-                    false => values.truncate(begin),
-                }
-                Ok(ControlFlow::Continue(()))
-            })?;
+        if !all_hold(&self.filter, frame, ctx)? {
+            return Ok(Found { stored, values });
         }
+        let (access, counted, mut left) = match &self.path {
+            Path::Counted(counted) => {
+                let negative = sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE;
+                let limit = limit::count(Some(&counted.limit), "LIMIT", negative, frame, ctx)?;
+                (
+                    &counted.access,
+                    &counted.conditions[..],
+                    limit.unwrap_or(u64::MAX),
+                )
+            }
+            _ => (access, &[][..], u64::MAX),
+        };
+        let is_empty = left == 0;
+        let mut visit = |ctx: &mut ExecCtx<'_>, row: &Bytes| {
+            let begin = values.len();
+            codec::row::decode_wanted(row, &self.wanted, &mut values)?;
+            let frame = frame.with_row(&values[begin..]);
+            let counts = all_hold(counted, &frame, ctx)?;
+            if counts && all_hold(&self.conditions, &frame, ctx)? {
+                stored.push(row.clone());
+            } else {
+                values.truncate(begin);
+            }
+            left -= u64::from(counts);
+            Ok(if left == 0 {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        };
+        let _ = match &self.path {
+            _ if is_empty => ControlFlow::Break(()),
+            Path::Window(window) => window.rows(table, frame, ctx, &mut visit)?,
+            _ => scan::rows((table, self.fields), access, frame, ctx, &mut visit)?,
+        };
         for row in values.chunks_exact(self.wanted.len()) {
             lock_row(table, row, lock, ctx)?;
             capture::read(table, row, false, ctx)?;

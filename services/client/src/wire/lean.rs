@@ -1,0 +1,571 @@
+//! The lean connection: an output buffer, a queue of waiters, and one task that serves the socket.
+//!
+//! A request is encoded straight into the buffer. The task writes all that has gathered there at once,
+//! and gives each response to the oldest waiter. It gives each pushed result to the route of its
+//! standing call. The server sends no result without a credit, which bounds a route's channel.
+//!
+//! A node of protocol 14 pushes nothing. For it, the connection always has an `AWAIT ALL` open, whose
+//! rows are the results. The node completes that when any other request arrives.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::{Buf, BytesMut};
+use foldhash::HashMap;
+use postgres_protocol::message::frontend;
+use tokio::io::{AsyncReadExt, AsyncWrite};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
+use tokio_postgres::Config;
+use tokio_postgres::types::{IsNull, Type};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::decoder::{Decoder, Event, PUSH_MESSAGE, Pushed, Response};
+use super::handover::{self, LoggedIn};
+use super::{Library, Stream, Wire, WireError};
+use crate::answer::Rows;
+use crate::connection::{Connection, Params, lock};
+use crate::error::Result;
+use crate::login::Dial;
+use crate::retry::Failure;
+use crate::target::Endpoint;
+
+/// The room for one read.
+const READ_BYTES: usize = 16 << 10;
+/// A buffer that has grown past this is given back when it is empty.
+const BUFFER_KEPT_BYTES: usize = 1 << 20;
+/// The end of Bind, which asks for binary results, then Execute and Sync.
+const BINARY_RESULTS: &[u8] = &[0, 1, 0, 1];
+const EXECUTE_AND_SYNC: &[u8] = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04";
+
+pub struct Lean {
+    shared: Arc<Shared>,
+    offer: Option<String>,
+    statements: AtomicU64,
+    task: AbortHandle,
+}
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    is_closed: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    out: BytesMut,
+    /// One for each request that has no response yet, oldest first.
+    waiters: VecDeque<Waiter>,
+    /// By the number in the call's name.
+    routes: HashMap<u64, UnboundedSender<Pushed>>,
+    last_route: u64,
+    /// The server is to hold the response to the next query.
+    holds_next: bool,
+    /// The messages of an `AWAIT ALL`, if one must always be open.
+    await_all: Option<BytesMut>,
+    /// The task, while it has nothing to write.
+    task: Option<Waker>,
+    is_dropped: bool,
+    /// Why the connection has ended.
+    cause: Option<String>,
+}
+
+enum Waiter {
+    Caller(oneshot::Sender<Response>),
+    AwaitAll,
+    None,
+}
+
+/// Dropping it closes it at the server.
+pub struct LeanStatement {
+    name: String,
+    params: Vec<Type>,
+    pub columns: Arc<[Type]>,
+    connection: Weak<Shared>,
+}
+
+/// Removes a request whose encoding fails or panics.
+struct Unfinished<'o> {
+    out: &'o mut BytesMut,
+    start: usize,
+}
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        self.out.truncate(self.start);
+    }
+}
+
+impl Shared {
+    /// Appends the messages that `encode` writes. `waiter` gets their response, if they have one.
+    fn send(
+        &self,
+        waiter: Option<Waiter>,
+        encode: impl FnOnce(&mut BytesMut, &mut bool) -> Result<(), String>,
+    ) -> Result<(), WireError> {
+        let mut guard = lock(&self.state);
+        let state = &mut *guard;
+        if let Some(cause) = &state.cause {
+            return Err(WireError::Closed(cause.clone()));
+        }
+        let start = state.out.len();
+        let mut request = Unfinished {
+            out: &mut state.out,
+            start,
+        };
+        encode(request.out, &mut state.holds_next).map_err(WireError::Local)?;
+        request.start = request.out.len();
+        drop(request);
+        if let Some(waiter) = waiter {
+            state.waiters.push_back(waiter);
+        }
+        let task = state.task.take();
+        drop(guard);
+        task.into_iter().for_each(Waker::wake);
+        Ok(())
+    }
+
+    async fn request(
+        &self,
+        encode: impl FnOnce(&mut BytesMut, &mut bool) -> Result<(), String>,
+    ) -> Result<Response, WireError> {
+        let (sender, receiver) = oneshot::channel();
+        self.send(Some(Waiter::Caller(sender)), encode)?;
+        let Ok(mut response) = receiver.await else {
+            let cause = lock(&self.state).cause.clone();
+            return Err(WireError::Closed(cause.unwrap_or_default()));
+        };
+        match response.error.take() {
+            Some(error) => Err(WireError::Server(error)),
+            None => Ok(response),
+        }
+    }
+
+    /// Sends messages whose response no caller needs. A closed connection needs them no more.
+    fn tell(
+        &self,
+        waiter: Option<Waiter>,
+        encode: impl FnOnce(&mut BytesMut) -> Result<(), String>,
+    ) {
+        let _ = self.send(waiter, |out, _| encode(out));
+    }
+
+    fn close(&self, cause: String) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        let mut state = lock(&self.state);
+        state.cause.get_or_insert(cause);
+        state.waiters.clear();
+        state.routes.clear();
+    }
+}
+
+/// Appends a message about pushed results.
+fn put_control(out: &mut BytesMut, body: &[u8]) {
+    let [a, b, c, d] = (body.len() as u32 + 4).to_be_bytes();
+    out.extend_from_slice(&[PUSH_MESSAGE, a, b, c, d]);
+    out.extend_from_slice(body);
+}
+
+/// Appends Bind, Execute and Sync.
+fn put_call(
+    out: &mut BytesMut,
+    name: &str,
+    types: &[Type],
+    params: Params<'_>,
+) -> Result<(), String> {
+    if types.len() != params.len() {
+        return Err(format!(
+            "expected {} parameters but got {}",
+            types.len(),
+            params.len()
+        ));
+    }
+    let count = u16::try_from(params.len()).map_err(|_| "too many parameters")?;
+    let start = out.len() + 1;
+    out.extend_from_slice(b"B\0\0\0\0\0");
+    out.extend_from_slice(name.as_bytes());
+    let [high, low] = count.to_be_bytes();
+    out.extend_from_slice(&[0, high, low]);
+    for (param, data_type) in params.iter().zip(types) {
+        out.extend_from_slice(&(param.encode_format(data_type) as i16).to_be_bytes());
+    }
+    out.extend_from_slice(&[high, low]);
+    for (number, (param, data_type)) in params.iter().zip(types).enumerate() {
+        let at = out.len();
+        out.extend_from_slice(&(-1_i32).to_be_bytes());
+        match param.to_sql_checked(data_type, out) {
+            Ok(IsNull::No) => put_length(out, at, 4)?,
+            Ok(IsNull::Yes) => {}
+            Err(error) => return Err(format!("error serializing parameter {number}: {error}")),
+        }
+    }
+    out.extend_from_slice(BINARY_RESULTS);
+    put_length(out, start, 0)?;
+    out.extend_from_slice(EXECUTE_AND_SYNC);
+    Ok(())
+}
+
+/// Writes the length of `out` from `at` on, less `uncounted`, at `at`.
+fn put_length(out: &mut BytesMut, at: usize, uncounted: usize) -> Result<(), String> {
+    let length = i32::try_from(out.len() - at - uncounted);
+    let length = length.map_err(|_| "value too large to transmit")?;
+    out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+    Ok(())
+}
+
+impl Lean {
+    fn spawn(logged_in: LoggedIn) -> Self {
+        let shared = Arc::new(Shared::default());
+        let mut task = Task {
+            stream: logged_in.stream,
+            shared: Arc::clone(&shared),
+            input: BytesMut::new(),
+            decoder: Decoder::default(),
+            out: BytesMut::new(),
+            is_flushed: true,
+        };
+        let task = tokio::spawn(async move {
+            if let Err(error) = poll_fn(|cx| task.poll(cx)).await {
+                task.shared.close(error.to_string());
+            }
+        });
+        Self {
+            shared,
+            offer: logged_in.offer,
+            statements: AtomicU64::new(0),
+            task: task.abort_handle(),
+        }
+    }
+
+    /// Runs a statement that is not retained, with the parameter types of `like`.
+    pub async fn query_once(
+        &self,
+        sql: &str,
+        like: &LeanStatement,
+        params: Params<'_>,
+    ) -> Result<(), WireError> {
+        let request = self.shared.request(|out, _| {
+            let oids = like.params.iter().map(Type::oid);
+            frontend::parse("", sql, oids, out).map_err(|error| error.to_string())?;
+            put_call(out, "", &like.params, params)
+        });
+        request.await.map(drop)
+    }
+
+    /// The number for a new standing call's name, and its results. The channel closes with the connection.
+    pub fn add_route(&self) -> (u64, UnboundedReceiver<Pushed>) {
+        let (sender, results) = unbounded_channel();
+        let mut state = lock(&self.shared.state);
+        state.last_route += 1;
+        let call = state.last_route;
+        if state.cause.is_none() {
+            state.routes.insert(call, sender);
+        }
+        (call, results)
+    }
+
+    pub fn remove_route(&self, call: u64) {
+        lock(&self.shared.state).routes.remove(&call);
+    }
+
+    pub fn routes(&self) -> usize {
+        lock(&self.shared.state).routes.len()
+    }
+
+    /// Sends a simple query whose response no caller needs.
+    pub fn tell(&self, sql: &str) {
+        let encode =
+            |out: &mut BytesMut| frontend::query(sql, out).map_err(|error| error.to_string());
+        self.shared.tell(Some(Waiter::None), encode);
+    }
+
+    fn control(&self, body: &[u8]) {
+        self.shared.tell(None, |out| {
+            put_control(out, body);
+            Ok(())
+        });
+    }
+
+    /// The client has the results of the pushed call `name` that precede `request`.
+    pub fn return_credits(&self, name: &str, request: u64) {
+        self.control(&[b"c", &request.to_be_bytes()[..], name.as_bytes(), &[0]].concat());
+    }
+
+    /// Asks the server to end the pushed call `name` behind the results that are under way.
+    pub fn end_call(&self, name: &str) {
+        self.control(&[b"e", name.as_bytes(), &[0]].concat());
+    }
+
+    /// The server is to send the response to the next query only with a pushed result.
+    pub fn hold_next_response(&self) {
+        lock(&self.shared.state).holds_next = true;
+    }
+
+    /// Takes [`Self::hold_next_response`] back.
+    pub fn release_responses(&self) {
+        lock(&self.shared.state).holds_next = false;
+        self.control(b"r");
+    }
+
+    /// Opens an `AWAIT ALL`, and from now on another whenever none is open. `credits` names a call
+    /// and the first request id that its client lacks.
+    pub fn await_all(&self, statement: &LeanStatement, credits: Option<(&str, u64)>) {
+        let encode = |credits: Option<(&str, u64)>, out: &mut BytesMut| {
+            let names = credits.map(|(name, _)| vec![name]);
+            let ids = credits.map(|(_, id)| vec![id.cast_signed()]);
+            put_call(
+                out,
+                &statement.name,
+                &statement.params,
+                &[&names, &ids, &false],
+            )
+        };
+        let mut plain = BytesMut::new();
+        if encode(None, &mut plain).is_ok() {
+            lock(&self.shared.state).await_all = Some(plain);
+        }
+        self.shared
+            .tell(Some(Waiter::AwaitAll), |out| encode(credits, out));
+    }
+}
+
+impl Drop for Lean {
+    fn drop(&mut self) {
+        lock(&self.shared.state).is_dropped = true;
+        self.shared.tell(None, |_| Ok(()));
+    }
+}
+
+impl Drop for LeanStatement {
+    fn drop(&mut self) {
+        if let Some(shared) = self.connection.upgrade() {
+            shared.tell(Some(Waiter::None), |out| {
+                frontend::close(b'S', &self.name, out).map_err(|error| error.to_string())?;
+                frontend::sync(out);
+                Ok(())
+            });
+        }
+    }
+}
+
+impl Dial for Lean {
+    async fn dial(config: Config, tls: MakeRustlsConnect) -> Result<Self> {
+        handover::dial(&config, tls).await.map(Self::spawn)
+    }
+}
+
+impl Wire for Lean {
+    type Statement = LeanStatement;
+    type Rows = Rows;
+
+    async fn over(stream: impl Stream, config: &Config) -> Result<Self, tokio_postgres::Error> {
+        handover::log_in(stream, config).await.map(Self::spawn)
+    }
+
+    fn offer(&self) -> Option<&str> {
+        self.offer.as_deref()
+    }
+
+    fn is_closed(&self) -> bool {
+        self.shared.is_closed.load(Ordering::Relaxed)
+    }
+
+    fn hang_up(&self) {
+        self.task.abort();
+    }
+
+    async fn prepare(&self, sql: &str, endpoint: &Endpoint) -> Result<LeanStatement, WireError> {
+        let name = format!("s{}", self.statements.fetch_add(1, Ordering::Relaxed));
+        let request = self.shared.request(|out, _| {
+            frontend::parse(&name, sql, [], out).map_err(|error| error.to_string())?;
+            frontend::describe(b'S', &name, out).map_err(|error| error.to_string())?;
+            frontend::sync(out);
+            Ok(())
+        });
+        let description = request.await?.description.unwrap_or_default();
+        let mut statement = LeanStatement {
+            name,
+            params: Vec::new(),
+            columns: Arc::default(),
+            connection: Arc::downgrade(&self.shared),
+        };
+        let built_in = |oids: &[u32]| oids.iter().copied().map(Type::from_oid).collect();
+        let types = Option::zip(
+            built_in(&description.params),
+            built_in(&description.columns),
+        );
+        let (params, columns): (Vec<Type>, Vec<Type>) = match types {
+            Some(types) => types,
+            None => Box::pin(user_types(sql, endpoint)).await?,
+        };
+        statement.params = params;
+        statement.columns = columns.into();
+        Ok(statement)
+    }
+
+    async fn query(
+        &self,
+        statement: &LeanStatement,
+        params: Params<'_>,
+    ) -> Result<Rows, WireError> {
+        let request = self.shared.request(|out, holds| {
+            put_call(out, &statement.name, &statement.params, params)?;
+            if std::mem::take(holds) {
+                put_control(out, b"h");
+            }
+            Ok(())
+        });
+        let response = request.await?;
+        if !response.cells.is_empty() && response.width != statement.columns.len() {
+            return Err(WireError::Local(
+                "a row does not match its statement".into(),
+            ));
+        }
+        Ok(Rows::new(
+            Arc::clone(&statement.columns),
+            response.body,
+            response.cells,
+        ))
+    }
+
+    async fn simple(&self, sql: &str) -> Result<Option<String>, WireError> {
+        let encode =
+            |out: &mut BytesMut, _: &mut bool| frontend::query(sql, out).map_err(|e| e.to_string());
+        let response = self.shared.request(encode).await?;
+        let first = response.cells.first().copied().flatten();
+        Ok(first.map(|(from, to)| {
+            String::from_utf8_lossy(&response.body[from as usize..to as usize]).into()
+        }))
+    }
+}
+
+/// The types of the parameters and of the columns of a statement that has a type of the user's.
+/// tokio-postgres reads those from the catalogue, over a connection of its own.
+async fn user_types(sql: &str, endpoint: &Endpoint) -> Result<(Vec<Type>, Vec<Type>), WireError> {
+    let prepared = async {
+        Connection::<Library>::open(endpoint, None)
+            .await?
+            .prepare(sql)
+            .await
+    };
+    let prepared = prepared.await.map_err(|failure| match failure {
+        Failure::Answered(error) => WireError::Server(error),
+        failure => WireError::Closed(failure.into_error().to_string()),
+    })?;
+    let statement = &prepared.statement;
+    let columns = statement
+        .columns()
+        .iter()
+        .map(|column| column.type_().clone());
+    Ok((statement.params().to_vec(), columns.collect()))
+}
+
+/// Serves the socket. Dropping it ends all requests and routes.
+struct Task {
+    stream: Box<dyn Stream>,
+    shared: Arc<Shared>,
+    input: BytesMut,
+    decoder: Decoder,
+    /// What is being written.
+    out: BytesMut,
+    is_flushed: bool,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.shared.close("connection closed".into());
+    }
+}
+
+impl Task {
+    /// It reads while a write waits, because the server may wait for that. It also reads before it
+    /// reports a failed write: the server's last message names the cause.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        loop {
+            let written = self.poll_write(cx);
+            if self.input.is_empty() && self.input.capacity() > BUFFER_KEPT_BYTES {
+                self.input = BytesMut::new();
+            }
+            self.input.reserve(READ_BYTES);
+            match pin!(self.stream.read_buf(&mut self.input)).poll(cx)? {
+                Poll::Ready(0) => return Poll::Ready(Ok(())),
+                Poll::Ready(_) => self.distribute()?,
+                Poll::Pending => return written,
+            }
+        }
+    }
+
+    /// It is ready when a dropped connection has had its last response.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        loop {
+            while !self.out.is_empty() {
+                match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.out))? {
+                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                    all if all == self.out.len() => self.out.clear(),
+                    some => self.out.advance(some),
+                }
+            }
+            if !self.is_flushed {
+                ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+                self.is_flushed = true;
+                if self.out.capacity() > BUFFER_KEPT_BYTES {
+                    self.out = BytesMut::new();
+                }
+            }
+            let mut state = lock(&self.shared.state);
+            if state.is_dropped && state.waiters.is_empty() {
+                if state.cause.replace("connection closed".into()).is_some() {
+                    return Poll::Ready(Ok(()));
+                }
+                frontend::terminate(&mut state.out);
+            }
+            if state.out.is_empty() {
+                state.task.get_or_insert_with(|| cx.waker().clone());
+                return Poll::Pending;
+            }
+            std::mem::swap(&mut state.out, &mut self.out);
+            self.is_flushed = false;
+        }
+    }
+
+    fn distribute(&mut self) -> io::Result<()> {
+        let mut state = lock(&self.shared.state);
+        loop {
+            let is_await_all = matches!(state.waiters.front(), Some(Waiter::AwaitAll));
+            match self.decoder.next(&mut self.input, is_await_all)? {
+                None => return Ok(()),
+                Some(Event::Response(response)) => state.answer(response)?,
+                Some(Event::Pushed(pushed)) => {
+                    if let Some(route) = state.routes.get(&pushed.call) {
+                        // A call that is being dropped needs no result.
+                        let _ = route.send(pushed);
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    fn answer(&mut self, response: Response) -> io::Result<()> {
+        match (self.waiters.pop_front(), &response.error) {
+            (Some(Waiter::Caller(caller)), _) => drop(caller.send(response)),
+            (Some(Waiter::AwaitAll) | None, Some(error)) => {
+                return Err(io::Error::other(error.to_string()));
+            }
+            (None, None) => return Err(io::Error::other("the server sent a response too many")),
+            (Some(_), _) => {}
+        }
+        if let Some(messages) = self.await_all.as_ref().filter(|_| self.waiters.is_empty()) {
+            self.out.extend_from_slice(messages);
+            self.waiters.push_back(Waiter::AwaitAll);
+        }
+        Ok(())
+    }
+}
