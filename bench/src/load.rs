@@ -103,6 +103,8 @@ pub struct Measured {
     /// Microseconds of successful operations: in the closed loop of those that ended within the measured time, in the open
     /// loop of those meant to start in it, whenever they ended.
     pub latency: Histogram<u64>,
+    /// Microseconds by which a generator that busy-waits started the same operations late.
+    pub start_delay: Histogram<u64>,
     /// The same operations, of those that say where their answers came from.
     pub by_source: BySource,
     /// Successful operations that ended within the measured time.
@@ -149,8 +151,10 @@ impl Measured {
     }
 
     fn new() -> Self {
+        let empty = || Histogram::new_with_max(LATENCY_US_MAX, 3).expect("bounds are constants");
         Self {
-            latency: Histogram::new_with_max(LATENCY_US_MAX, 3).expect("bounds are constants"),
+            latency: empty(),
+            start_delay: empty(),
             by_source: BySource::default(),
             completed: 0,
             acknowledged: 0,
@@ -244,10 +248,10 @@ where
     // They end with this future.
     let mut tasks = JoinSet::new();
     if load.rate.is_some() {
-        let due = Arc::clone(&shared.due);
         if load.busy_waits {
-            tasks.spawn_local(pace::busily(load, start, due));
+            tasks.spawn_local(pace::busily(load, start, Rc::clone(&shared)));
         } else {
+            let due = Arc::clone(&shared.due);
             // It ends by itself, with the run.
             std::thread::spawn(move || pace::sleeping(&load, start, &due));
         }

@@ -45,6 +45,9 @@ pub struct Report {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub per_minute_per_s: Vec<f64>,
     pub latency_us: Latency,
+    /// The part of the latency by which a generator with its own core started operations late.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_delay_us: Option<Latency>,
     pub errors: u64,
     pub retries: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -193,6 +196,12 @@ impl Report {
             (self.fdatasync_p50_us.before, self.fdatasync_p50_us.after)
         {
             write!(f, "; fdatasync p50 {before} before, {after} after")?;
+        }
+        if let Some(Latency { p99, max, .. }) = self.start_delay_us {
+            write!(
+                f,
+                "\n  of that, pauses of the generator: p99 {p99}, max {max}"
+            )?;
         }
         if let Some(processors) = &self.processors {
             let percent = |part: f64| format!("{:.0} %", part * 100.0);

@@ -93,6 +93,7 @@ pub(crate) fn report(
             .filter(|minutes| minutes.len() > 1)
             .unwrap_or_default(),
         latency_us: Latency::from(&measured.latency),
+        start_delay_us: (!measured.start_delay.is_empty()).then(|| (&measured.start_delay).into()),
         errors: measured.errors,
         nodes: target.nodes,
         replicas: target.replicas,

@@ -5,12 +5,12 @@
 //! millisecond start together, up to 1 ms late, and their latencies include that delay. A generator
 //! with a core of its own busy-waits instead, and starts every operation on time.
 
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-use super::Load;
+use super::{Load, Shared};
 
 /// Operations per second that start one by one in the open loop.
 const ONE_BY_ONE_MAX: f64 = 4_000.0;
@@ -53,15 +53,20 @@ pub(super) fn sleeping(load: &Load, start: Instant, due: &Semaphore) {
 }
 
 /// As [`sleeping`], but as a task beside the operations. Each yield lets the runtime poll its
-/// sockets, so the thread reads responses while it waits.
-pub(super) async fn busily(load: Load, start: Instant, due: Arc<Semaphore>) {
+/// sockets, so the thread reads responses while it waits. It records how late it is, which shows
+/// the generator's own pauses.
+pub(super) async fn busily(load: Load, start: Instant, shared: Rc<Shared>) {
     for began in starts(load, start) {
         while Instant::now() < began {
             tokio::task::yield_now().await;
         }
-        due.add_permits(1);
+        if began >= start + load.warm_up {
+            let late_us = began.elapsed().as_micros() as u64;
+            (shared.record.borrow_mut().start_delay).saturating_record(late_us);
+        }
+        shared.due.add_permits(1);
     }
-    due.add_permits(load.in_flight as usize);
+    shared.due.add_permits(load.in_flight as usize);
 }
 
 #[cfg(test)]
@@ -92,5 +97,23 @@ mod tests {
         };
         let measured = block_on(run(load, operation, |_, _| ()));
         assert_eq!(measured.acknowledged, 3_000);
+    }
+
+    #[test]
+    fn a_busy_waiting_loop_records_its_own_pause() {
+        let load = Load {
+            busy_waits: true,
+            warm_up: Duration::ZERO,
+            ..load(4, Some(1_000.0))
+        };
+        let operation = |number| async move {
+            if number == 0 {
+                std::thread::sleep(Duration::from_millis(50));
+            }
+            Ok(None)
+        };
+        let measured = block_on(run(load, operation, |_, _| ()));
+        assert_eq!(measured.start_delay.len(), measured.acknowledged);
+        assert!(measured.start_delay.max() >= 49_000);
     }
 }

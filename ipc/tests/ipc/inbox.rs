@@ -183,3 +183,61 @@ async fn each_message_arrives_once_across_a_repartitioning() {
     received.extend(messages.receive(3, 100, Duration::ZERO).await.unwrap());
     assert_eq!(ids(&received), Vec::from_iter(1..=10));
 }
+
+fn at_most_once() -> StandOptions {
+    StandOptions::default().at_most_once()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_most_once_stores_nothing_and_carries_batches_of_every_size() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let mut inbox = messages.inbox_with(7, 100, at_most_once().alone());
+    assert_eq!(inbox.receive(Duration::ZERO).await.unwrap(), []);
+    for size in [0, 1, 64, 4095, 4096, 8192, 20_000, 300_000] {
+        for count in [1, 2, 20] {
+            let batch = Vec::from_iter((0..count).map(|n| vec![n; size]));
+            let sent = Vec::from_iter(batch.iter().map(Vec::as_slice));
+            let exchanged = inbox.exchange(7, &sent, LONG).await;
+            let received = exchanged.received.unwrap();
+            assert_eq!(ids(&received), exchanged.sent.unwrap());
+            let data = received.iter().map(|message| &message.data);
+            assert!(data.eq(&batch), "{count} of {size} bytes");
+        }
+    }
+    assert!(stored_bytes(messages.client()).await < 20_000.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_most_once_keeps_to_its_credits_and_finish_returns_what_it_took() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let mut inbox = messages.inbox_with(7, 1, at_most_once());
+    assert_eq!(inbox.receive(Duration::ZERO).await.unwrap(), []);
+    for _ in 0..100 {
+        messages.send(7, 1, b"unread").await.unwrap();
+    }
+    assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
+    assert_eq!(ids(&inbox.finish().await.unwrap()), Vec::from_iter(1..=32));
+    assert_eq!(messages.unread(7).await.unwrap(), 100 - 32);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_most_once_goes_on_after_a_failover_and_a_repartitioning() {
+    let cluster = LocalCluster::start(&["--nodes", "3", "--partitions", "1"]).unwrap();
+    let client = cluster.client().await.unwrap();
+    let messages = messages_of(&client).await;
+    let mut inbox = messages.inbox_with(9, 1, at_most_once());
+    // No result is under way at either event, so none is lost.
+    for id in 1..=30 {
+        if id == 10 {
+            cluster.dbos(&["cluster", "repartition", "2"]).unwrap();
+        } else if id == 20 {
+            let leader = leader(&client, 1).await.unwrap().to_string();
+            cluster.dbos(&["cluster", "kill", &leader]).unwrap();
+        }
+        messages.send(9, 1, b"x").await.unwrap();
+        assert_eq!(receive_all(&mut inbox, 1).await, [id]);
+    }
+    assert_eq!(inbox.finish().await.unwrap(), []);
+}

@@ -29,7 +29,7 @@
 //!    entry to the followers, and queues it for the log writer thread (`kernel-host`).
 //! 9. The log writer's report and the followers' acknowledgements (`peers/server.rs`) arrive in a
 //!    later turn, and commit the entry. `EventLoop::reply` returns the response to the gateway, and
-//!    the apply thread writes the rows to the state store.
+//!    a gap between turns applies the rows to the state store (`event_loop/applies.rs`).
 //! 10. `Gateway::outcome` (`gateway/submit.rs`) decodes the response for the connection. If the
 //!     leader has moved or the schema has changed, `Gateway::repeat_attempts` returns to step 4.
 //!

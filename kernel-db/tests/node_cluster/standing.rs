@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kernel_db::node::Durability;
+use testkit::raw::{self, kinds, sqlstate};
 use tokio_postgres::{Client, NoTls};
 
 use crate::cluster::{Cluster, eventually, query, state, until_runs};
@@ -286,4 +287,102 @@ async fn a_long_run_with_other_parameters_does_not_keep_a_statement_from_standin
     let watch = format!("WATCH short AS {select}");
     client.execute(&watch, &[&2]).await.unwrap();
     assert_eq!(query(&client, "AWAIT short").await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_result_at_most_once_is_lost_with_its_connection_and_never_repeated() {
+    let cluster = Cluster::start(3, 1, 3, Durability::Memory);
+    let writer = with_table(&cluster).await;
+    let leader = cluster.leader(&writer, 0).await;
+    for node in [leader, leader % 3 + 1] {
+        let session = format!("SESSION '{node:032}'");
+        let first = cluster.connect(node).await;
+        let watch = format!("WATCH a ({session}, CREDITS 2, AT MOST ONCE) AS {TAKE}");
+        query(&first, &watch).await;
+        insert(&writer, 1, 3).await;
+        eventually(&writer, LEFT, |left| left == "1").await;
+        query(&first, "UNWATCH a").await;
+
+        let second = cluster.connect(node).await;
+        let watch = format!("WATCH a ({session}, AT MOST ONCE) AS {TAKE}");
+        query(&second, &watch).await;
+        assert_eq!(query(&second, "AWAIT a").await, "3");
+        let finish = format!("WATCH b ({session}, AT MOST ONCE, FINISH) AS {TAKE}");
+        assert_eq!(state(&second, &finish).await, "22023");
+    }
+}
+
+/// The request id and the value of the next message, which must be a result of the call `a`.
+fn pushed(client: &mut raw::Client) -> (u64, Option<i32>) {
+    let reply = client.reply().unwrap();
+    assert_eq!(reply.kind, 'w');
+    let (id, result) = reply.body.strip_prefix(b"a\0").unwrap().split_at(8);
+    let value = match result {
+        [0, 0, 0, 8, 0, 0, 0, 4, value @ ..] => Some(i32::from_be_bytes(value.try_into().unwrap())),
+        [255, 255, 255, 255] => None,
+        _ => panic!("{result:?}"),
+    };
+    (u64::from_be_bytes(id.try_into().unwrap()), value)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn pushed_results_need_credits_and_no_request() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let writer = with_table(&cluster).await;
+    let mut client = raw::Client::connect(cluster.address(1).port());
+    let watch = format!("WATCH a (PUSH, CREDITS 2) AS {TAKE}");
+    assert_eq!(kinds(&client.query(&watch).ask()), "CZ");
+    insert(&writer, 11, 15).await;
+    assert_eq!(pushed(&mut client), (1, Some(11)));
+    assert_eq!(pushed(&mut client), (2, Some(12)));
+    assert_eq!(query(&writer, LEFT).await, "3");
+
+    let credits = [&b"c"[..], &2_u64.to_be_bytes(), b"a\0"].concat();
+    client.message('w', &credits).send();
+    assert_eq!(pushed(&mut client), (3, Some(13)));
+    client
+        .message('w', b"eunknown\0")
+        .message('w', b"ea\0")
+        .send();
+    assert_eq!(pushed(&mut client), (4, None));
+    assert_eq!(sqlstate(&client.query("AWAIT a").ask()), "02000");
+    assert_eq!(query(&writer, LEFT).await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_client_that_reads_no_pushed_result_holds_up_no_writer() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let writer = with_table(&cluster).await;
+    let mut client = raw::Client::connect(cluster.address(1).port());
+    // Together they exceed the buffers of both sockets.
+    let watch = format!("WATCH a (PUSH, CREDITS 16) AS {TAKE}, repeat('x', 1000000)");
+    assert_eq!(kinds(&client.query(&watch).ask()), "CZ");
+    for n in 1..=40 {
+        insert(&writer, n, n).await;
+    }
+    eventually(&writer, LEFT, |left| left == "24").await;
+    let replies = client.replies(16);
+    assert_eq!(kinds(&replies), "w".repeat(16));
+    assert!(replies.iter().all(|reply| reply.body.len() == 1_000_026));
+    assert_eq!(kinds(&client.query("SELECT 1").ask()), "TDCZ");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_invalid_message_about_pushed_results_ends_only_its_connection() {
+    let cluster = Cluster::steady(1, 1, 1, Durability::Memory);
+    let other = with_table(&cluster).await;
+    for body in [
+        &b""[..],
+        b"x",
+        b"hh",
+        b"c123",
+        b"ea",
+        b"e\xff\0",
+        &[b'e'; 200],
+    ] {
+        let mut client = raw::Client::connect(cluster.address(1).port());
+        client.message('w', body).send();
+        assert_eq!(sqlstate(&client.until_closed()), "08P01", "{body:?}");
+    }
+    assert_eq!(query(&other, LEFT).await, "0");
 }

@@ -493,3 +493,38 @@ fn the_head_of_a_queue_passes_each_deleted_row_a_bounded_number_of_times() {
         assert!((ROWS..200 * ROWS).contains(&steps), "{steps} comparisons");
     }
 }
+
+#[test]
+fn apply_in_memory_leaves_spills_and_stored_rows_to_apply_and_gives_the_same_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let shared = RocksShared::new(1 << 20, 100 << 10).with_files_only();
+    let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
+    let fake = MemState::new();
+    let entries: Vec<AppliedEntry> = (1..=2000).map(busy_entry).collect();
+    let mut in_memory = 0;
+    for some in entries.chunks(7) {
+        let durable = real.durable_index();
+        let applied = real.apply_in_memory(some).entries;
+        assert_eq!(real.durable_index(), durable, "it wrote to the disk");
+        assert_eq!(
+            real.meta().applied_index,
+            some[0].index - 1 + applied as u64
+        );
+        if applied < some.len() {
+            real.apply(&some[applied..]).unwrap();
+        }
+        fake.apply(some).unwrap();
+        in_memory += applied;
+        assert!(shared.recent_bytes() < 110 << 10);
+    }
+    assert!((1500..2000).contains(&in_memory), "{in_memory}");
+    assert_eq!(real.meta(), fake.meta());
+    let rows_at = |store: &dyn StateSnapshot, ts| {
+        let mut rows = Vec::new();
+        let scanned = store.scan_at(b"0000", b"0001", false, usize::MAX, ts, &mut rows);
+        scanned.map(|_| rows).unwrap()
+    };
+    for ts in (1..=2000).step_by(37) {
+        assert_eq!(rows_at(&real, ts), rows_at(&fake, ts), "at {ts}");
+    }
+}

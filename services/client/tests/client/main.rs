@@ -1,6 +1,7 @@
 //! The client against a fake kernel, real nodes and PostgreSQL.
 
 mod at_most_once;
+mod call_rows;
 mod fake_kernel;
 mod range_leases;
 mod read_cache;

@@ -120,6 +120,25 @@ async fn assert_standing_calls_cross_versions(cluster: &LocalCluster) {
     }
 }
 
+/// The inboxes of all partitions work, whichever program leads them. The last release pushes no
+/// result, and stores each.
+async fn assert_inboxes_cross_versions(cluster: &LocalCluster) {
+    let messages = ipc::Messages::new(cluster.client().await.unwrap());
+    let plain = dbos_client::StandOptions::default();
+    for options in [plain, plain.alone(), plain.at_most_once().alone()] {
+        for mailbox in 9000..9004 {
+            let mut inbox = messages.inbox_with(mailbox, 10, options);
+            // More than the credits.
+            for n in 0..40 {
+                let wait = Duration::from_secs(30);
+                let exchanged = inbox.exchange(mailbox, &[&[n]], wait).await;
+                assert_eq!(exchanged.received.unwrap()[0].data, [n]);
+            }
+            assert_eq!(inbox.finish().await.unwrap(), []);
+        }
+    }
+}
+
 /// A definition of a new node means the same on the old one, in any time zone.
 fn assert_constants_are_fixed_for_all_nodes(cluster: &LocalCluster) {
     let view = "SET TimeZone = 'Asia/Tokyo'; \
@@ -190,12 +209,14 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
         let (old, ready, new) = ([-1, -1, -1], [0, -1, -1], [0, 0, 0]);
+        assert_inboxes_cross_versions(&cluster).await;
         for node in ["1", "2"] {
             cluster.dbos(&["cluster", "restart", node]).unwrap();
             keep_working(&told);
         }
         assert_versions(&cluster, [ready, ready, old]);
         assert_standing_calls_cross_versions(&cluster).await;
+        assert_inboxes_cross_versions(&cluster).await;
         assert_constants_are_fixed_for_all_nodes(&cluster);
         assert_large_queries_agree(&cluster);
         assert_large_commits_reach_all_nodes(&cluster, "mixed");

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::process::Command;
 
+use dbos_client::{Client, Target};
 use testkit::{Home, wait_until};
 
 use super::{SMALL, command, fails, file, issue, json, ok, run, sql, text, whoami};
@@ -28,6 +29,17 @@ fn check_logins(home: &Home, address: &str, database: &str) {
     assert_eq!(who, "who\nbob\n");
     let who = ok(whoami(home, &url("ann", "")).env("PGPASSWORD", "s3cret"));
     assert_eq!(who, "who\nann\n");
+
+    for target in [url("ann:s3cret", &queries[1]), url("ann:s3cret", "")] {
+        let who = tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let client = Client::connect(&Target::parse(&target)?).await?;
+            let rows = client
+                .call_rows(0, "SELECT current_user::text", &[])
+                .await?;
+            rows.field::<String>(0, 0)
+        });
+        assert_eq!(who.unwrap(), "ann", "over the lean connection");
+    }
 
     fails(&mut whoami(home, &url("ann", "")), "asks for a password");
     let plain = url("ann:s3cret", "?sslmode=disable");
