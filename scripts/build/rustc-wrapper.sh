@@ -3,18 +3,26 @@
 # optimisation, which Cargo's profiles cannot do apart from the libraries and binaries under test.
 # Optimising the harnesses would take longer than running all tests.
 #
+# In a release build it also gives thin LTO to the crates of a call's path. Cargo's `lto` would take
+# all crates, and optimise all of them again after each edit. Here the linker does it, with a cache.
+#
 # The script needs bash: dash drops variables such as CARGO_BIN_EXE_paper-repro from the environment.
 
 # Transparent huge pages make rustc faster, and do not change its output. Its allocator is jemalloc.
 export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
 
-is_test='' is_simulator='' is_benchmark='' is_ci_profile=''
+is_test='' is_simulator='' is_benchmark='' is_ci_profile='' release_dir='' is_optimised=''
+has_other_linker=''
 for argument; do
   case $argument in
     --test) is_test=1 ;;
     simulator) is_simulator=1 ;;
     */benches/*.rs) is_benchmark=1 ;;
     */ci/deps) is_ci_profile=1 ;;
+    */history/release/deps) ;;
+    /*/release/deps) release_dir=${argument%/deps} ;;
+    opt-level=3) is_optimised=1 ;;
+    *linker=* | *linker-features=* | *fuse-ld=* | --target) has_other_linker=1 ;;
   esac
 done
 
@@ -23,6 +31,19 @@ flags=()
 # The profile `ci` builds benchmarks only to lint them.
 if [[ ($is_test && ! $is_simulator) || ($is_benchmark && $is_ci_profile) ]]; then
   flags+=(-C opt-level=0 -C debug-assertions=off)
+fi
+# Only the toolchain's lld reads its bitcode. It is the default linker on x86-64 Linux.
+lld=${1%/bin/rustc}/lib/rustlib/x86_64-unknown-linux-gnu/bin/rust-lld
+if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; then
+  case ${is_optimised:+${CARGO_CRATE_NAME-}} in
+    kernel_base | kernel_host | kernel_node | kernel_pg_server | kernel_replication | \
+      kernel_sql_engine | kernel_sql_types | kernel_storage | pg_wire | dbos | dbos_client | ipc | \
+      bytes | mio | prost | protobuf | raft | raft_engine | raft_proto | tokio)
+      flags+=(-C linker-plugin-lto)
+      ;;
+  esac
+  flags+=(-C "link-arg=-Wl,--lto-O3,--thinlto-cache-dir=$release_dir/lto")
+  flags+=(-C "link-arg=-Wl,--thinlto-cache-policy=cache_size_bytes=1g")
 fi
 # A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/with-rocksdb.sh).
 if [[ ${ROCKSDB_LIB_DIR-} && ! ${ROCKSDB_STATIC-} ]]; then

@@ -42,6 +42,12 @@ impl Fingerprint {
     }
 }
 
+/// XXH3 of a long parameter. It is compiled here, because the quick build optimises this crate.
+#[inline(never)]
+pub fn hash_long(bytes: &[u8], seed: u64) -> u64 {
+    twox_hash::XxHash3_64::oneshot_with_seed(seed, bytes)
+}
+
 /// Separates a stored response from its trailer.
 pub fn split(mut stored: Bytes) -> (Bytes, Option<Fingerprint>) {
     let fingerprint = Fingerprint::of_stored(&stored);

@@ -18,6 +18,7 @@
 //! * [`scratch`]: temporary files of large transactions.
 //! * [`sequence`]: the state of a sequence.
 //! * [`shared`]: copies of short byte strings.
+//! * [`sort_key`]: keys for ordered maps.
 //! * [`topology`]: the nodes of a cluster, and the replicas that each holds.
 //! * [`unsent`]: the memory budget for results that clients have not read.
 
@@ -43,6 +44,7 @@ pub mod schema_version;
 pub mod scratch;
 pub mod sequence;
 pub mod shared;
+pub mod sort_key;
 pub mod topology;
 pub mod transaction;
 pub mod unsent;

@@ -121,11 +121,19 @@ async fn read(
     mut reader: Reader,
     message_bytes_max: usize,
 ) {
-    // The next message has its share of the node's memory.
-    let mut admitted = false;
+    // The size of the next message, once that has its share of the node's memory.
+    let mut admitted = None;
     loop {
+        // A call that has arrived in several reads can still take the short path.
+        if let Some(bytes) = admitted.filter(|bytes| input.len() > *bytes) {
+            reader.queue.share.give_back(bytes);
+            match reader.submit_direct(&mut input, message_bytes_max) {
+                true => admitted = None,
+                false => reader.queue.share.take(bytes),
+            }
+        }
         loop {
-            if !admitted {
+            if admitted.is_none() {
                 if reader.submit_direct(&mut input, message_bytes_max) {
                     continue;
                 }
@@ -153,7 +161,7 @@ async fn read(
                     }
                     continue;
                 }
-                admitted = true;
+                admitted = Some(head.total);
                 // A buffer that grows by steps would copy a long message several times.
                 let missing = head.total.saturating_sub(input.len());
                 if missing > 0 {
@@ -172,7 +180,7 @@ async fn read(
             };
             match next {
                 Ok(Some((message, size))) => {
-                    admitted = false;
+                    admitted = None;
                     let_go(&mut input, size);
                     long_input::await_turn(&reader, size).await;
                     if reader.handle(message, size).await == Next::End {

@@ -56,7 +56,14 @@ impl Gaps {
     }
 
     /// Splits the gap around a row that is written.
+    #[inline]
     pub(crate) fn note_put(&mut self, key: &[u8]) {
+        if !self.0.is_empty() {
+            self.split_at(key);
+        }
+    }
+
+    fn split_at(&mut self, key: &[u8]) {
         let Some((start, end)) = self.at_or_before(key).filter(|(_, end)| &end[..] > key) else {
             return;
         };

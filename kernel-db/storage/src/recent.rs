@@ -12,6 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use foldhash::HashMap;
+use kernel_base::sort_key::SortKey;
 
 use super::gaps::Gaps;
 use super::pins::Pins;
@@ -30,31 +31,6 @@ const PAST_OVERHEAD: usize = 96;
 const TIMESTAMP_BYTES: usize = 8;
 /// Prepared records from this length on are mostly the values of rows.
 const LARGE_BYTES_MIN: usize = 16 << 10;
-
-/// A key with its first bytes inline: most comparisons on the way down a tree end there, without following a pointer.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SortKey {
-    /// Of equal heads the keys decide: a key shorter than the head is padded with zeroes, which other keys may have.
-    head: [u64; 4],
-    pub(super) key: Bytes,
-}
-
-impl SortKey {
-    fn new(key: Bytes) -> Self {
-        let mut bytes = [0; 32];
-        let length = key.len().min(32);
-        bytes[..length].copy_from_slice(&key[..length]);
-        let mut head = [0; 4];
-        for (word, bytes) in head.iter_mut().zip(bytes.as_chunks().0) {
-            *word = u64::from_be_bytes(*bytes);
-        }
-        Self { head, key }
-    }
-
-    fn copy(key: &[u8]) -> Self {
-        Self::new(Bytes::copy_from_slice(key))
-    }
-}
 
 /// A current row, or that there is none.
 #[derive(Debug)]

@@ -5,8 +5,9 @@ use std::collections::btree_map::Range;
 use std::iter::Peekable;
 
 use bytes::Bytes;
+use kernel_base::sort_key::SortKey;
 
-use crate::recent::{Slot, SortKey};
+use crate::recent::Slot;
 use crate::sorted_run::{RunRow, RunRows};
 use crate::state::Versioned;
 
@@ -82,7 +83,7 @@ impl<'r> RecentRows<'r> {
         } else {
             self.singles.next()?
         };
-        Some(RecentRow::Single(&key.key, slot.row.as_ref()))
+        Some(RecentRow::Single(key.bytes(), slot.row.as_ref()))
     }
 }
 

@@ -1,12 +1,13 @@
 //! Load generators that run exact numbers of operations.
 
-use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bench::{Counted, Options, Target};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdout, Command};
 
 use super::callgrind::{self, Callgrind};
 use super::rows::{Row, Work};
@@ -20,20 +21,13 @@ const DONE: &str = "done\n";
 pub enum Driver {
     Bench(Box<Counted>),
     Pgbench { url: String, protocol: &'static str },
-    Process(ClientProcess),
+    Process(Box<ClientProcess>),
 }
 
 /// This program again, in [`serve`]. It is killed on drop.
 pub struct ClientProcess {
     child: Child,
     output: BufReader<ChildStdout>,
-}
-
-impl Drop for ClientProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Driver {
@@ -65,13 +59,14 @@ impl Driver {
         row: &Row,
         folder: &Path,
     ) -> anyhow::Result<(Self, Callgrind)> {
-        let mut command = callgrind::command(&std::env::current_exe()?, folder);
+        let mut command = Command::from(callgrind::command(&std::env::current_exe()?, folder));
+        command.kill_on_drop(true);
         command.args(["budgets", "--client-of", url, row.name]);
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = child.context("cannot start the client")?;
         let output = BufReader::new(child.stdout.take().context("the client has no output")?);
-        let counter = Callgrind::of(child.id(), folder);
-        let mut driver = Self::Process(ClientProcess { child, output });
+        let counter = Callgrind::of(child.id().context("the client has ended")?, folder);
+        let mut driver = Self::Process(Box::new(ClientProcess { child, output }));
         driver.run(row.operations / 4).await?;
         Ok((driver, counter))
     }
@@ -96,9 +91,11 @@ impl Driver {
                     .stdin
                     .as_mut()
                     .context("the client has no input")?;
-                writeln!(input, "{operations}")?;
+                input
+                    .write_all(format!("{operations}\n").as_bytes())
+                    .await?;
                 let mut line = String::new();
-                client.output.read_line(&mut line)?;
+                client.output.read_line(&mut line).await?;
                 ensure!(line == DONE, "the client has failed");
                 Ok(())
             }
@@ -111,7 +108,10 @@ impl Driver {
             Self::Pgbench { .. } => Ok(()),
             Self::Process(mut client) => {
                 // `wait` closes its input.
-                ensure!(client.child.wait()?.success(), "the client has failed");
+                ensure!(
+                    client.child.wait().await?.success(),
+                    "the client has failed"
+                );
                 Ok(())
             }
         }

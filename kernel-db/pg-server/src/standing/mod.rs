@@ -27,7 +27,7 @@ use super::queue::Queue;
 use super::writer::Writer;
 pub(crate) use awaits::{Awaited, poll};
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::codec::value::{take_count, take_len, take_text};
+use kernel_sql_types::codec::value::{take_bytes, take_count, take_len};
 pub(crate) use push::{PUSH_MESSAGE, take_control, write_pushed};
 pub use statements::cannot_stand;
 pub(crate) use statements::{await_all, columns, plan, run};
@@ -218,7 +218,7 @@ impl StandingCall {
 /// Consumes the head of a reply with one statement, and returns its number of rows.
 fn take_row_count(rest: &mut &[u8]) -> Option<usize> {
     take_len(rest).filter(|outcomes| *outcomes == 1)?;
-    take_text(rest)?;
+    take_bytes(rest)?;
     take_len(rest)?;
     take_count(rest)
 }

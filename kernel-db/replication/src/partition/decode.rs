@@ -53,9 +53,17 @@ fn skip_other_field(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// The contents of the first field and the bytes after it, if that field has `key`.
-#[inline]
+#[inline(always)]
 pub fn field(bytes: &[u8], key: u8) -> Option<(&[u8], &[u8])> {
-    let mut rest = bytes.strip_prefix(&[key])?;
+    match bytes {
+        [first, ..] if *first != key => None,
+        [_, length @ ..0x80, rest @ ..] => rest.split_at_checked(usize::from(*length)),
+        _ => long_field(bytes.get(1..)?),
+    }
+}
+
+/// As [`field`], from the length on.
+fn long_field(mut rest: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
     rest.split_at_checked(length)
 }
@@ -81,6 +89,7 @@ fn row_change<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<(Op, &'a [u8])> {
 }
 
 /// The value of the first field and the bytes after it, if that field has `key`.
+#[inline]
 fn number_field(bytes: &[u8], key: u8) -> Option<(u64, &[u8])> {
     let mut rest = bytes.strip_prefix(&[key])?;
     Some((decode_varint(&mut rest).ok()?, rest))

@@ -37,16 +37,21 @@ pub const SESSION_AWAITS_FROM: u8 = number_field(4);
 const RECORD_WRITES: u32 = 3;
 
 /// Bytes of a field that holds `length` bytes.
+#[inline]
 pub fn field_len(length: usize) -> usize {
+    if length < 0x80 {
+        return 2 + length;
+    }
     1 + encoded_len_varint(length as u64) + length
 }
 
+#[inline]
 pub fn put_field(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     put_head(out, field, bytes.len());
     out.extend_from_slice(bytes);
 }
 
-#[inline]
+#[inline(always)]
 pub fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
     if length < 0x80 {
         return out.extend_from_slice(&[field, length as u8]);
@@ -56,11 +61,16 @@ pub fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
 }
 
 /// Bytes that `writes` add to a prepared record.
+#[inline]
 pub fn writes_len(writes: &[Write]) -> usize {
+    if writes.is_empty() {
+        return 0;
+    }
     message::encoded_len_repeated(RECORD_WRITES, writes)
 }
 
 /// Bytes of an `Op` message and of the message in it.
+#[inline(always)]
 fn op_lens(op: &Op, writes: &[Write]) -> (usize, usize) {
     match op {
         Op::Put { key, value, fresh } => {

@@ -15,11 +15,12 @@
 //! Nothing here is replicated. A new leader knows no standing call (I6), and the client registers it
 //! again with its first missing id.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::replica::Request;
@@ -98,6 +99,7 @@ struct Call {
     baseline: Option<Vec<(Bytes, Bytes)>>,
     /// The watched keys that were written since the baseline.
     written: Vec<Bytes>,
+    is_woken: bool,
     /// It must run, whatever the rows are.
     is_stale: bool,
     /// Its last turn gave a result, and restored the baseline.
@@ -110,10 +112,11 @@ struct Call {
 /// The standing calls of one leader, by the id of their request.
 #[derive(Default)]
 pub(super) struct StandingCalls {
-    calls: BTreeMap<u64, Call>,
+    /// The fixed seed makes the simulator's runs repeatable.
+    calls: HashMap<u64, Call, FixedState>,
     watches: Watches,
-    /// The resting calls that a write has woken.
-    woken: BTreeSet<u64>,
+    /// `served` and the id of each resting call that a write has woken.
+    woken: Vec<(u64, u64)>,
     results: u64,
     touched_us: u64,
 }
@@ -148,6 +151,7 @@ impl StandingCalls {
             spans: Vec::new(),
             baseline: None,
             written: Vec::new(),
+            is_woken: false,
             is_stale: true,
             has_consumed: false,
             wake_us: u64::MAX,
@@ -159,8 +163,9 @@ impl StandingCalls {
 
     pub fn remove(&mut self, id: u64) {
         self.unwatch(id);
-        self.calls.remove(&id);
-        self.woken.remove(&id);
+        if self.calls.remove(&id).is_some_and(|call| call.is_woken) {
+            self.woken.retain(|(_, woken)| *woken != id);
+        }
     }
 
     /// The call has sent a result.
@@ -260,8 +265,8 @@ impl StandingCalls {
             self.watches.for_each_watcher(span, |id| {
                 if let Some(call) = self.calls.get_mut(&id) {
                     call.note(span);
-                    if call.resting.is_some() {
-                        self.woken.insert(id);
+                    if call.resting.is_some() && !std::mem::replace(&mut call.is_woken, true) {
+                        self.woken.push((call.served, id));
                     }
                 }
             });
@@ -274,12 +279,12 @@ impl StandingCalls {
 
     /// Takes the requests of the woken calls. The longest unserved comes first.
     pub fn take_woken(&mut self) -> impl Iterator<Item = Request> {
-        let served = |id| Some((self.calls.get(&id)?.served, id));
-        let mut woken: Vec<_> = std::iter::from_fn(|| self.woken.pop_first())
-            .filter_map(served)
-            .collect();
-        woken.sort_unstable();
-        (woken.into_iter()).filter_map(|(_, id)| self.calls.get_mut(&id)?.resting.take())
+        self.woken.sort_unstable();
+        self.woken.drain(..).filter_map(|(_, id)| {
+            let call = self.calls.get_mut(&id)?;
+            call.is_woken = false;
+            call.resting.take()
+        })
     }
 
     /// Returns the requests whose timers have run out. Forgets the calls that ended elsewhere.
@@ -294,6 +299,7 @@ impl StandingCalls {
             }
         }
         ended.into_iter().for_each(|id| self.remove(id));
+        due.sort_unstable_by_key(|request| request.id);
         due
     }
 

@@ -6,18 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use bytes::Bytes;
-
 use crate::txn::messages::Span;
+use kernel_base::sort_key::SortKey;
 
 /// What a cut takes beside its key: its share of tree nodes.
-const CUT_OVERHEAD: usize = 100;
+const CUT_OVERHEAD: usize = 140;
 const WATCHER_BYTES: usize = size_of::<u64>();
 
 #[derive(Default)]
 pub struct Watches {
     /// Who watches from this key up to the next one; nobody before the first.
-    segments: BTreeMap<Bytes, Vec<u64>>,
+    segments: BTreeMap<SortKey, Vec<u64>>,
     bytes: usize,
 }
 
@@ -57,7 +56,7 @@ impl Watches {
             watchers.retain(|other| *other != watcher);
             self.bytes -= (before - watchers.len()) * WATCHER_BYTES;
         }
-        let cuts: Vec<Bytes> = self
+        let cuts: Vec<SortKey> = self
             .segments
             .range(from..=to)
             .map(|(cut, _)| cut.clone())
@@ -65,7 +64,7 @@ impl Watches {
         for cut in cuts {
             let before = self
                 .segments
-                .range::<Bytes, _>(..&cut)
+                .range::<SortKey, _>(..&cut)
                 .next_back()
                 .map(|(_, w)| w);
             let same = match (before, self.segments.get(&cut)) {
@@ -86,23 +85,24 @@ impl Watches {
 
     /// As `met`. It visits a watcher once for each of its segments.
     pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
-        let (from, to) = (&span.from, &span.to);
-        if let Some((_, here)) = self.segments.range::<Bytes, _>(..=from).next_back() {
+        let from = &SortKey::new(span.from.clone());
+        if let Some((_, here)) = self.segments.range::<SortKey, _>(..=from).next_back() {
             here.iter().copied().for_each(&mut visit);
         }
-        if span.is_key() || from >= to {
+        if span.is_key() || span.from >= span.to {
             return;
         }
+        let to = &SortKey::new(span.to.clone());
         let within = (Bound::Excluded(from), Bound::Excluded(to));
-        for (_, here) in self.segments.range::<Bytes, _>(within) {
+        for (_, here) in self.segments.range::<SortKey, _>(within) {
             here.iter().copied().for_each(&mut visit);
         }
     }
 
     /// Makes a segment begin at `at`.
-    fn cut(&mut self, at: &Bytes) {
+    fn cut(&mut self, at: &SortKey) {
         if !self.segments.contains_key(at) {
-            let before = self.segments.range::<Bytes, _>(..at).next_back();
+            let before = self.segments.range::<SortKey, _>(..at).next_back();
             let watchers = before.map_or(Vec::new(), |(_, watchers)| watchers.clone());
             self.bytes += size_of_cut(at, &watchers);
             self.segments.insert(at.clone(), watchers);
@@ -114,21 +114,23 @@ fn size_of_span(span: &Span) -> usize {
     size_of::<Span>() + span.from.len() + span.to.len()
 }
 
-fn size_of_cut(at: &Bytes, watchers: &[u64]) -> usize {
-    at.len() + CUT_OVERHEAD + watchers.len() * WATCHER_BYTES
+fn size_of_cut(at: &SortKey, watchers: &[u64]) -> usize {
+    at.bytes().len() + CUT_OVERHEAD + watchers.len() * WATCHER_BYTES
 }
 
 /// Inclusive and exclusive.
-fn ends(span: &Span) -> (Bytes, Bytes) {
-    if span.is_key() {
-        (span.from.clone(), [&span.from[..], &[0]].concat().into())
-    } else {
-        (span.from.clone(), span.to.clone())
-    }
+fn ends(span: &Span) -> (SortKey, SortKey) {
+    let to = match span.is_key() {
+        true => [&span.from[..], &[0]].concat().into(),
+        false => span.to.clone(),
+    };
+    (SortKey::new(span.from.clone()), SortKey::new(to))
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn key(n: u8) -> Bytes {

@@ -1,12 +1,23 @@
 //! Computes the [`Fingerprint`] of a request. Partitions store it, so the hashes must not change.
 
-use xxhash_rust::xxh3::xxh3_64_with_seed as hash;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::Value;
 use crate::array::Elements;
 use crate::codec::value::encode;
 use kernel_base::context::Context;
-use kernel_base::fingerprint::Fingerprint;
+use kernel_base::fingerprint::{Fingerprint, hash_long};
+
+/// From this length on, vector instructions repay their set-up.
+const LONG_BYTES_MIN: usize = 1 << 10;
+
+#[inline]
+fn hash(bytes: &[u8], seed: u64) -> u64 {
+    match bytes.len() {
+        ..LONG_BYTES_MIN => xxh3_64_with_seed(bytes, seed),
+        _ => hash_long(bytes, seed),
+    }
+}
 
 /// The hashes of the statements of a request so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -64,6 +75,22 @@ impl RequestHash {
         Fingerprint {
             owner: hash(context.database.as_bytes(), text_hash(&context.user)),
             statements: hash(&self.params.to_le_bytes(), self.texts) as u32,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_parameters_have_the_released_hash() {
+        let bytes: Vec<u8> = (0..=250).cycle().take(9000).collect();
+        for length in (LONG_BYTES_MIN..bytes.len()).step_by(61) {
+            for seed in [0, 1, u64::MAX / 3] {
+                let part = &bytes[..length];
+                assert_eq!(hash(part, seed), xxh3_64_with_seed(part, seed));
+            }
         }
     }
 }

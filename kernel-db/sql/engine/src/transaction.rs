@@ -3,8 +3,8 @@
 //! Each reads the partition's version row. If a later schema change may concern what the work was
 //! planned against, it ends with `DB001` and changes nothing. The gateway then plans it again.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
@@ -20,10 +20,14 @@ use kernel_base::transaction::{LeaseAsk, Store, Transaction, TxnEnv};
 
 /// The key of every group's version row (`kernel_base::schema_version`).
 pub fn schema_version_key() -> Bytes {
-    // Every transaction reads it: its bytes are made once.
-    static KEY: LazyLock<Bytes> = LazyLock::new(|| meta_key(b"schema"));
-    KEY.clone()
+    Bytes::from_static(&VERSION_KEY)
 }
+
+static VERSION_KEY: [u8; 12] = {
+    let mut key = *b"\0\0\0\0\0\0schema";
+    *key.first_chunk_mut().unwrap() = META_TABLE_ID.to_be_bytes();
+    key
+};
 
 /// The row of the system group that holds the whole catalogue, up to store format 5.
 pub fn legacy_catalog_key() -> Bytes {
@@ -176,7 +180,7 @@ pub(crate) fn check_version(
     planned: u64,
     depends_on: impl Fn(Key) -> bool,
 ) -> Result<()> {
-    let row = store.get(&schema_version_key(), None)?;
+    let row = store.get(&VERSION_KEY, None)?;
     let version = version_of(row.as_deref());
     if version <= planned || is_unaffected(row.as_deref(), planned, |key| depends_on(Key(key))) {
         return Ok(());

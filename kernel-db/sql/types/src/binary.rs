@@ -82,10 +82,21 @@ pub fn to_binary(value: &Value, out: &mut BytesMut) {
 }
 
 /// Appends the length, which is -1 for NULL, and the binary form.
+#[inline]
 pub fn put_with_length(value: &Value, out: &mut BytesMut) {
-    if value.is_null() {
-        return out.put_i32(-1);
+    match value {
+        Value::Null => out.extend_from_slice(&[0xff; 4]),
+        Value::Int4(int) => out.extend_from_slice([4, *int].map(i32::to_be_bytes).as_flattened()),
+        Value::Int8(int) => {
+            let mut bytes = [0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0];
+            bytes[4..].copy_from_slice(&int.to_be_bytes());
+            out.extend_from_slice(&bytes);
+        }
+        _ => put_any_with_length(value, out),
     }
+}
+
+fn put_any_with_length(value: &Value, out: &mut BytesMut) {
     let start = out.len();
     out.put_i32(0);
     to_binary(value, out);

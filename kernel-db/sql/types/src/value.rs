@@ -79,6 +79,16 @@ pub enum Value {
 const _: () = assert!(size_of::<Value>() <= 40);
 
 impl Value {
+    /// True for the most common values that hold no memory.
+    #[inline]
+    pub fn is_plain(&self) -> bool {
+        use Value::{Bool, Float8, Int2, Int4, Int8, Null, Timestamptz};
+        matches!(
+            self,
+            Null | Bool(_) | Int2(_) | Int4(_) | Int8(_) | Float8(_) | Timestamptz(_)
+        )
+    }
+
     /// Bytes it takes in a result, roughly.
     pub fn bytes(&self) -> usize {
         match self {

@@ -57,7 +57,7 @@ impl<S: StateStore> Overlay<S> {
         std::mem::take(&mut self.batch_ts).store(ts, Ordering::Relaxed);
         let mut records = std::mem::take(&mut self.records);
         if std::mem::take(&mut self.removed) {
-            records = one_per_key(records);
+            one_per_key(&mut records);
         }
         let ranges = std::mem::take(&mut self.ranges);
         let mut ops = Vec::with_capacity(records.len() + ranges.len());
@@ -137,24 +137,33 @@ impl Record {
 }
 
 /// Joins the records of each key: what it held before the first, what it holds after the last.
-fn one_per_key(records: Vec<Record>) -> Vec<Record> {
+fn one_per_key(records: &mut Vec<Record>) {
+    let mut repeats = repeated_keys(records);
+    for &(first, later) in &repeats {
+        records[first].value = records[later].value.take();
+    }
+    repeats.reverse();
+    let mut places = 0..;
+    records.retain(|_| {
+        let place = places.next();
+        repeats.pop_if(|(_, later)| Some(*later) == place).is_none()
+    });
+}
+
+/// For each record whose key has an earlier one: the place of the first, and its place.
+fn repeated_keys(records: &[Record]) -> Vec<(usize, usize)> {
     /// Up to this many keys, comparing all pairs is cheaper than hashing.
-    const COMPARED_MAX: usize = 12;
-    let is_first = |at: usize| records[..at].iter().all(|own| own.key != records[at].key);
-    if records.len() <= COMPARED_MAX && (1..records.len()).all(is_first) {
-        return records;
+    const COMPARED_MAX: usize = 8;
+    let is_repeat = |(first, place): &(usize, usize)| first != place;
+    let keys = records.iter().map(|record| &record.key[..]);
+    if records.len() <= COMPARED_MAX {
+        let first_of = |place, key| keys.clone().take(place).position(|other| other == key);
+        let with_first = |(place, key)| Some((first_of(place, key)?, place));
+        return keys.clone().enumerate().filter_map(with_first).collect();
     }
-    let mut places: foldhash::HashMap<Bytes, usize> =
-        HashMap::with_capacity_and_hasher(records.len(), Default::default());
-    let mut joined: Vec<Record> = Vec::with_capacity(records.len());
-    for record in records {
-        let place = *places.entry(record.key.clone()).or_insert(joined.len());
-        match joined.get_mut(place) {
-            Some(first) => first.value = record.value,
-            None => joined.push(record),
-        }
-    }
-    joined
+    let mut firsts = foldhash::HashMap::with_capacity_and_hasher(records.len(), Default::default());
+    let with_first = |(place, key)| (*firsts.entry(key).or_insert(place), place);
+    keys.enumerate().map(with_first).filter(is_repeat).collect()
 }
 
 /// What one key of the batch adds to its entry.

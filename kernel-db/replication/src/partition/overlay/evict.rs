@@ -90,7 +90,7 @@ impl<S: StateStore> Overlay<S> {
             None if !self.is_over_bound() => return,
             None => {
                 let tables = self.tables.iter();
-                let first = tables.max_by_key(|(_, t)| (t.evicted_upto == LEFT, t.bytes()));
+                let first = tables.max_by_key(|(id, t)| (t.evicted_upto == LEFT, t.bytes(), **id));
                 let Some((&table, _)) = first else {
                     return;
                 };

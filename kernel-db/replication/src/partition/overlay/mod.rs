@@ -24,11 +24,12 @@ pub(super) mod table;
 mod tests;
 pub(super) mod view;
 
-use std::collections::{BTreeMap, HashMap, VecDeque, btree_map};
+use std::collections::{HashMap, VecDeque, btree_map};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 
 use self::evict::Eviction;
 use self::keys::KeyBuffer;
@@ -130,7 +131,8 @@ pub(crate) struct InFlight {
 pub struct Overlay<S> {
     pub(crate) store: Arc<S>,
     pub(crate) limits: OverlayLimits,
-    pub(crate) tables: BTreeMap<u32, Table>,
+    /// The fixed seed makes the simulator's runs repeatable.
+    pub(crate) tables: HashMap<u32, Table, FixedState>,
     /// Number of the open batch; counts from 1 (0 means read from the state store).
     pub(crate) batch: u64,
     /// Gets the open batch's commit timestamp when it is closed. The slots that it writes share it.
@@ -185,7 +187,7 @@ impl<S: StateStore> Overlay<S> {
             store,
             filter_bytes_max: limits.overlay_bytes_max / 4,
             limits,
-            tables: BTreeMap::new(),
+            tables: HashMap::default(),
             batch: 1,
             batch_ts: Arc::default(),
             batch_applied: 0,
@@ -346,6 +348,7 @@ impl<S: StateStore> Overlay<S> {
     }
 
     /// The table `id`, loaded if that has not been tried.
+    #[inline]
     pub(crate) fn table(&mut self, id: u32) -> Result<&mut Table> {
         let table = self.tables.get(&id);
         if table.is_none_or(|table| table.residency == Residency::Untried) {
@@ -358,6 +361,7 @@ impl<S: StateStore> Overlay<S> {
 
     /// Makes a table resident if it has few enough rows and fits; else partial. Not while the running transaction has
     /// written to it: its undo records know the residency they were made under.
+    #[inline(never)]
     pub(crate) fn load(&mut self, id: u32) -> Result<()> {
         let (from, to) = (id.to_be_bytes(), table_end(id));
         let room = self.limits.overlay_bytes_max.saturating_sub(self.bytes());
@@ -549,6 +553,7 @@ fn slot_in<'c>(cut: &'c Cut, key: &Bytes) -> Option<&'c Slot> {
 }
 
 /// The table a key belongs to: its first four bytes.
+#[inline]
 pub(crate) fn table_of(key: &[u8]) -> Result<u32> {
     match key.first_chunk::<4>() {
         Some(id) => Ok(u32::from_be_bytes(*id)),

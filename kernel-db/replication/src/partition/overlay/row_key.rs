@@ -16,7 +16,7 @@ pub(crate) struct RowKey {
     /// Table, index, and how many bytes are inline: of equal heads the shorter key is the first.
     origin: u64,
     /// What is not inline.
-    tail: Box<[u8]>,
+    tail: Option<Box<[u8]>>,
 }
 
 impl Ord for RowKey {
@@ -42,6 +42,7 @@ impl PartialOrd for RowKey {
 }
 
 impl RowKey {
+    #[inline]
     pub(crate) fn new(key: &[u8]) -> Self {
         let (inline, tail) = key.split_at(key.len().min(INLINE));
         // Two bytes of padding: table and index make the first word.
@@ -55,7 +56,7 @@ impl RowKey {
         Self {
             head,
             origin: map << 16 | inline.len() as u64,
-            tail: tail.into(),
+            tail: (!tail.is_empty()).then(|| tail.into()),
         }
     }
 
@@ -69,7 +70,7 @@ impl RowKey {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.inline_len() + self.tail.len()
+        self.inline_len() + self.tail.as_ref().map_or(0, |tail| tail.len())
     }
 
     /// Appends the key.
@@ -77,8 +78,8 @@ impl RowKey {
         let [a, b, c, d, e] = self.head;
         let words = [self.origin >> 16, a, b, c, d, e].map(u64::to_be_bytes);
         out.put_slice(&words.as_flattened()[2..2 + self.inline_len()]);
-        if !self.tail.is_empty() {
-            out.put_slice(&self.tail);
+        if let Some(tail) = &self.tail {
+            out.put_slice(tail);
         }
     }
 

@@ -44,6 +44,7 @@ pub(crate) struct Map {
 pub(crate) type Cut = Vec<(u16, Map)>;
 
 /// The index a key belongs to: the two bytes behind the table number; 0 for rows.
+#[inline]
 pub(crate) fn index_of(key: &[u8]) -> u16 {
     let byte = |at| u16::from(key.get(at).copied().unwrap_or(0));
     byte(4) << 8 | byte(5)
@@ -498,6 +499,14 @@ impl Table {
             let first = maps.find_map(|(_, map)| map.rows.first_key_value());
             first.map(|(row, _)| row.clone())
         })
+    }
+
+    /// The map that has all keys of `from..to`, if there is one.
+    #[inline]
+    pub(crate) fn only_map(&self, from: &[u8], to: &[u8]) -> Option<&Rows> {
+        let is_one = from.first_chunk::<6>()? == to.first_chunk()?;
+        let map = self.maps.get(&index_of(from)).filter(|_| is_one)?;
+        Some(&map.rows)
     }
 
     /// Slots of `from..to`.

@@ -159,6 +159,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     }
 
     /// I12: a write waits for locks on its key, and on ranges around it.
+    #[inline(never)]
     fn check_write(&mut self, key: &[u8], delete: bool) -> Result<()> {
         if !self.overlay.stamped.is_empty() && self.overlay.stamped.contains_key(key) {
             return self.block(Blocked::Batch);
@@ -235,7 +236,9 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         if journal::is_journal_key(key) {
             return self.write_journal(key, value.unwrap_or_default());
         }
-        self.check_write(key, value.is_none())?;
+        if self.locks.is_some() || !self.overlay.stamped.is_empty() {
+            self.check_write(key, value.is_none())?;
+        }
         self.recent = None;
         let new = value.as_ref().map_or(0, Bytes::len);
         self.check_room(key.len() + new)?;
@@ -477,6 +480,14 @@ impl<S: StateStore> Overlay<S> {
         let id = one_table(scan.from, scan.to)?;
         match self.tables.get(&id) {
             Some(table) if table.residency == Residency::Whole => {
+                if let Some(map) = table.only_map(scan.from, scan.to).filter(|_| !scan.reverse) {
+                    // Most scans stop after a few rows, so the end needs no search.
+                    let end = RowKey::new(scan.to);
+                    let rows = map.range(RowKey::new(scan.from)..);
+                    let rows = rows.take_while(|(key, _)| **key < end);
+                    copy_rows(rows, scan.limit, &mut self.keys, out);
+                    return Ok(());
+                }
                 let rows = table.range(scan.from, scan.to);
                 if scan.reverse {
                     copy_rows(rows.rev(), scan.limit, &mut self.keys, out);
@@ -522,6 +533,9 @@ pub(crate) fn lock_not_available() -> Error {
 /// The one table a range lies in.
 fn one_table(from: &[u8], to: &[u8]) -> Result<u32> {
     let id = table_of(from)?;
+    if from.first_chunk::<4>() == to.first_chunk() {
+        return Ok(id);
+    }
     let end = id.checked_add(1).map(u32::to_be_bytes);
     if end.is_some_and(|end| to > &end[..]) {
         return Err(Error::internal("a range reaches over more than one table"));

@@ -21,21 +21,38 @@ type Pool<T> = RefCell<Vec<Vec<T>>>;
 /// An element type that has a pool.
 pub trait Element: Sized + 'static {
     fn pool() -> &'static LocalKey<Pool<Self>>;
+    fn clear(elements: &mut Vec<Self>);
 }
 
 macro_rules! elements {
-    ($($element:ty),*) => {
+    ($($element:ty: $clear:expr),*) => {
         $(impl Element for $element {
             #[inline]
             fn pool() -> &'static LocalKey<Pool<Self>> {
                 thread_local!(static POOL: Pool<$element> = const { RefCell::new(Vec::new()) });
                 &POOL
             }
+
+            #[inline]
+            fn clear(elements: &mut Vec<Self>) {
+                $clear(elements);
+            }
         })*
     };
 }
 
-elements!(u8, Value, Bytes, (Bytes, Bytes));
+elements!(u8: Vec::clear, Value: clear_values, Bytes: Vec::clear, (Bytes, Bytes): Vec::clear);
+
+/// Saves the call of a destructor for each value that has nothing to free.
+#[inline]
+fn clear_values(values: &mut Vec<Value>) {
+    while let Some(last) = values.last() {
+        match last.is_plain() {
+            true => std::mem::forget(values.pop()),
+            false => drop(values.pop()),
+        }
+    }
+}
 
 /// A vector whose memory belongs to the arena.
 #[derive(Debug, PartialEq)]
@@ -46,6 +63,14 @@ impl<T: Element> Pooled<T> {
     #[inline]
     pub fn new() -> Self {
         Self(T::pool().with_borrow_mut(Vec::pop).unwrap_or_default())
+    }
+
+    /// Gets a buffer of the arena, unless it has memory.
+    #[inline]
+    pub fn make_room(&mut self) {
+        if self.0.capacity() == 0 {
+            *self = Self::new();
+        }
     }
 
     /// Takes the memory out of the arena. `From` gives it back.
@@ -76,7 +101,7 @@ impl<T: Element> Drop for Pooled<T> {
         if !(1..=BUFFER_BYTES_MAX / size_of::<T>()).contains(&self.0.capacity()) {
             return;
         }
-        self.0.clear();
+        T::clear(&mut self.0);
         // A thread that is ending has no pool.
         let _ = T::pool().try_with(|pool| {
             let mut pool = pool.borrow_mut();

@@ -4,6 +4,17 @@ use super::{Access, Expr, Plan, QueryBody, Source};
 use crate::catalog::Table;
 
 impl Plan {
+    /// True for a query with `LIMIT 1`.
+    #[inline]
+    pub fn has_limit_of_one(&self) -> bool {
+        let Self::Query(query) = self else {
+            return false;
+        };
+        let is_one =
+            matches!(&query.limit, Some(super::Expr::Const(limit)) if limit.as_int() == Some(1));
+        is_one && !query.with_ties
+    }
+
     /// The table of such a query. None also if a policy applies, or if it calls a stored function.
     pub fn point_table(&self) -> Option<&Table> {
         let Self::Query(query) = self else {

@@ -37,7 +37,23 @@ pub fn encode_into(out: &mut Vec<u8>, values: &[Value], descending: &[bool]) {
 }
 
 /// Appends one column.
+#[inline]
 pub fn encode_value(out: &mut Vec<u8>, value: &Value, descending: bool) {
+    match (value, descending) {
+        (Value::Int4(int), false) => {
+            let [a, b, c, d] = flip_short(*int);
+            out.extend_from_slice(&[PRESENT, a, b, c, d]);
+        }
+        (Value::Int8(int), false) => {
+            let mut bytes = [PRESENT; 9];
+            bytes[1..].copy_from_slice(&flip(*int));
+            out.extend_from_slice(&bytes);
+        }
+        _ => encode_any(out, value, descending),
+    }
+}
+
+fn encode_any(out: &mut Vec<u8>, value: &Value, descending: bool) {
     let start = out.len();
     if value.is_null() {
         out.push(NULL);

@@ -240,6 +240,14 @@ fn fixed<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 
 #[inline]
 pub fn take_len(rest: &mut &[u8]) -> Option<u64> {
+    if let [length @ ..0x80, tail @ ..] = *rest {
+        *rest = tail;
+        return Some(u64::from(*length));
+    }
+    take_long_len(rest)
+}
+
+fn take_long_len(rest: &mut &[u8]) -> Option<u64> {
     let mut n = 0;
     for shift in (0..64).step_by(7) {
         let [byte] = fixed(rest)?;
@@ -252,7 +260,7 @@ pub fn take_len(rest: &mut &[u8]) -> Option<u64> {
 }
 
 /// A count of things that take at least a byte each, so that a damaged one cannot ask for memory.
-#[inline]
+#[inline(always)]
 pub fn take_count(rest: &mut &[u8]) -> Option<usize> {
     usize::try_from(take_len(rest)?)
         .ok()
@@ -260,7 +268,7 @@ pub fn take_count(rest: &mut &[u8]) -> Option<usize> {
 }
 
 #[inline]
-fn take_bytes<'r>(rest: &mut &'r [u8]) -> Option<&'r [u8]> {
+pub fn take_bytes<'r>(rest: &mut &'r [u8]) -> Option<&'r [u8]> {
     let length = take_count(rest)?;
     rest.split_off(..length)
 }
@@ -270,8 +278,17 @@ pub fn take_text<'r>(rest: &mut &'r [u8]) -> Option<&'r str> {
 }
 
 /// Takes one value. `rest` is a part of `whole`, whose memory byte strings share.
+#[inline]
 pub fn take(whole: &Bytes, rest: &mut &[u8]) -> Option<Value> {
-    take_nested(whole, rest, 0)
+    let (&tag, mut tail) = rest.split_first()?;
+    let value = match tag {
+        tag::NULL => Value::Null,
+        tag::INT4 => Value::Int4(i32::from_le_bytes(fixed(&mut tail)?)),
+        tag::INT8 => Value::Int8(i64::from_le_bytes(fixed(&mut tail)?)),
+        _ => return take_nested(whole, rest, 0),
+    };
+    *rest = tail;
+    Some(value)
 }
 
 /// As [`take`], and appends the value to `out`. The most common values are written in place.
@@ -282,7 +299,7 @@ pub fn take_into(whole: &Bytes, rest: &mut &[u8], out: &mut Vec<Value>) -> Optio
         tag::NULL => out.push(Value::Null),
         tag::INT4 => out.push(Value::Int4(i32::from_le_bytes(fixed(&mut tail)?))),
         tag::INT8 => out.push(Value::Int8(i64::from_le_bytes(fixed(&mut tail)?))),
-        _ => return take(whole, rest).map(|value| out.push(value)),
+        _ => return take_nested(whole, rest, 0).map(|value| out.push(value)),
     }
     *rest = tail;
     Some(())

@@ -9,7 +9,7 @@ use kernel_base::error::Result;
 /// What a statement gave, with all rows in one buffer.
 #[derive(Debug)]
 pub struct Rows {
-    /// The rows one after another.
+    /// The rows one after another. The first row takes a buffer.
     pub(super) values: Pooled<Value>,
     pub(super) len: usize,
     /// Rows returned or changed.
@@ -21,7 +21,7 @@ impl Rows {
     #[inline]
     pub(super) fn new(verb: &'static str) -> Self {
         Self {
-            values: Pooled::new(),
+            values: Vec::new().into(),
             len: 0,
             count: 0,
             verb,
@@ -53,6 +53,7 @@ impl Rows {
 
     /// Appends a row, which must be as wide as the others.
     pub fn add(&mut self, row: impl IntoIterator<Item = Value>) {
+        self.values.make_room();
         self.values.extend(row);
         self.len += 1;
         self.count += 1;
@@ -99,6 +100,7 @@ impl Rows {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         self.len += 1;
+        self.values.make_room();
         scalar::extend(&mut self.values, list, frame, ctx)
     }
 }
@@ -113,6 +115,7 @@ impl From<Vec<Vec<Value>>> for Rows {
     fn from(list: Vec<Vec<Value>>) -> Self {
         let mut rows = Self::new("SELECT");
         (rows.len, rows.count) = (list.len(), list.len() as u64);
+        rows.values.make_room();
         rows.values.reserve(list.iter().map(Vec::len).sum());
         list.into_iter().for_each(|row| rows.values.extend(row));
         rows

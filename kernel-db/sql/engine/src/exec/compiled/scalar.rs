@@ -142,7 +142,13 @@ pub(super) fn extend(
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
     for scalar in list {
-        out.push(scalar.value(frame, ctx)?);
+        // Integers are written in place.
+        match scalar.peek(frame) {
+            Some(Value::Int4(int)) => out.push(Value::Int4(*int)),
+            Some(Value::Int8(int)) => out.push(Value::Int8(*int)),
+            Some(value) => out.push(value.clone()),
+            None => out.push(scalar.compute(frame, ctx)?),
+        }
     }
     Ok(())
 }

@@ -348,6 +348,9 @@ impl Run<'_> {
             if into.strict || into.single {
                 return Some(Severity::Error);
             }
+            if statement.plan.has_limit_of_one() {
+                return None;
+            }
             Severity::of("too_many_rows", ctx.env.context.as_deref())
         });
         let rows_max = into.map_or(usize::MAX, |into| {
