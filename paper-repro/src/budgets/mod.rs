@@ -13,7 +13,8 @@
 //! arrive before its next turn, and share one log entry in each partition. The batches thus have
 //! the same sizes in each run.
 //!
-//! A row of the client's count runs the load generator under callgrind instead.
+//! A row of the client's count runs the load generator under callgrind instead. The rows of a leader
+//! and of a follower run three nodes, and count one of them.
 
 mod callgrind;
 mod driver;
@@ -23,8 +24,9 @@ mod rows;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use dbos_client::Transport;
+use futures::future::try_join_all;
 use serde::Serialize;
 
 use self::callgrind::Callgrind;
@@ -160,23 +162,22 @@ pub fn run(args: &Args) -> anyhow::Result<bool> {
         }
         Ok(())
     };
-    for rows in selected.chunk_by(|a, b| a.durability == b.durability && a.side == b.side) {
-        let home = || Home::create(&dbos, rows[0].durability, args.cores, args.port);
+    let setup = |row: &Row| (row.durability, row.side.nodes(), row.side == Side::Client);
+    for rows in selected.chunk_by(|a, b| setup(a) == setup(b)) {
+        let home = || Home::create(&dbos, rows[0], args.cores, args.port);
         block_on(async {
             let others = at_full_speed(&home()?, rows).await?;
             let home = home()?;
             // The tables and procedures are installed at full speed too.
-            let mut node = installed(&home, rows).await?;
-            let mut of_node = None;
-            if rows[0].side == Side::Node {
-                drop(node);
-                let counter;
-                (node, counter) = home.start_under_callgrind().await?;
-                of_node = Some(counter);
-                node.await_first_scan().await?;
+            let mut nodes = installed(&home, rows).await?;
+            let mut counters = Vec::new();
+            if rows[0].side != Side::Client {
+                drop(nodes);
+                (nodes, counters) = home.start_under_callgrind().await?;
+                try_join_all(nodes.iter().map(Node::await_first_scan)).await?;
             }
             for (row, [wakeups, syncs]) in rows.iter().zip(others) {
-                let counted = instructions(&home, of_node.as_mut(), row, args).await;
+                let counted = instructions(&home, &mut counters, row, args).await;
                 let [instructions, entries] = counted.context(row.name)?;
                 report(row, [instructions, entries, wakeups, syncs])?;
             }
@@ -190,9 +191,9 @@ fn has_pgbench(rows: &[&Row]) -> bool {
     rows.iter().any(|row| matches!(row.work, Work::Pgbench(_)))
 }
 
-/// Starts the node, and creates the tables and procedures that `rows` need.
-async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Node> {
-    let node = home.start().await?;
+/// Starts the nodes, and creates the tables and procedures that `rows` need.
+async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Vec<Node>> {
+    let nodes = home.start().await?;
     if has_pgbench(rows) {
         // Keys that are added afterwards would leave old tables for the node to reclaim.
         pgbench::initialise(&home.url, "--init-steps=dtpG")?;
@@ -201,45 +202,53 @@ async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Node> {
         let driver = Driver::prepare(&home.target(), &row.work, 1).await;
         driver.context(row.name)?.finish().await?;
     }
-    Ok(node)
+    Ok(nodes)
 }
 
 /// The wake-ups and the syncs of one operation of each row.
 async fn at_full_speed(home: &Home, rows: &[&Row]) -> anyhow::Result<Vec<[f64; 2]>> {
-    let (node, mut all) = (installed(home, rows).await?, Vec::new());
+    let nodes = installed(home, rows).await?;
+    let mut all = Vec::new();
     for row in rows {
         let driver = Driver::prepare(&home.target(), &row.work, row.operations).await?;
-        let read = || Ok([node.wakeups()?, home.metric(SYNCS)?]);
+        let place = home.place_of(row.side).await?;
+        let read = || Ok([nodes[place].wakeups()?, home.metric(place, SYNCS)?]);
         let counts = per_operation(driver, row.operations, read).await;
         all.push(counts.context(row.name)?);
     }
     Ok(all)
 }
 
-/// The instructions and the log entries of one operation. Without the node's counter, the
+/// The instructions and the log entries of one operation. Without the nodes' counters, the
 /// instructions are the client's.
 async fn instructions(
     home: &Home,
-    of_node: Option<&mut Callgrind>,
+    of_nodes: &mut [Callgrind],
     row: &Row,
     args: &Args,
 ) -> anyhow::Result<[f64; 2]> {
-    let mut of_client;
+    let mut of_client = None;
     let driver;
-    let counter = if let Some(counter) = of_node {
-        driver = Driver::prepare(&home.target(), &row.work, row.operations / 4).await?;
-        counter
+    if of_nodes.is_empty() {
+        let counter;
+        (driver, counter) = Driver::under_callgrind(&home.url, row, home.folder()).await?;
+        of_client = Some(counter);
     } else {
-        (driver, of_client) = Driver::under_callgrind(&home.url, row, home.folder()).await?;
-        &mut of_client
-    };
+        driver = Driver::prepare(&home.target(), &row.work, row.operations / 4).await?;
+    }
+    let place = home.place_of(row.side).await?;
+    let counter = of_client.as_mut().unwrap_or_else(|| &mut of_nodes[place]);
     counter.instrument(true)?;
     let first = counter.dumps;
-    let read = || Ok([counter.instructions()?, home.metric(LOG_WRITES)?]);
+    let read = || Ok([counter.instructions()?, home.metric(place, LOG_WRITES)?]);
     let counts = per_operation(driver, row.operations, read).await?;
-    if row.side == Side::Node {
+    if row.side != Side::Client {
         counter.instrument(false)?;
     }
+    ensure!(
+        home.place_of(row.side).await? == place,
+        "the leader has moved"
+    );
     if let Some(folder) = &args.profiles {
         std::fs::create_dir_all(folder)?;
         let kept = folder.join(format!("{}.callgrind", row.name));

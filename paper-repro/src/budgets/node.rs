@@ -1,4 +1,4 @@
-//! A node that this program starts itself, at full speed or under callgrind, and its counters.
+//! Nodes that this program starts itself, at full speed or under callgrind, and their counters.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bench::Target;
+use dbos_client::Client;
 use dbos_client::launcher::{Launcher, node_url};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::callgrind::{self, Callgrind, value};
-use crate::systems::Durability;
+use super::rows::{Row, Side};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -46,42 +47,44 @@ fn with_settings(config: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// The files of a stopped cluster of one node, which are removed on drop.
+/// The files of a stopped cluster, which are removed on drop.
 pub struct Home {
     dbos: PathBuf,
     folder: TempDir,
-    config: PathBuf,
+    configs: Vec<PathBuf>,
     port: u16,
     pub url: String,
 }
 
 impl Home {
-    pub fn create(
-        dbos: &Path,
-        durability: Durability,
-        cores: u32,
-        port: u16,
-    ) -> anyhow::Result<Self> {
+    /// A cluster for `row`.
+    pub fn create(dbos: &Path, row: &Row, cores: u32, port: u16) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new()
             .prefix("dbos-bench-budgets-")
             .tempdir_in(bench::peers::on_disk())?;
-        let (launcher, cores) = (Launcher::new(dbos, folder.path()), cores.to_string());
-        let flags = [
-            "--nodes",
-            "1",
-            "--durability",
-            durability.name(),
-            "--cores",
-            &cores,
-        ];
+        let launcher = Launcher::new(dbos, folder.path());
+        let nodes = row.side.nodes();
+        let partitions = if nodes == 1 { 4 } else { 1 };
+        let durability = row.durability.name();
+        let flags = format!(
+            "--nodes {nodes} --partitions {partitions} --durability {durability} --cores {cores}"
+        );
+        let flags = Vec::from_iter(flags.split(' '));
         let port = launcher.up(&flags, (port..u16::MAX - 200).step_by(10).take(40))?;
         launcher.run(&["cluster", "down"])?;
-        let config = folder.path().join("dbos/default/node-1/config.toml");
-        fs::write(&config, with_settings(&fs::read_to_string(&config)?))?;
+        let config = |id| {
+            folder
+                .path()
+                .join(format!("dbos/default/node-{id}/config.toml"))
+        };
+        let configs = Vec::from_iter((1..=nodes).map(config));
+        for config in &configs {
+            fs::write(config, with_settings(&fs::read_to_string(config)?))?;
+        }
         Ok(Self {
             dbos: dbos.into(),
             folder,
-            config,
+            configs,
             port,
             url: node_url(port, 1),
         })
@@ -91,45 +94,65 @@ impl Home {
         Target::url(&self.url)
     }
 
-    pub async fn start(&self) -> anyhow::Result<Node> {
-        self.spawn(Command::new(&self.dbos)).await
+    pub async fn start(&self) -> anyhow::Result<Vec<Node>> {
+        self.spawn(|| Command::new(&self.dbos)).await
     }
 
-    pub async fn start_under_callgrind(&self) -> anyhow::Result<(Node, Callgrind)> {
-        let node = self
-            .spawn(callgrind::command(&self.dbos, self.folder()))
-            .await?;
-        let counter = Callgrind::of(node.child.id(), self.folder());
-        Ok((node, counter))
+    pub async fn start_under_callgrind(&self) -> anyhow::Result<(Vec<Node>, Vec<Callgrind>)> {
+        let command = || callgrind::command(&self.dbos, self.folder());
+        let nodes = self.spawn(command).await?;
+        let counter = |node: &Node| Callgrind::of(node.child.id(), self.folder());
+        let counters = nodes.iter().map(counter).collect();
+        Ok((nodes, counters))
+    }
+
+    /// The place of the node that counts for `side` in the running cluster, from 0.
+    pub async fn place_of(&self, side: Side) -> anyhow::Result<usize> {
+        if side.nodes() == 1 {
+            return Ok(0);
+        }
+        let client = Client::connect(&self.url.parse()?).await?;
+        let leader = client.topology().leader(0);
+        let leader = usize::try_from(leader.context("the partition has no leader")? - 1)?;
+        Ok((leader + usize::from(side == Side::Follower)) % self.configs.len())
     }
 
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    async fn spawn(&self, mut command: Command) -> anyhow::Result<Node> {
-        let (folder, log) = (self.folder.path(), self.folder.path().join("stderr"));
-        command.args(["node", "--config"]).arg(&self.config);
-        command.current_dir(folder).stderr(File::create(&log)?);
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-        let mut node = Node {
-            child: child.context("cannot start the node")?,
-        };
-        let start = Instant::now();
-        while let Err(error) = self.target().version().await {
-            ensure!(
-                node.child.try_wait()?.is_none() && start.elapsed() < START_TIMEOUT,
-                "the node does not start: {error:#}\n{}",
-                fs::read_to_string(&log)?
-            );
-            tokio::time::sleep(POLL).await;
+    async fn spawn(&self, command: impl Fn() -> Command) -> anyhow::Result<Vec<Node>> {
+        let log = self.folder().join("stderr");
+        let stderr = File::create(&log)?;
+        let mut nodes = Vec::new();
+        for config in &self.configs {
+            let mut command = command();
+            command.args(["node", "--config"]).arg(config);
+            command
+                .current_dir(self.folder())
+                .stderr(stderr.try_clone()?);
+            let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+            let child = child.context("cannot start the node")?;
+            nodes.push(Node { child });
         }
-        Ok(node)
+        let start = Instant::now();
+        for (id, node) in (1..).zip(&mut nodes) {
+            while let Err(error) = Target::url(&node_url(self.port, id)).version().await {
+                ensure!(
+                    node.child.try_wait()?.is_none() && start.elapsed() < START_TIMEOUT,
+                    "node {id} does not start: {error:#}\n{}",
+                    fs::read_to_string(&log)?
+                );
+                tokio::time::sleep(POLL).await;
+            }
+        }
+        Ok(nodes)
     }
 
-    /// The value of a metric of the running node.
-    pub fn metric(&self, name: &str) -> anyhow::Result<f64> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port + METRICS_PORT_OFFSET))?;
+    /// The value of a metric of the running node at `place`.
+    pub fn metric(&self, place: usize, name: &str) -> anyhow::Result<f64> {
+        let port = self.port + METRICS_PORT_OFFSET + u16::try_from(place)?;
+        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_read_timeout(Some(STOP_TIMEOUT))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;

@@ -26,8 +26,21 @@ pub enum Work {
 /// Whose instructions a row counts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Side {
+    /// The only node.
     Node,
     Client,
+    /// Of three nodes, which hold one partition.
+    Leader,
+    Follower,
+}
+
+impl Side {
+    pub fn nodes(self) -> u16 {
+        match self {
+            Self::Node | Self::Client => 1,
+            Self::Leader | Self::Follower => 3,
+        }
+    }
 }
 
 pub struct Row {
@@ -108,6 +121,16 @@ fn fifo(in_flight: u32) -> Work {
     Work::Bench { kind, in_flight }
 }
 
+fn replicated(name: &'static str, side: Side, in_flight: u32, instructions_max: u64) -> Row {
+    let operations = if in_flight == 1 { 400 } else { 3200 };
+    Row {
+        durability: Fsync,
+        side,
+        instructions_max,
+        ..Row::new(name, "call", fifo(in_flight), operations)
+    }
+}
+
 fn queue(name: &'static str, shape: queues::Shape) -> Row {
     let work = alone(Kind::Queue(queues::Spec {
         shape,
@@ -186,6 +209,10 @@ pub fn all() -> Vec<Row> {
             instructions_max: 690_000,
             ..pgbench("pgbench-simple", "simple")
         },
+        replicated("leader-1", Side::Leader, 1, 200_000),
+        replicated("leader-64", Side::Leader, 64, 200_000),
+        replicated("follower-1", Side::Follower, 1, 200_000),
+        replicated("follower-64", Side::Follower, 64, 200_000),
     ]
 }
 

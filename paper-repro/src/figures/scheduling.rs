@@ -147,7 +147,7 @@ fn search_point(probes: u32, duration: Duration) -> Point {
     };
     let each = duration.mul_f64(1.2) + Duration::from_millis(SETUP_MS);
     let all = each * probes * RUNS_PER_PROBE as u32;
-    runs::planned(Point::new(SEARCH, 0.0, Box::new(action)), all, 0)
+    runs::planned(Point::new(SEARCH, 0.0, Box::new(action)).once(), all, 0)
 }
 
 fn plan(scale: Scale) -> Plan {
