@@ -151,46 +151,46 @@ pub fn all() -> Vec<Row> {
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
-        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 215_000),
+        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 150_000),
         rounds(
             "ping-pong-10",
             at_most_once(PingPong, SMALL),
             SENDERS,
-            215_000,
+            113_000,
         ),
         rounds(
             "ping-pong-10-8k",
             at_most_once(PingPong, LARGE),
             SENDERS,
-            215_000,
+            120_000,
         ),
         rounds(
             "ping-pong-stored",
             exactly_once(PingPong, SMALL),
             1,
-            215_000,
+            155_000,
         ),
         rounds(
             "ping-pong-stored-8k",
             exactly_once(PingPong, LARGE),
             1,
-            285_000,
+            225_000,
         ),
-        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 291_000),
-        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 1_860_000),
-        fan_out("fan-out", Shape::FanOut, 56_000),
-        fan_out("fan-out-shared", Shape::FanOutShared, 50_000),
+        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 189_000),
+        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 729_000),
+        fan_out("fan-out", Shape::FanOut, 38_000),
+        fan_out("fan-out-shared", Shape::FanOutShared, 36_000),
         Row {
-            instructions_max: 88_000,
+            instructions_max: 77_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },
         Row {
-            instructions_max: 59_000,
+            instructions_max: 49_000,
             ..Row::new("fifo-64", "call", fifo(64), 3200)
         },
         Row {
             side: Side::Client,
-            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 80_000)
+            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 41_000)
         },
         Row {
             instructions_max: 74_000,
@@ -209,10 +209,10 @@ pub fn all() -> Vec<Row> {
             instructions_max: 690_000,
             ..pgbench("pgbench-simple", "simple")
         },
-        replicated("leader-1", Side::Leader, 1, 200_000),
-        replicated("leader-64", Side::Leader, 64, 200_000),
-        replicated("follower-1", Side::Follower, 1, 200_000),
-        replicated("follower-64", Side::Follower, 64, 200_000),
+        replicated("leader-1", Side::Leader, 1, 122_000),
+        replicated("leader-64", Side::Leader, 64, 51_000),
+        replicated("follower-1", Side::Follower, 1, 47_000),
+        replicated("follower-64", Side::Follower, 64, 9_200),
     ]
 }
 

@@ -37,6 +37,7 @@ mod runs;
 mod sessions;
 mod standing;
 pub mod waits;
+mod watched_prefixes;
 mod watches;
 
 pub use fence::Fence;

@@ -2,10 +2,12 @@
 //!
 //! The key space is cut where watched spans begin and end; each segment between two cuts knows who watches it. So a write
 //! asks for its own segment only, however many wait elsewhere. Segments nobody watches are dropped.
+//! The spans of a prefix have a [quicker structure](super::watched_prefixes).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::watched_prefixes::{WatchedPrefixes, is_prefix};
 use crate::txn::messages::Span;
 use kernel_base::sort_key::SortKey;
 
@@ -17,17 +19,18 @@ const WATCHER_BYTES: usize = size_of::<u64>();
 pub struct Watches {
     /// Who watches from this key up to the next one; nobody before the first.
     segments: BTreeMap<SortKey, Vec<u64>>,
+    prefixes: WatchedPrefixes,
     bytes: usize,
 }
 
 impl Watches {
     pub fn is_empty(&self) -> bool {
-        self.segments.is_empty()
+        self.segments.is_empty() && self.prefixes.is_empty()
     }
 
     /// Memory, roughly, with that of the spans.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.prefixes.bytes()
     }
 
     pub fn watch(&mut self, watcher: u64, span: &Span) {
@@ -36,6 +39,9 @@ impl Watches {
             return;
         }
         self.bytes += size_of_span(span);
+        if is_prefix(span) {
+            return self.prefixes.watch(watcher, span);
+        }
         self.cut(&from);
         self.cut(&to);
         for (_, watchers) in self.segments.range_mut(from..to) {
@@ -51,6 +57,9 @@ impl Watches {
             return;
         }
         self.bytes -= size_of_span(span);
+        if is_prefix(span) {
+            return self.prefixes.forget(watcher, span);
+        }
         for (_, watchers) in self.segments.range_mut(from.clone()..to.clone()) {
             let before = watchers.len();
             watchers.retain(|other| *other != watcher);
@@ -85,6 +94,10 @@ impl Watches {
 
     /// As `met`. It visits a watcher once for each of its segments.
     pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
+        self.prefixes.for_each_watcher(span, &mut visit);
+        if self.segments.is_empty() {
+            return;
+        }
         let from = &SortKey::new(span.from.clone());
         if let Some((_, here)) = self.segments.range::<SortKey, _>(..=from).next_back() {
             here.iter().copied().for_each(&mut visit);
@@ -149,6 +162,12 @@ mod tests {
         let mut spans: Vec<Span> = (0..5).map(|n| Span::key(key(n))).collect();
         for from in 0..5 {
             spans.extend((from..=5).map(|to| Span::range(key(from), key(to))));
+        }
+        let longer: [&'static [u8]; 4] = [&[1, 0], &[1, 255], &[1, 255, 7], &[255]];
+        for from in longer.map(Bytes::from_static) {
+            spans.push(Span::key(from.clone()));
+            let ends = [key(2), Bytes::from_static(&[1, 1])];
+            spans.extend(ends.map(|to| Span::range(from.clone(), to)));
         }
         let mut watches = Watches::default();
         for (watcher, span) in spans.iter().enumerate() {

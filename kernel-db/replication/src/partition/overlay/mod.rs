@@ -347,8 +347,14 @@ impl<S: StateStore> Overlay<S> {
         }
     }
 
+    /// None unless loading the table has been tried.
+    #[inline(always)]
+    fn tried_table(&mut self, id: u32) -> Option<&mut Table> {
+        let table = self.tables.get_mut(&id);
+        table.filter(|table| table.residency != Residency::Untried)
+    }
+
     /// The table `id`, loaded if that has not been tried.
-    #[inline]
     pub(crate) fn table(&mut self, id: u32) -> Result<&mut Table> {
         let table = self.tables.get(&id);
         if table.is_none_or(|table| table.residency == Residency::Untried) {
@@ -470,12 +476,13 @@ impl<S: StateStore> Overlay<S> {
             self.written.extend(spans);
         }
         let written = self.undo.len();
-        for undo in self.undo.drain(..) {
+        for undo in &mut self.undo {
             if let Undo::Range { cut, .. } = undo {
-                let rows = cut.into_iter().map(|(_, map)| map.rows.into_iter());
+                let rows = cut.drain(..).map(|(_, map)| map.rows.into_iter());
                 self.waste.extend(rows);
             }
         }
+        self.undo.clear();
         self.free(FREE_STEP);
         self.batch_bytes += self.txn_bytes;
         self.txn_bytes = 0;

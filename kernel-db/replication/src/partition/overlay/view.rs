@@ -243,11 +243,12 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         let new = value.as_ref().map_or(0, Bytes::len);
         self.check_room(key.len() + new)?;
         let (writer, deletes) = (self.overlay.writer(), value.is_none());
-        match self
-            .overlay
-            .table(table_of(key)?)?
-            .write(key, value.clone(), writer, presence)
-        {
+        let id = table_of(key)?;
+        let table = match self.overlay.tried_table(id) {
+            Some(table) => table,
+            None => self.overlay.table(id)?,
+        };
+        match table.write(key, value.clone(), writer, presence) {
             Written::Nothing => return Ok(true),
             Written::Taken => return Ok(false),
             Written::InPlace(old, record) => {
@@ -386,7 +387,8 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
         // Without locks to check or reads to note, the write's own lookup finds a resident row.
         let is_plain = self.locks.is_none() && self.reads.is_none();
-        if is_plain && self.overlay.table(table_of(key)?)?.is_absent(key) {
+        if is_plain && (self.overlay.tried_table(table_of(key)?)).is_some_and(|t| t.is_absent(key))
+        {
             return self.write_row(key, Some(row), Presence::AbsentUnlessResident);
         }
         match self.get(key, None)? {
@@ -459,7 +461,10 @@ impl<S: StateStore> Overlay<S> {
     #[inline]
     pub(super) fn row(&mut self, key: &[u8], heads: bool) -> Result<Option<Bytes>> {
         let id = table_of(key)?;
-        let table = self.table(id)?;
+        let table = match self.tried_table(id) {
+            Some(table) => table,
+            None => self.table(id)?,
+        };
         if let Some(slot) = table.slot(key) {
             return Ok(slot.value.clone());
         }
