@@ -33,7 +33,7 @@ const NEW_ROW: &str =
     "INSERT INTO @ AS x (k, j, a, b, t) VALUES (1, $1::int, $2::int, $3::int, 'v' || $2)";
 
 /// `@` is a table. Each statement takes three integers.
-const STATEMENTS: [&str; 35] = [
+const STATEMENTS: [&str; 34] = [
     "{new}",
     "{new} RETURNING *",
     "{new} ON CONFLICT DO NOTHING RETURNING j",
@@ -44,9 +44,8 @@ const STATEMENTS: [&str; 35] = [
     "DELETE FROM @ WHERE k = 1 AND j = $1::int AND b <> $2::int + $3::int RETURNING t",
     "DELETE FROM @ WHERE k = 1 AND a > $1::int AND NOT b BETWEEN $2::int AND $3::int",
     "DELETE FROM @ WHERE k = 1 AND j IN (SELECT j FROM @ WHERE k = 1 AND j > $1::int AND b <> $2::int ORDER BY j LIMIT $3::int) RETURNING j",
-    "DELETE FROM @ WHERE k = 1 AND b <> $1::int AND j IN (SELECT j FROM @ WHERE k = $2::int ORDER BY j LIMIT $3::int) RETURNING j",
-    "DELETE FROM @ WHERE k = 1 AND j IN (SELECT j FROM @ WHERE k = 1 AND j >= $1::int + $2::int ORDER BY j DESC LIMIT $3::int) RETURNING j",
-    "DELETE FROM @ WHERE k = 1 AND j = (SELECT j FROM @ WHERE k = 1 AND j >= $1::int + $2::int ORDER BY j LIMIT $3::int) RETURNING *",
+    "DELETE FROM @ WHERE k = 1 AND b <> $1::int AND j IN (SELECT j FROM @ WHERE k = 1 AND j <> $2::int ORDER BY j LIMIT $3::int) RETURNING j",
+    "DELETE FROM @ WHERE k = 1 AND j = (SELECT j FROM @ WHERE k = 1 AND j >= $1::int + $2::int AND b <> $3::int ORDER BY j LIMIT 1) RETURNING *",
     "DELETE FROM @ WHERE k = 1 AND b <> $1::int + $2::int AND j < (SELECT j FROM @ WHERE k = 1 ORDER BY j LIMIT 1) + $3::int RETURNING j",
     "DELETE FROM @ WHERE k = 1 AND j < (SELECT j FROM @ WHERE k = 1 ORDER BY j LIMIT 1) + ($1::int + $2::int * $3::int) RETURNING j, t",
     "UPDATE @ SET b = $1::int WHERE k = 1 AND j IN (SELECT j FROM @ WHERE k = 1 AND b <> $2::int ORDER BY j LIMIT $3::int FOR UPDATE) RETURNING *",

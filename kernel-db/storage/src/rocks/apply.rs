@@ -59,7 +59,7 @@ fn write_op<'o>(
     let (key, value, fresh) = match op {
         Op::Put { key, value, fresh } => (key, Some(value), *fresh),
         Op::Delete { key } => (key, None, false),
-        Op::DeleteRange { .. } => unreachable!("an entry with a range deletion is rare"),
+        Op::DeleteRange { .. } => unreachable!("both callers exclude range deletions"),
     };
     let stored = match (fresh, history && has_history(key)) {
         (true, _) => Some(None),
@@ -368,6 +368,11 @@ impl RocksState {
     }
 
     fn apply_ops(&self, ts: u64, ops: &[Op]) -> Result<()> {
+        if ops.iter().any(|op| matches!(op, Op::DeleteRange { .. })) {
+            return Err(Error::internal(
+                "a range deletion cannot be buffered with row changes",
+            ));
+        }
         for ops in ops.chunks(LOCK_OPS) {
             let mut unread = Vec::new();
             let mut recent = self.write_recent();
