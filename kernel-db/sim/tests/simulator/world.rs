@@ -569,7 +569,7 @@ impl World {
         Ok(())
     }
 
-    fn disk_time(&mut self, node: u64) -> u64 {
+    pub fn disk_time(&mut self, node: u64) -> u64 {
         let slow = self.node(node).slow_until > self.now;
         match (slow, self.rng.permille(20)) {
             (true, _) => self.rng.range(20_000, 400_000),
