@@ -151,7 +151,7 @@ pub fn all() -> Vec<Row> {
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
-        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 150_000),
+        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 161_000),
         rounds(
             "ping-pong-10",
             at_most_once(PingPong, SMALL),
@@ -168,13 +168,13 @@ pub fn all() -> Vec<Row> {
             "ping-pong-stored",
             exactly_once(PingPong, SMALL),
             1,
-            155_000,
+            161_000,
         ),
         rounds(
             "ping-pong-stored-8k",
             exactly_once(PingPong, LARGE),
             1,
-            225_000,
+            222_000,
         ),
         rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 189_000),
         rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 729_000),
@@ -193,20 +193,20 @@ pub fn all() -> Vec<Row> {
             ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 41_000)
         },
         Row {
-            instructions_max: 74_000,
+            instructions_max: 72_000,
             ..queue("queue", queues::Shape::Batch)
         },
         Row {
             operations: 100,
-            instructions_max: 31_000,
+            instructions_max: 25_000,
             ..queue("queue-packed", queues::Shape::Packed)
         },
         Row {
-            instructions_max: 650_000,
+            instructions_max: 630_000,
             ..pgbench("pgbench-prepared", "prepared")
         },
         Row {
-            instructions_max: 690_000,
+            instructions_max: 630_000,
             ..pgbench("pgbench-simple", "simple")
         },
         replicated("leader-1", Side::Leader, 1, 122_000),

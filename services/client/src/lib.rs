@@ -17,7 +17,8 @@
 //!
 //! Order: calls with keys of one partition that are first polled in order are sent in order, and without a failure they
 //! run in that order, but for those that write in several partitions: these run side by side with what is sent after them.
-//! `call` and `call_rows` have separate connections, and no order between them. A retry may run behind later calls. Whoever needs an order awaits the earlier call.
+//! `call` and `call_rows` have separate connections, and no order between them. A retry may run behind later calls.
+//! A caller that needs an order awaits the earlier call.
 //!
 //! Left out: transaction blocks, COPY, notifications.
 
