@@ -172,7 +172,8 @@ impl TxnManager {
         parts
             .values_mut()
             .for_each(|part| part.waits_for_readers = waits);
-        let (txn, groups) = (holds.id, parts.keys().copied().collect::<Vec<u32>>());
+        let txn = holds.id;
+        let groups: Vec<u32> = parts.keys().copied().collect();
         let coordinator = record.as_ref().map_or(1, |record| record.home);
         let mut commit = TwoPhase::staged(txn, coordinator, parts, self.deadline_ts(STAGE_WITHIN));
         if let Some(record) = record {

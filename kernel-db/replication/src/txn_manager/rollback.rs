@@ -157,7 +157,8 @@ impl TxnManager {
         observe: Observer<'a>,
     ) -> LocalBoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            let (txn, groups) = (holds.id, (1..=self.partitions()).collect::<Vec<u32>>());
+            let txn = holds.id;
+            let groups: Vec<u32> = (1..=self.partitions()).collect();
             tracing::info!(?txn, to = plan.to_ts, "rollback: every table is locked");
             observe(RollbackEvent::Locked);
             let mut commit =

@@ -39,7 +39,8 @@ impl SortedLoad<'_> {
     {
         Box::pin(async move {
             let holds = manager.open(Requester::default());
-            let (mode, wait) = (LockMode::Update, WaitPolicy::NoWait);
+            let mode = LockMode::Update;
+            let wait = WaitPolicy::NoWait;
             for group in 1..=manager.partitions() {
                 let request = Lock {
                     ranges: vec![table_range(self.table)],
@@ -57,7 +58,8 @@ impl SortedLoad<'_> {
                     "schema changed during a load",
                 ));
             }
-            let (txn, mut parts) = (holds.id, BTreeMap::new());
+            let txn = holds.id;
+            let mut parts = BTreeMap::new();
             holds.epochs(|epochs| {
                 epochs.stamp(&mut parts, || Part {
                     txn,

@@ -178,7 +178,8 @@ impl Schema {
                     summary,
                 );
             }
-            let (schema, version) = (Rc::clone(self), committed.version);
+            let schema = Rc::clone(self);
+            let version = committed.version;
             let known = self.catalog();
             let after_restore = known.version < version && known.restore().is_some();
             let task = tokio::task::spawn_local(async move {
@@ -188,9 +189,9 @@ impl Schema {
                 };
                 let others = join_all(schema.cluster.peers.nodes().into_iter().map(notify));
                 let others = tokio::time::timeout(PUBLISH_TIMEOUT, others);
-                let own = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
+                let this_node = schema.catch_up_node(version, Instant::now() + MAINTENANCE_TIMEOUT);
                 // A node that misses this meets the version in a partition, or in its next poll.
-                let _ = tokio::join!(others, own);
+                let _ = tokio::join!(others, this_node);
                 spawn_local(Rc::clone(&schema).retire(committed.garbage, after_restore));
             });
             // The task fails only when the node stops.
