@@ -10,8 +10,8 @@
 //! login. The third gives the rate of the timers' work, which is subtracted too.
 //!
 //! The node is about fifty times slower under callgrind. All requests that are in flight then
-//! arrive before its next turn, and share one log entry in each partition. The batches thus have
-//! the same sizes in each run.
+//! arrive before its next turn, and share one log entry in each partition. The batches thus vary
+//! little, and each line shows their number.
 //!
 //! A row of the client's count runs the load generator under callgrind instead. The rows of a leader
 //! and of a follower run three nodes, and count one of them.

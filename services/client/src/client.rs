@@ -228,7 +228,7 @@ impl Client {
             .await
     }
 
-    /// As [`Client::call`], at about half the cost in the client. It has connections of its own.
+    /// As [`Client::call`], at a lower cost in the client. It has connections of its own.
     pub async fn call_rows<'a>(
         &self,
         key: impl Into<PartitionKey<'a>>,

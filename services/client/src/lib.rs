@@ -5,7 +5,7 @@
 //!   over all partitions, `install_schema`. All are `async`, take `&self`, and are pipelined when polled together.
 //!   On a cluster a call goes straight to the leader of its key's partition and follows it when it moves; calls are
 //!   numbered within a session, so that one whose outcome is unknown is retried and runs at most once (I11).
-//! * [`Client::call_rows`]: as `call`, over a lean connection that costs the client about half as much.
+//! * [`Client::call_rows`]: as `call`, over a lean connection that costs the client less.
 //! * [`Client::stand`] and [`Client::watch`]: a [`StandingCall`] gets results as the leader commits them.
 //! * [`Options`]: connections, calls in flight, deadline. [`Stats`]: retries and reconnects so far, for benchmarks.
 //! * [`Client::read_cached`]: rows read by their whole primary keys stay in memory until somebody changes them;
