@@ -35,14 +35,14 @@ const HOLDER_MASK: i64 = 0xf_ffff;
 const HOLDER_TAG: i64 = 0x5_a800;
 
 /// A partition among a number of partitions. A lease's number is unique only there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Grantor {
     pub partition: u32,
     pub partitions: u32,
 }
 
 /// Identifies a lease among those of one client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LeaseId(pub(crate) Grantor, pub(crate) i64);
 
 /// One of the [`RangeLeases`](crate::RangeLeases).

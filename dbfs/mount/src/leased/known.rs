@@ -278,8 +278,12 @@ impl Known {
                 directory.listed = last.map(String::from);
             }
         }
+        // The lease may run out here, and be renewed later. A listed name that is left out would be absent then.
         for row in page {
-            self.learn_entry(ticket, &row.name, Some(row));
+            if let Some(directory) = self.of(ticket) {
+                directory.set_name(&row.name, Name::Is(row.number));
+            }
+            self.learn_row(ticket, row);
         }
     }
 
@@ -348,5 +352,57 @@ impl Known {
             self.linked.retain(|number| self.rows.contains_key(number));
         }
         self.pauses.sweep();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use dbfs::Kind;
+
+    use super::*;
+
+    fn inode(number: i64) -> Inode {
+        Inode {
+            number,
+            kind: Kind::Localized,
+            parent: "/".into(),
+            name: format!("{number:06}"),
+            size: 0,
+            block_size: 4096,
+            version: 0,
+            mode: Inode::FILE,
+            uid: None,
+            gid: None,
+            device: 0,
+            links: 1,
+            stored_bytes: 0,
+            has_xattrs: false,
+            created: SystemTime::UNIX_EPOCH,
+            accessed: SystemTime::UNIX_EPOCH,
+            modified: SystemTime::UNIX_EPOCH,
+            changed: SystemTime::UNIX_EPOCH,
+        }
+    }
+
+    #[test]
+    fn a_lease_that_runs_out_within_a_page_hides_no_entry_after_its_renewal() {
+        let entries = Vec::from_iter((1..50_000).map(inode));
+        let lease = Lease {
+            id: LeaseId::default(),
+            until: Instant::now() + Duration::from_millis(2),
+        };
+        let leased = LeasedDirectory {
+            lease,
+            own: None,
+            entries,
+        };
+        let mut known = Known::default();
+        known.add(&inode(0), &leased);
+        known.directories.get_mut(&0).unwrap().lease.until += Duration::from_secs(60);
+        for entry in &leased.entries {
+            assert_ne!(known.child(0, &entry.name), Some(None), "{}", entry.name);
+        }
     }
 }
