@@ -192,7 +192,8 @@ impl Post for SqlPost {
             None => {
                 let exchange =
                     (self.messages).exchange(to, own, &batch, RECEIVE_MAX, Duration::ZERO);
-                exchange.await
+                // In a box: this future is moved for each round.
+                Box::pin(exchange).await
             }
         };
         sent?;

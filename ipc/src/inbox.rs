@@ -68,7 +68,7 @@ impl Inbox {
             _ if (2..=BATCH_MAX).contains(&batch.len()) => (packing(batch), &batch),
             _ => {
                 // An empty batch sends nothing, and an oversized one is refused at once.
-                let sent = self.messages.send_batch(to, from, batch).await;
+                let sent = Box::pin(self.messages.send_batch(to, from, batch)).await;
                 let received = self.receive(wait).await;
                 return Exchanged { sent, received };
             }
@@ -98,14 +98,16 @@ fn messages_of(results: impl IntoIterator<Item = Rows>) -> Result<Vec<Message>> 
             let (first_id, sender_id): (i64, i64) = (rows.field(row, 0)?, rows.field(row, 1)?);
             let (sent_at, first) = (rows.field(row, 2)?, rows.field(row, 3)?);
             let more: Option<Vec<Vec<u8>>> = rows.field(row, 4)?;
-            messages.reserve(1 + more.as_ref().map_or(0, Vec::len));
-            let batch = std::iter::once(first).chain(more.into_iter().flatten());
-            messages.extend(batch.zip(first_id..).map(|(data, message_id)| Message {
+            let message = |(data, message_id)| Message {
                 message_id,
                 sender_id,
                 sent_at,
                 data,
-            }));
+            };
+            messages.push(message((first, first_id)));
+            if let Some(more) = more {
+                messages.extend(more.into_iter().zip(first_id + 1..).map(message));
+            }
         }
     }
     messages.sort_by_key(|message| message.message_id);

@@ -23,7 +23,9 @@ use super::reader::{PreparedStatement, Reader, StatementKind};
 use super::{reply, standing};
 use kernel_base::context::Context;
 use kernel_base::error::Result;
-use kernel_sql_types::codec::value::{take, take_borrowed, take_count, take_len, take_text};
+use kernel_sql_types::codec::value::{
+    take, take_borrowed, take_bytes, take_count, take_int8, take_len,
+};
 use kernel_sql_types::time::style;
 use kernel_sql_types::{DataType, Value, binary};
 
@@ -36,7 +38,8 @@ const DESCRIBE: &[u8] = b"D\0\0\0\x06P\0";
 /// Execute of the unnamed portal without a row limit, and Sync.
 const EXECUTE_AND_SYNC: &[u8] = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04";
 const BIND_COMPLETE: &[u8] = b"2\0\0\0\x04";
-const READY_AND_IDLE: &[u8] = b"Z\0\0\0\x05I";
+/// The end of CommandComplete, and ReadyForQuery outside a transaction.
+const END_OF_TAG_AND_READY: &[u8] = b"\0Z\0\0\0\x05I";
 
 /// The backend's short path for one connection.
 pub trait DirectCalls {
@@ -89,6 +92,7 @@ struct Messages<'a> {
 }
 
 impl<'a> Messages<'a> {
+    #[inline]
     fn at_start_of(input: &'a [u8], body_bytes_max: usize) -> Option<Self> {
         let (length, rest) = input.strip_prefix(b"B")?.split_first_chunk()?;
         let length = (u32::from_be_bytes(*length) as usize).checked_sub(4)?;
@@ -280,6 +284,9 @@ fn read_params(
         let is_binary = formats.binary(n);
         params.push(match (parameter, shared) {
             (None, _) => Value::Null,
+            (Some(&[a, b, c, d, e, f, g, h]), _) if is_binary && *data_type == DataType::Int8 => {
+                Value::Int8(i64::from_be_bytes([a, b, c, d, e, f, g, h]))
+            }
             (Some(bytes), Some(shared)) if bytes.len() >= format::SHARED_BYTES_MIN => {
                 format::decode(&shared.slice_ref(bytes), *data_type, is_binary).ok()?
             }
@@ -314,7 +321,9 @@ impl Call {
     fn write(&self, reply: &Bytes, out: &mut BytesMut) -> Option<()> {
         let rest = &mut &reply[..];
         take_len(rest).filter(|outcomes| *outcomes == 1)?;
-        let (tag, _changed, rows) = (take_text(rest)?, take_len(rest)?, take_count(rest)?);
+        let tag = take_bytes(rest)?;
+        let count = take_len(rest)?;
+        let rows = take_count(rest)?;
         out.extend_from_slice(BIND_COMPLETE);
         if self.describe {
             reply::rows(out, self.columns.as_deref(), &self.formats).ok()?;
@@ -325,12 +334,13 @@ impl Call {
         }
         // Notices precede the rows, and some of them are for the connection.
         take_len(rest).filter(|notices| *notices == 0)?;
-        let selected = tag.strip_prefix("SELECT ");
-        if selected.is_some_and(|count| count.parse() != Ok(rows)) {
+        if tag.starts_with(b"SELECT ") && count != rows as u64 {
             return None;
         }
-        reply::complete(out, tag).ok()?;
-        out.extend_from_slice(READY_AND_IDLE);
+        let [a, b, c, d] = u32::try_from(tag.len() + 5).ok()?.to_be_bytes();
+        out.extend_from_slice(&[b'C', a, b, c, d]);
+        out.extend_from_slice(tag);
+        out.extend_from_slice(END_OF_TAG_AND_READY);
         Some(())
     }
 
@@ -348,6 +358,10 @@ impl Call {
         out.extend_from_slice(&[b'D', 0, 0, 0, 0, high, low]);
         for (n, column) in columns.iter().enumerate() {
             let is_binary = self.formats.binary(n);
+            if is_binary && let Some(int) = take_int8(rest) {
+                reply::put_int8(out, int);
+                continue;
+            }
             if let Some(bytes) = take_borrowed(rest, is_binary) {
                 out.put_i32(i32::try_from(bytes.len()).ok()?);
                 out.extend_from_slice(bytes);

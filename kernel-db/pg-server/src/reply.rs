@@ -112,6 +112,14 @@ pub fn complete(out: &mut BytesMut, tag: &str) -> Result<()> {
     patch(out, length_at, out.len() - length_at)
 }
 
+/// Appends the length and the binary form of a `bigint`.
+#[inline]
+pub fn put_int8(out: &mut BytesMut, int: i64) {
+    let mut bytes = [0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0];
+    bytes[4..].copy_from_slice(&int.to_be_bytes());
+    out.extend_from_slice(&bytes);
+}
+
 pub fn parameter_status(out: &mut BytesMut, name: &str, value: &str) -> Result<()> {
     put(
         out,

@@ -101,10 +101,11 @@ impl Rows {
     }
 
     /// A value of a row, both from 0. An error if it is of another type, or there is no such row or column.
+    #[inline]
     pub fn field<'a, T: FromSql<'a>>(&'a self, row: usize, column: usize) -> Result<T> {
         let (kind, cell) = self.cell(row, column)?;
         if !T::accepts(kind) {
-            return Err(unexpected(&format!("a value of type {kind}")));
+            return Err(of_other_type(kind));
         }
         let value = cell.map(|(from, to)| &self.body[from as usize..to as usize]);
         T::from_sql_nullable(kind, value).map_err(|error| unexpected(&error.to_string()))
@@ -114,11 +115,12 @@ impl Rows {
     pub fn bytes(&self, row: usize, column: usize) -> Result<Option<Bytes>> {
         let (kind, cell) = self.cell(row, column)?;
         if *kind != Type::BYTEA {
-            return Err(unexpected(&format!("a value of type {kind}")));
+            return Err(of_other_type(kind));
         }
         Ok(cell.map(|(from, to)| self.body.slice(from as usize..to as usize)))
     }
 
+    #[inline]
     fn cell(&self, row: usize, column: usize) -> Result<(&Type, Cell)> {
         let kind = self.types.get(column);
         let cell = self.cells.get(row * self.types.len() + column);
@@ -157,6 +159,12 @@ impl<'a> FromSql<'a> for Raw<'a> {
     }
 }
 
+#[cold]
+fn of_other_type(kind: &Type) -> Error {
+    unexpected(&format!("a value of type {kind}"))
+}
+
+#[cold]
 fn unexpected(why: &str) -> Error {
     Error::request(format!("unexpected answer: {why}"))
 }

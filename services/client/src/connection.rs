@@ -21,12 +21,13 @@ use futures::future::BoxFuture;
 use tokio_postgres::SimpleQueryMessage;
 use tokio_postgres::types::ToSql;
 
+use crate::answer::Rows;
 use crate::error::{Class, Error};
 use crate::retry::Failure;
 use crate::target::Endpoint;
 use crate::transport::Transport;
 use crate::window::{self, Window};
-use crate::wire::{Lean, Library, Wire, WireError};
+use crate::wire::{Begun, Lean, Library, Wire, WireError};
 
 /// Prepared statements kept by a connection; a program with more texts than this prepares them again.
 const STATEMENTS_MAX: usize = 1024;
@@ -311,6 +312,46 @@ impl Connection {
 }
 
 impl Connection<Lean> {
+    /// The statement, if the server is known to count its calls.
+    pub fn counted(&self, sql: &str) -> Option<Arc<Prepared<Lean>>> {
+        let statements = lock(&self.statements);
+        let is_counted =
+            |own: &&Arc<Prepared<Lean>>| own.counting.load(Ordering::Relaxed) == COUNTED;
+        statements.get(sql).filter(is_counted).cloned()
+    }
+
+    /// Begins the first attempt of a [counted](Self::counted) call with [`Lean::begin_held`]. Returns
+    /// None, and has sent nothing, if the call needs [`Connection::call`].
+    pub fn begin_held(
+        &self,
+        number: u64,
+        oldest: u64,
+        prepared: &Prepared<Lean>,
+        params: Params<'_>,
+    ) -> Option<Begun> {
+        let mut next = lock(&self.next);
+        let mut window = lock(&self.window);
+        if *next != Some(number) || window.as_ref().is_some_and(|w| !w.stays(number, oldest)) {
+            return None;
+        }
+        let begun = self.wire.begin_held(&prepared.statement, params).ok()?;
+        if let Some(window) = window.as_mut() {
+            window.admit(number, oldest);
+        }
+        *next = Some(number + 1);
+        Some(begun)
+    }
+
+    pub fn poll_begun(
+        &self,
+        begun: &mut Begun,
+        prepared: &Prepared<Lean>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Rows, Failure>> {
+        let result = self.wire.poll_begun(begun, &prepared.statement, cx);
+        result.map_err(|error| self.failure(error, false))
+    }
+
     /// Runs a statement that is not retained, with the parameter types of `like`.
     pub async fn query_once(
         &self,

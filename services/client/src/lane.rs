@@ -9,6 +9,7 @@
 //! A server forgets the sessions that are unused for longest. A call that is the first to find that out takes a new session;
 //! one that was sent before under the old session is of unknown outcome.
 
+mod held;
 mod pair;
 
 use std::pin::pin;
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+pub use self::held::Held;
 use crate::cluster::{Cluster, Place};
 use crate::connection::{Connection, Params, Prepared, SessionStart, lock};
 use crate::error::{Class, Error, Result};
@@ -138,10 +140,25 @@ impl<W: Wire> Lane<W> {
         repeatable: Repeatable,
         wait: Duration,
     ) -> Result<W::Rows> {
-        let mut ticket = None;
+        let attempts = self.attempts(repeatable, wait);
+        (self.query_from(sql, params, wait, None, attempts, Instant::now())).await
+    }
+
+    fn attempts(&self, repeatable: Repeatable, wait: Duration) -> Attempts {
         let deadline = self.shared.deadline.saturating_add(wait);
-        let mut attempts = Attempts::new(self.repeatable.or(repeatable), deadline);
-        let started = Instant::now();
+        Attempts::new(self.repeatable.or(repeatable), deadline)
+    }
+
+    /// The remaining attempts of a call, which may have a ticket already.
+    async fn query_from(
+        &self,
+        sql: &str,
+        params: Params<'_>,
+        wait: Duration,
+        mut ticket: Option<Ticket>,
+        mut attempts: Attempts,
+        started: Instant,
+    ) -> Result<W::Rows> {
         loop {
             let sent = AtomicBool::new(false);
             let result = {
@@ -205,12 +222,7 @@ impl<W: Wire> Lane<W> {
             }
             _ => connection.query(&prepared, params, sent).await,
         };
-        if let Err(Failure::Answered(error)) = &result
-            && error.sqlstate() == Some(sqlstate::INVALID_SQL_STATEMENT_NAME)
-        {
-            connection.forget(sql);
-        }
-        result
+        result.inspect_err(|failure| forget_if_unknown(&connection, sql, failure))
     }
 
     async fn call(
@@ -224,13 +236,20 @@ impl<W: Wire> Lane<W> {
         let again = std::mem::replace(&mut ticket.used, true);
         let oldest = lock(&ticket.session.numbers).oldest();
         let call = connection.call((ticket.number, again), oldest, prepared, params, sent);
-        match call.await {
-            // I11: only a request that was never sent before may move to another session.
-            Err(Failure::Answered(error)) if !again && is_about_session(&error) => {
+        call.await.map_err(|failure| match again {
+            true => failure,
+            false => self.first_failure(ticket, failure),
+        })
+    }
+
+    /// I11: only a request that was never sent before may move to another session.
+    fn first_failure(&self, ticket: &Ticket, failure: Failure) -> Failure {
+        match failure {
+            Failure::Answered(error) if is_about_session(&error) => {
                 self.leave_session(&ticket.session);
-                Err(Failure::SessionGone(error))
+                Failure::SessionGone(error)
             }
-            result => result,
+            failure => failure,
         }
     }
 
@@ -355,6 +374,15 @@ impl<W: Wire> Lane<W> {
                     .has_moved(self.place, connection.endpoint())
         });
         usable.cloned()
+    }
+}
+
+/// Makes the next attempt prepare a statement that the server has lost.
+fn forget_if_unknown<W: Wire>(connection: &Connection<W>, sql: &str, failure: &Failure) {
+    if let Failure::Answered(error) = failure
+        && error.sqlstate() == Some(sqlstate::INVALID_SQL_STATEMENT_NAME)
+    {
+        connection.forget(sql);
     }
 }
 

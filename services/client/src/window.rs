@@ -35,6 +35,11 @@ impl Window {
         }
     }
 
+    /// True if [`Window::admit`] of these ids would return None.
+    pub fn stays(&self, number: u64, oldest: u64) -> bool {
+        (number + 1 - oldest).max(self.needed_max) <= self.size && self.calls + 1 < self.period
+    }
+
     /// Counts a call of request `number`, while `oldest` is the oldest awaited id. Returns the size
     /// that must be set ahead of the call, if it changes.
     pub fn admit(&mut self, number: u64, oldest: u64) -> Option<u64> {

@@ -210,6 +210,11 @@ pub trait Store {
 
     fn scan(&mut self, scan: Scan<'_>, out: &mut Vec<(Bytes, Bytes)>) -> Result<()>;
 
+    /// As `get`, for a row that every transaction reads and few write. A store may keep it at hand.
+    fn get_common(&mut self, key: &'static [u8]) -> Result<Option<Bytes>> {
+        self.get(key, None)
+    }
+
     fn get_for(
         &mut self,
         purpose: Purpose,

@@ -65,6 +65,7 @@ impl<T> Waiters<T> {
         let slot = &mut self.slots[*id as usize % SLOTS];
         let waiter = match slot.take_if(|(own, _)| own == id) {
             Some((_, waiter)) => waiter,
+            None if self.displaced.is_empty() => return None,
             None => self.displaced.remove(id)?,
         };
         self.len -= 1;

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::counting::latency_us;
-use super::forward::{Attempt, awaits_from};
+use super::forward::{Attempt, oldest_awaited, window_of};
 use super::late_requests::LateRequests;
 use super::order::{Order, Ticket};
 use super::plans::{CachedPlan, work_of};
@@ -97,6 +97,8 @@ struct Work {
     plan: Arc<CachedPlan>,
     txn: Arc<SqlTransaction>,
     cancel: Arc<AtomicBool>,
+    /// See [`window_of`].
+    window: Option<u64>,
 }
 
 impl Work {
@@ -185,8 +187,10 @@ impl Calls {
             spares.clear();
         }
         let no_params = std::iter::once(Vec::new());
+        let txn = work_of(std::slice::from_ref(&plan), no_params, context);
         Some(Work {
-            txn: work_of(std::slice::from_ref(&plan), no_params, context),
+            window: window_of(&txn),
+            txn,
             cancel: Arc::default(),
             plan,
         })
@@ -236,7 +240,7 @@ impl Calls {
                 id,
                 task: Task::Run(Arc::clone(&call.work.txn) as _),
                 session,
-                awaits_from: awaits_from(&call.work.txn, session),
+                awaits_from: oldest_awaited(call.work.window, session),
                 seen,
                 cancel: Some(Arc::clone(&call.work.cancel)),
                 waited: Waited {

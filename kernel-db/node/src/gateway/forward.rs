@@ -179,10 +179,16 @@ impl Gateway {
 /// The oldest id of the session that the client of `txn` still awaits, or 0. The window is a setting
 /// in the transaction's context, so it also comes through the gateways of other nodes.
 pub(super) fn awaits_from(txn: &SqlTransaction, session: Option<(u128, u64)>) -> u64 {
-    let oldest = session.and_then(|(_, number)| {
-        let window: u64 = txn.context.as_ref()?.setting(WINDOW)?.parse().ok()?;
-        number.checked_sub(window.checked_sub(1)?)
-    });
+    oldest_awaited(session.and_then(|_| window_of(txn)), session)
+}
+
+/// The number of requests that the client may have in flight, if it has told.
+pub(super) fn window_of(txn: &SqlTransaction) -> Option<u64> {
+    txn.context.as_ref()?.setting(WINDOW)?.parse().ok()
+}
+
+pub(super) fn oldest_awaited(window: Option<u64>, session: Option<(u128, u64)>) -> u64 {
+    let oldest = session.and_then(|(_, number)| number.checked_sub(window?.checked_sub(1)?));
     oldest.unwrap_or(0)
 }
 

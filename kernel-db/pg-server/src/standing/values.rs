@@ -9,7 +9,7 @@ use super::take_row_count;
 use crate::queue::Queue;
 use crate::reply;
 use kernel_base::error::{Error, Result};
-use kernel_sql_types::codec::value::{take, take_borrowed, take_count};
+use kernel_sql_types::codec::value::{take, take_borrowed, take_count, take_int8};
 use kernel_sql_types::{Value, array, binary};
 
 /// A shorter value costs less to copy.
@@ -73,6 +73,10 @@ impl Output<'_> {
         let rest = &mut &reply[..];
         for _ in 0..take_row_count(rest)? {
             for _ in 0..take_count(rest)? {
+                if let Some(int) = take_int8(rest) {
+                    reply::put_int8(self.buffer, int);
+                    continue;
+                }
                 match take_borrowed(rest, true) {
                     Some(bytes) => self.put_bytes(Some(bytes))?,
                     None => self.put_value(&take(reply, rest)?)?,
@@ -99,7 +103,7 @@ impl Output<'_> {
     }
 
     /// `bytes` is a part of the reply.
-    #[inline]
+    #[inline(always)]
     fn put_bytes(&mut self, bytes: Option<&[u8]>) -> Option<()> {
         let length = bytes.map_or(Ok(-1), |bytes| i32::try_from(bytes.len()));
         self.buffer.extend_from_slice(&length.ok()?.to_be_bytes());

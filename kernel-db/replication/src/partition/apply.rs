@@ -5,6 +5,7 @@
 
 use raft::eraftpb::{Entry, EntryType};
 
+use super::decode::Remainder;
 use super::named::{Found, Named, NamedValues};
 use super::patches;
 use kernel_base::error::{Error, Result};
@@ -142,11 +143,13 @@ fn decode<S: StateStore>(
     if !normal || entry.data.is_empty() {
         return Ok((applied, 0));
     }
-    let mut payload = decode_payload(&entry, &mut applied)?;
-    let floor = payload.floor;
+    let Remainder { floor, rare } = decode_payload(&entry, &mut applied)?;
+    let Some(mut payload) = rare else {
+        return Ok((applied, floor));
+    };
     let patched = std::mem::take(&mut payload.patched);
     let sections = std::mem::take(&mut payload.sections);
-    add_plain_parts(payload, &mut applied)?;
+    add_plain_parts(*payload, &mut applied)?;
     for payload::Patched { key, patch } in patched {
         let op = patched_op(key, patches::decode(patch)?, &mut applied);
         applied.ops.push(op);
@@ -166,16 +169,17 @@ pub(super) fn decode_plain(entry: &Entry) -> Option<(AppliedEntry, u64)> {
         term: entry.term,
         ..AppliedEntry::default()
     };
-    let payload = decode_payload(entry, &mut applied).ok()?;
-    let floor = payload.floor;
-    if !payload.patched.is_empty() || !payload.sections.is_empty() {
-        return None;
+    let Remainder { floor, rare } = decode_payload(entry, &mut applied).ok()?;
+    if let Some(payload) = rare {
+        if !payload.patched.is_empty() || !payload.sections.is_empty() {
+            return None;
+        }
+        add_plain_parts(*payload, &mut applied).ok()?;
     }
-    add_plain_parts(payload, &mut applied).ok()?;
     Some((applied, floor))
 }
 
-fn decode_payload(entry: &Entry, applied: &mut AppliedEntry) -> Result<payload::LogPayload> {
+fn decode_payload(entry: &Entry, applied: &mut AppliedEntry) -> Result<Remainder> {
     super::decode::payload(&entry.data, applied).map_err(|error| {
         Error::internal(format!(
             "log entry {} does not decode: {error}",
@@ -185,10 +189,7 @@ fn decode_payload(entry: &Entry, applied: &mut AppliedEntry) -> Result<payload::
 }
 
 /// Adds all of `payload` but its patches and sections.
-#[inline]
 fn add_plain_parts(payload: payload::LogPayload, applied: &mut AppliedEntry) -> Result<()> {
-    applied.ts = payload.ts;
-    applied.ceiling = payload.ceiling;
     for other in payload.ops {
         applied.ops.push(op(other)?);
     }

@@ -9,7 +9,10 @@ use super::apply::payload::{
     LogPayload, Op as LogOp, Put, PutPrepared, Range, Replaced, Section as LogSection,
     op::Kind as OpKind,
 };
-use super::encode::{self, SessionReply};
+use super::encode::{
+    self, NUMBER_FIELD_BYTES_MAX, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_TS, SessionReply,
+    put_number,
+};
 use super::named::Named;
 use super::runs::Run;
 use super::sessions::StoredResponse;
@@ -90,14 +93,17 @@ pub struct Stamp {
 const HELD_RESERVED_MAX: usize = 256;
 
 impl Batch {
-    /// Leaves an empty batch with room for twice as much as this one has.
-    pub fn take(&mut self) -> Self {
-        let next = Self {
-            held: Vec::with_capacity((2 * self.held.len()).min(HELD_RESERVED_MAX)),
-            sessions: Vec::with_capacity((2 * self.sessions.len()).min(HELD_RESERVED_MAX)),
-            ..Self::default()
-        };
-        std::mem::replace(self, next)
+    /// Empties a batch that has been encoded, and returns its replies. It keeps room for twice as many.
+    pub fn restart(&mut self) -> Vec<Held> {
+        self.sessions.clear();
+        self.sessions.shrink_to(HELD_RESERVED_MAX);
+        if !self.prepared.is_empty() {
+            self.prepared = HashMap::new();
+        }
+        self.bytes = 0;
+        self.wanted = false;
+        let room = (2 * self.held.len()).min(HELD_RESERVED_MAX);
+        std::mem::replace(&mut self.held, Vec::with_capacity(room))
     }
 
     pub fn add_outcome(&mut self, session: u128, number: u64, outcome: &StoredResponse) {
@@ -141,6 +147,45 @@ impl Batch {
         sections: Vec<Section>,
         named: &HashMap<Bytes, Named>,
     ) -> Vec<u8> {
+        let is_plain = sections.is_empty()
+            && self.replaced.is_empty()
+            && self.patches.is_empty()
+            && self.evicted.is_empty()
+            && self.runs.is_empty();
+        let rare = (!is_plain).then(|| self.take_rare_fields(&mut ops, sections, named));
+        // A message may come in pieces: the fields with many parts are encoded without being built first.
+        let writes = |op: &Op| match op {
+            Op::Put { key, .. } if !self.prepared.is_empty() => {
+                self.prepared.get(key).map_or(&[][..], Vec::as_slice)
+            }
+            _ => &[],
+        };
+        let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
+        let replies: usize = self.sessions.iter().map(SessionReply::encoded_len).sum();
+        let head = 3 * NUMBER_FIELD_BYTES_MAX + rare.as_ref().map_or(0, LogPayload::encoded_len);
+        let mut data = Vec::with_capacity(head + changes + replies);
+        put_number(&mut data, PAYLOAD_TS, stamp.ts);
+        put_number(&mut data, PAYLOAD_CEILING, stamp.ceiling);
+        put_number(&mut data, PAYLOAD_FLOOR, stamp.floor);
+        if let Some(rare) = rare {
+            rare.encode_raw(&mut data);
+        }
+        for op in &ops {
+            encode::op(&mut data, op, writes(op));
+        }
+        for reply in &self.sessions {
+            reply.encode(&mut data);
+        }
+        data
+    }
+
+    /// The fields that most entries lack. The changes that have a patch move there from `ops`.
+    fn take_rare_fields(
+        &mut self,
+        ops: &mut Vec<Op>,
+        sections: Vec<Section>,
+        named: &HashMap<Bytes, Named>,
+    ) -> LogPayload {
         let log_section = |section: Section| LogSection {
             ts: section.ts,
             ops: section
@@ -157,33 +202,13 @@ impl Batch {
                 kind: Some(OpKind::StagedRun(run.chunk)),
             }],
         });
-        let rare = LogPayload {
+        LogPayload {
             replaced: self.replaced.drain(..).map(replaced).collect(),
-            patched: super::patches::take(&mut ops, std::mem::take(&mut self.patches)),
-            ts: stamp.ts,
-            ceiling: stamp.ceiling,
+            patched: super::patches::take(ops, std::mem::take(&mut self.patches)),
             evicted: std::mem::take(&mut self.evicted),
-            floor: stamp.floor,
             sections: sections.into_iter().map(log_section).chain(runs).collect(),
             ..LogPayload::default()
-        };
-        // A message may come in pieces: the fields with many parts are encoded without being built first.
-        let writes = |op: &Op| match op {
-            Op::Put { key, .. } => self.prepared.get(key).map_or(&[][..], Vec::as_slice),
-            _ => &[],
-        };
-        let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
-        let replies: usize = self.sessions.iter().map(SessionReply::encoded_len).sum();
-        let length = rare.encoded_len() + changes + replies;
-        let mut data = Vec::with_capacity(length);
-        rare.encode_raw(&mut data);
-        for op in &ops {
-            encode::op(&mut data, op, writes(op));
         }
-        for reply in self.sessions.drain(..) {
-            reply.encode(&mut data);
-        }
-        data
     }
 }
 

@@ -81,6 +81,9 @@ impl Changes {
     /// The batch that is about to be closed leaves these keys as they were. They were updated all the same, some at a time of their own:
     /// the first updater wins.
     pub fn rewritten(&mut self, entry_ts: u64, keys: Vec<(Bytes, Option<u64>)>) {
+        if keys.is_empty() {
+            return;
+        }
         let mut by_ts: BTreeMap<u64, Vec<Op>> = BTreeMap::new();
         for (key, ts) in keys {
             let ops = by_ts.entry(ts.unwrap_or(entry_ts)).or_default();
@@ -101,7 +104,9 @@ impl Changes {
 
     /// The open batch was closed with these changes.
     pub fn closed(&mut self, entry_ts: u64, ops: &[Op], sections: &[Section]) {
-        self.open.clear();
+        if self.seen > 0 {
+            self.open.clear();
+        }
         self.seen = 0;
         self.push(entry_ts, entry_ts, ops);
         for section in sections {

@@ -1,4 +1,4 @@
-//! Reads the puts, deletes and stored responses of a log payload without an intermediate message.
+//! Reads the timestamps, puts, deletes and stored responses of a log payload without an intermediate message.
 //!
 //! They are most of an entry, and `encode` writes them in one run and in one form. Everything else,
 //! and any of them in another form, is left to the generated decoder.
@@ -9,21 +9,37 @@ use prost::{DecodeError, Message as _};
 
 use super::apply::payload::LogPayload;
 use super::encode::{
-    OP_DELETE, OP_PUT, PAYLOAD_OP, PAYLOAD_SESSION, PUT_FRESH, PUT_KEY, PUT_VALUE,
-    SESSION_AWAITS_FROM, SESSION_ID, SESSION_NUMBER, SESSION_REPLY,
+    OP_DELETE, OP_PUT, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_OP, PAYLOAD_SESSION, PAYLOAD_TS,
+    PUT_FRESH, PUT_KEY, PUT_VALUE, SESSION_AWAITS_FROM, SESSION_ID, SESSION_NUMBER, SESSION_REPLY,
 };
 use kernel_storage::{AppliedEntry, Op, SessionRecord};
 
 /// Room for the changes of a typical small entry.
 const OPS_RESERVED: usize = 8;
 
-/// Adds the first changes and responses of `data` to `entry`. Returns the payload without them.
-pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<LogPayload, DecodeError> {
+/// What [`payload`] does not add to its entry.
+pub struct Remainder {
+    pub floor: u64,
+    /// None if the payload has no other fields.
+    pub rare: Option<Box<LogPayload>>,
+}
+
+/// Adds the timestamps of `data`, and its first changes and responses, to `entry`.
+pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<Remainder, DecodeError> {
     let mut rest = &data[..];
+    let mut take_number = |key| {
+        let (number, after) = number_field(rest, key).unwrap_or((0, rest));
+        rest = after;
+        number
+    };
+    entry.ts = take_number(PAYLOAD_TS);
+    entry.ceiling = take_number(PAYLOAD_CEILING);
+    let mut floor = take_number(PAYLOAD_FLOOR);
+    let mut before = rest;
     while let Some(after) = skip_other_field(rest) {
         rest = after;
     }
-    let mut payload = LogPayload::decode(data.slice(..data.len() - rest.len()))?;
+    before = &before[..before.len() - rest.len()];
     entry.ops.reserve(OPS_RESERVED);
     while let Some((op, after)) = row_change(data, rest) {
         entry.ops.push(op);
@@ -32,10 +48,24 @@ pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<LogPayload, Dec
     while let Some(after) = add_response(data, rest, entry) {
         rest = after;
     }
-    if !rest.is_empty() {
-        payload.merge(data.slice_ref(rest))?;
+    if before.is_empty() && rest.is_empty() {
+        return Ok(Remainder { floor, rare: None });
     }
-    Ok(payload)
+    let mut rare = Box::new(LogPayload {
+        ts: entry.ts,
+        ceiling: entry.ceiling,
+        floor,
+        ..LogPayload::default()
+    });
+    rare.merge(data.slice_ref(before))?;
+    rare.merge(data.slice_ref(rest))?;
+    entry.ts = rare.ts;
+    entry.ceiling = rare.ceiling;
+    floor = rare.floor;
+    Ok(Remainder {
+        floor,
+        rare: Some(rare),
+    })
 }
 
 /// The bytes after the first field, if that has a one-byte key and is no change or response.

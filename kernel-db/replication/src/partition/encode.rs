@@ -19,6 +19,9 @@ pub const fn number_field(number: u8) -> u8 {
     number << 3
 }
 
+pub const PAYLOAD_TS: u8 = number_field(1);
+pub const PAYLOAD_CEILING: u8 = number_field(2);
+pub const PAYLOAD_FLOOR: u8 = number_field(6);
 pub const PAYLOAD_OP: u8 = bytes_field(3);
 pub const PAYLOAD_SESSION: u8 = bytes_field(4);
 pub const OP_PUT: u8 = bytes_field(1);
@@ -60,6 +63,23 @@ pub fn put_head(out: &mut Vec<u8>, field: u8, length: usize) {
     encode_varint(length as u64, out);
 }
 
+/// The most bytes that [`put_number`] appends.
+pub const NUMBER_FIELD_BYTES_MAX: usize = 11;
+
+/// Appends a field that holds a number. As in the generated encoder, 0 takes no bytes.
+#[inline]
+pub fn put_number(out: &mut Vec<u8>, field: u8, mut number: u64) {
+    if number == 0 {
+        return;
+    }
+    out.push(field);
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
 /// Bytes that `writes` add to a prepared record.
 #[inline]
 pub fn writes_len(writes: &[Write]) -> usize {
@@ -87,6 +107,7 @@ fn op_lens(op: &Op, writes: &[Write]) -> (usize, usize) {
 }
 
 /// Bytes that `op` appends.
+#[inline]
 pub fn op_len(op: &Op, writes: &[Write]) -> usize {
     field_len(op_lens(op, writes).0)
 }
@@ -101,7 +122,9 @@ pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
             put_field(out, PUT_KEY, key);
             put_head(out, PUT_VALUE, value.len() + writes_len(writes));
             out.extend_from_slice(value);
-            message::encode_repeated(RECORD_WRITES, writes, out);
+            if !writes.is_empty() {
+                message::encode_repeated(RECORD_WRITES, writes, out);
+            }
             if *fresh {
                 out.extend_from_slice(&[PUT_FRESH, 1]);
             }
@@ -199,8 +222,12 @@ mod tests {
         fn what_is_written_decodes(
             ops in proptest::collection::vec(any_op(), 0..20),
             replies in proptest::collection::vec((any::<u128>(), any::<u64>(), 0..300_u64, bytes()), 0..20),
+            stamps in prop::array::uniform3(prop_oneof![Just(0), any::<u64>()]),
         ) {
             let mut data = Vec::new();
+            for (field, number) in [PAYLOAD_TS, PAYLOAD_CEILING, PAYLOAD_FLOOR].into_iter().zip(stamps) {
+                put_number(&mut data, field, number);
+            }
             for op in &ops {
                 let before = data.len();
                 super::op(&mut data, op, &[]);
@@ -215,6 +242,8 @@ mod tests {
             }
             let mut fast = kernel_storage::AppliedEntry::default();
             let rest = super::super::decode::payload(&data.clone().into(), &mut fast).unwrap();
+            prop_assert_eq!([fast.ts, fast.ceiling, rest.floor], stamps);
+            let rest = rest.rare.unwrap_or_default();
             fast.ops.extend(rest.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()));
             prop_assert_eq!(&fast.ops, &ops);
             prop_assert_eq!(fast.sessions.len() + rest.sessions.len(), replies.len());
@@ -224,6 +253,7 @@ mod tests {
                 prop_assert_eq!(fast.released.contains(&(*session, *awaits_from)), *awaits_from > 0);
             }
             let read = payload::LogPayload::decode(Bytes::from(data)).unwrap();
+            prop_assert_eq!([read.ts, read.ceiling, read.floor], stamps);
             let back: Vec<Op> = read.ops.into_iter().map(|op| super::super::apply::op(op).unwrap()).collect();
             prop_assert_eq!(back, ops);
             prop_assert_eq!(read.sessions.len(), replies.len());

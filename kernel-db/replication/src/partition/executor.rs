@@ -501,16 +501,15 @@ impl<S: StateStore> Executor<S> {
         self.doubt.sealed(index, ts);
         self.partners.seal(ts, &mut ops);
         (self.close_first, self.deferred) = (false, 0);
-        let mut batch = self.batch.take();
-        batch.stamp(ts);
+        self.batch.stamp(ts);
         let stamp = Stamp { ts, ceiling, floor };
-        let data = batch.encode(&stamp, ops, sections, &named);
+        let data = self.batch.encode(&stamp, ops, sections, &named);
         self.in_flight.push_back(InFlight {
             index,
             ts,
             ceiling,
             proposed_us: now.mono_us,
-            held: batch.held,
+            held: self.batch.restart(),
         });
         data
     }

@@ -4,7 +4,7 @@
 //! What holds: those that one event wakes run in the order in which they came; nothing of a waiting request is proposed;
 //! all of them are counted among the leader's requests, whose number is bounded (`queue_max`, and `Task::ends_waits` past it).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel_base::transaction::Line;
 
@@ -96,14 +96,17 @@ impl Waits {
         self.lines.leave_unless_parked(id);
     }
 
-    /// The waiters that have become the first of their lines. They must run.
-    pub fn promoted(&mut self, now_us: u64) -> Vec<Request> {
-        let mut promoted = Vec::new();
+    /// Queues the waiters that have become the first of their lines.
+    #[inline]
+    pub fn promote(&mut self, now_us: u64, queue: &mut VecDeque<Request>) {
         while let Some(arrival) = self.lines.promote() {
-            let waiter = self.stop_watching(arrival);
-            promoted.extend(waiter.map(|waiter| waiter.waited_until(now_us).0));
+            self.wake(arrival, now_us, queue);
         }
-        promoted
+    }
+
+    fn wake(&mut self, arrival: u64, now_us: u64, queue: &mut VecDeque<Request>) {
+        let waiter = self.stop_watching(arrival);
+        queue.extend(waiter.map(|waiter| waiter.waited_until(now_us).0));
     }
 
     /// True if anybody waits for a change.
@@ -111,18 +114,19 @@ impl Waits {
         !self.watches.is_empty() || !self.standing.watches().is_empty()
     }
 
-    /// `written` was written: who waited for it, in order.
-    pub fn changed(&mut self, written: &[Span], now_us: u64) -> Vec<Request> {
+    /// Queues the requests that wait for a change in `written`, in order.
+    pub fn changed(&mut self, written: &[Span], now_us: u64, queue: &mut VecDeque<Request>) {
         self.standing.changed(written);
         if self.watches.is_empty() {
-            return Vec::new();
+            return;
         }
         let mut woken = BTreeSet::new();
         for span in written {
             self.watches.met(span, &mut woken);
         }
-        let woken = woken.into_iter().filter_map(|n| self.stop_watching(n));
-        woken.map(|w| w.waited_until(now_us).0).collect()
+        for arrival in woken {
+            self.wake(arrival, now_us, queue);
+        }
     }
 
     /// The requests that wait for a change, and the keys that they have read.

@@ -93,6 +93,7 @@ impl Watches {
     }
 
     /// As `met`. It visits a watcher once for each of its segments.
+    #[inline]
     pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
         self.prefixes.for_each_watcher(span, &mut visit);
         if self.segments.is_empty() {

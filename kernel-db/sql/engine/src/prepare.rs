@@ -456,8 +456,18 @@ impl Prepared {
 impl PreparedExpr {
     #[inline]
     pub fn eval(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
-        let compile = || compiled::Expression::compile(&self.expr);
-        self.code.get_or_init(compile).eval(ctx, params)
+        self.code().eval(ctx, params)
+    }
+
+    /// True only for true: NULL counts as false.
+    #[inline]
+    pub(super) fn holds(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<bool> {
+        self.code().holds(ctx, params)
+    }
+
+    #[inline]
+    fn code(&self) -> &compiled::Expression {
+        (self.code).get_or_init(|| compiled::Expression::compile(&self.expr))
     }
 
     pub fn routing(&self) -> &Routing {

@@ -184,7 +184,7 @@ fn run_to_reply(plan: &Prepared, params: &[Value], ctx: &mut ExecCtx<'_>) -> Res
         plan.run_first::<exec::compiled::Rows>(usize::MAX, ctx, params)
     })?;
     exec::before_commit(ctx)?;
-    Ok(exec::reply::encode_one(rows, &notices))
+    Ok(exec::reply::encode_one(&rows, &notices))
 }
 
 /// Runs a statement, and ends it: its events, notices and changes of settings leave `ctx`.

@@ -180,7 +180,7 @@ pub(crate) fn check_version(
     planned: u64,
     depends_on: impl Fn(Key) -> bool,
 ) -> Result<()> {
-    let row = store.get(&VERSION_KEY, None)?;
+    let row = store.get_common(&VERSION_KEY)?;
     let version = version_of(row.as_deref());
     if version <= planned || is_unaffected(row.as_deref(), planned, |key| depends_on(Key(key))) {
         return Ok(());

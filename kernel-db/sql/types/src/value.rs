@@ -90,7 +90,16 @@ impl Value {
     }
 
     /// Bytes it takes in a result, roughly.
+    #[inline]
     pub fn bytes(&self) -> usize {
+        match self {
+            _ if self.is_plain() => 8,
+            Value::Bytea(bytes) => bytes.len(),
+            _ => self.bytes_of_any(),
+        }
+    }
+
+    fn bytes_of_any(&self) -> usize {
         match self {
             Value::Text(text)
             | Value::Bpchar(text)
@@ -163,6 +172,10 @@ impl Value {
     pub fn is_of(&self, data_type: DataType) -> bool {
         match (self, data_type) {
             (Value::Null, _)
+            | (Value::Int4(_), DataType::Int4)
+            | (Value::Int8(_), DataType::Int8)
+            | (Value::Timestamptz(_), DataType::Timestamptz)
+            | (Value::Bytea(_), DataType::Bytea)
             | (Value::Text(_), DataType::Varchar | DataType::Name | DataType::Char)
             | (Value::Record(_), DataType::Record)
             | (Value::Oid(_), DataType::Xid) => true,

@@ -14,11 +14,12 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use futures::future::{join, maybe_done, poll_immediate};
+use tokio::sync::mpsc::error::TryRecvError;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::feed::Route;
+use super::feed::{Feed, Route};
 use super::repeated::Repeated;
 use super::{Call, Client, FOLLOW_INTERVAL, of_read};
 use crate::answer::Rows;
@@ -26,9 +27,9 @@ use crate::cluster::{Place, ServerKind};
 use crate::connection::{OwnedParams, SessionStart};
 use crate::error::{Class, Error, Result};
 use crate::key::PartitionKey;
-use crate::lane::Lane;
+use crate::lane::{Held, Lane};
 use crate::retry::{Attempts, Failure, Repeatable, is_about_session};
-use crate::wire::Pushed;
+use crate::wire::{Pushed, Serving};
 
 /// After results of this size the client confirms them, so that the leader releases their stored
 /// responses before it writes them to its state store.
@@ -255,22 +256,31 @@ impl StandingCall {
             return Box::pin(join(called, self.next_within(wait))).await;
         };
         let feed = Arc::clone(&registered.route.feed);
-        feed.connection.wire.hold_next_response();
-        let called = (feed.lane).query_waiting(call.sql, call.params, Repeatable::No, wait);
-        let mut called = pin!(maybe_done(called));
-        let mut next = pin!(self.next_within(wait));
-        let next = poll_fn(|cx| {
-            let _ = called.as_mut().poll(cx);
-            next.as_mut().poll(cx)
-        });
-        let next = next.await;
-        if poll_immediate(called.as_mut()).await.is_none() {
-            // No result has carried the response.
-            feed.connection.wire.release_responses();
-            called.as_mut().await;
+        let started = Instant::now();
+        let mut held = (feed.lane).begin_held(&feed.connection, call.sql, call.params);
+        let mut next = pin!(self.next_until(started.checked_add(wait)));
+        let mut received = None;
+        if let Some(held) = &mut held {
+            received = poll_fn(|cx| match (next.as_mut().poll(cx), held.is_stuck(cx)) {
+                (Poll::Ready(received), _) => Poll::Ready(Some(received)),
+                (Poll::Pending, true) => Poll::Ready(None),
+                (Poll::Pending, false) => Poll::Pending,
+            })
+            .await;
+            if let Some(rows) = received.as_ref().and_then(|_| held.take_rows())
+                && let Some(received) = received
+            {
+                return (Ok(rows), received);
+            }
         }
-        let called = called.take_output().expect("it was just awaited");
-        (called, next)
+        let next = async {
+            match received {
+                Some(received) => received,
+                None => next.await,
+            }
+        };
+        // In a box: futures of calls stay small.
+        Box::pin(finish_exchange(&feed, held, call, (started, wait), next)).await
     }
 
     /// Ends the call, and returns the results that it has produced and not yet returned.
@@ -380,13 +390,15 @@ impl StandingCall {
             }
         };
         registered.renew_credits(self.position.next, self.statement.options.credits);
+        let is_alone = self.statement.options.is_alone;
+        let serving = is_alone.then(|| registered.route.feed.connection.wire.serving());
         let pushed = loop {
             if let Some(deadline) =
                 deadline.filter(|deadline| *deadline < registered.timer.deadline())
             {
                 registered.timer.as_mut().reset(deadline);
             }
-            if let Some(pushed) = poll_fn(|cx| registered.poll(cx)).await? {
+            if let Some(pushed) = poll_fn(|cx| registered.poll(serving.as_ref(), cx)).await? {
                 break pushed;
             }
             let now = Instant::now();
@@ -403,6 +415,7 @@ impl StandingCall {
                 return Ok(None);
             }
         };
+        drop(serving);
         let id = pushed.request;
         match pushed.result {
             Some(result) if id == self.position.next => {
@@ -431,8 +444,23 @@ impl StandingCall {
 
 impl Registered {
     /// The next result, or None when the timer has run out.
-    fn poll(&mut self, cx: &mut std::task::Context<'_>) -> Poll<Result<Option<Pushed>, Failure>> {
-        if let Poll::Ready(pushed) = self.route.results.poll_recv(cx) {
+    fn poll(
+        &mut self,
+        serving: Option<&Serving>,
+        cx: &mut std::task::Context<'_>,
+    ) -> Poll<Result<Option<Pushed>, Failure>> {
+        let pushed = match serving {
+            None => self.route.results.poll_recv(cx),
+            // With its waker at the channel, it would wake itself.
+            Some(serving) => {
+                serving.poll(cx);
+                match self.route.results.try_recv() {
+                    Err(TryRecvError::Empty) => Poll::Pending,
+                    pushed => Poll::Ready(pushed.ok()),
+                }
+            }
+        };
+        if let Poll::Ready(pushed) = pushed {
             return Poll::Ready(pushed.map(Some).ok_or_else(lost));
         }
         ready!(self.timer.as_mut().poll(cx));
@@ -468,6 +496,29 @@ impl Registered {
             self.route.return_credits(next);
         }
     }
+}
+
+/// Runs the rest of a call beside `next`, the wait for a result that may carry its response.
+async fn finish_exchange<T>(
+    feed: &Feed,
+    held: Option<Held>,
+    call: Call<'_>,
+    (started, wait): (Instant, Duration),
+    next: impl Future<Output = T>,
+) -> (Result<Rows>, T) {
+    feed.connection.wire.hold_next_response();
+    let called = (feed.lane).finish_held(held, call.sql, call.params, wait, started.into_std());
+    let mut called = pin!(maybe_done(called));
+    let mut next = pin!(next);
+    let next = poll_fn(|cx| {
+        let _ = called.as_mut().poll(cx);
+        next.as_mut().poll(cx)
+    });
+    let next = next.await;
+    let is_answered = poll_immediate(called.as_mut()).await.is_some();
+    feed.connection.wire.stop_holding(is_answered);
+    called.as_mut().await;
+    (called.take_output().expect("it was just awaited"), next)
 }
 
 fn lost() -> Failure {

@@ -1,4 +1,4 @@
-//! The lean connection: an output buffer, a queue of waiters, and one task that serves the socket.
+//! The lean connection: an output buffer, a queue of waiters, and a [socket] that one task serves.
 //!
 //! A request is encoded straight into the buffer. The task writes all that has gathered there at once,
 //! and gives each response to the oldest waiter. It gives each pushed result to the route of its
@@ -7,26 +7,28 @@
 //! A node of protocol 14 pushes nothing. For it, the connection always has an `AWAIT ALL` open, whose
 //! rows are the results. The node completes that when any other request arrives.
 
+mod socket;
+
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Wake, ready};
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use foldhash::HashMap;
 use postgres_protocol::message::frontend;
-use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::oneshot;
+use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::AbortHandle;
 use tokio_postgres::Config;
 use tokio_postgres::types::{IsNull, Type};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::decoder::{Decoder, Event, PUSH_MESSAGE, Pushed, Response};
+pub use self::socket::Serving;
+use self::socket::{Socket, Wakers};
+use super::decoder::{PUSH_MESSAGE, Pushed, Response};
 use super::handover::{self, LoggedIn};
 use super::{Library, Stream, Wire, WireError};
 use crate::answer::Rows;
@@ -36,10 +38,6 @@ use crate::login::Dial;
 use crate::retry::Failure;
 use crate::target::Endpoint;
 
-/// The room for one read.
-const READ_BYTES: usize = 16 << 10;
-/// A buffer that has grown past this is given back when it is empty.
-const BUFFER_KEPT_BYTES: usize = 1 << 20;
 /// The end of Bind, which asks for binary results, then Execute and Sync.
 const BINARY_RESULTS: &[u8] = &[0, 1, 0, 1];
 const EXECUTE_AND_SYNC: &[u8] = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04";
@@ -54,6 +52,11 @@ pub struct Lean {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
+    /// None once the connection has ended. It is locked before `state`.
+    socket: Mutex<Option<Socket>>,
+    wakers: Arc<Wakers>,
+    /// A user [serves](Serving) the socket.
+    is_served: AtomicBool,
     is_closed: AtomicBool,
 }
 
@@ -69,8 +72,8 @@ struct State {
     holds_next: bool,
     /// The messages of an `AWAIT ALL`, if one must always be open.
     await_all: Option<BytesMut>,
-    /// The task, while it has nothing to write.
-    task: Option<Waker>,
+    /// The socket has nothing to write, so a new request needs a wake-up.
+    is_idle: bool,
     is_dropped: bool,
     /// Why the connection has ended.
     cause: Option<String>,
@@ -89,6 +92,22 @@ pub struct LeanStatement {
     pub columns: Arc<[Type]>,
     connection: Weak<Shared>,
 }
+
+impl LeanStatement {
+    #[inline]
+    fn rows_of(&self, response: Response) -> Result<Rows, WireError> {
+        if !response.cells.is_empty() && response.width != self.columns.len() {
+            return Err(WireError::Local(
+                "a row does not match its statement".into(),
+            ));
+        }
+        let columns = Arc::clone(&self.columns);
+        Ok(Rows::new(columns, response.body, response.cells))
+    }
+}
+
+/// A query that awaits its response.
+pub struct Begun(oneshot::Receiver<Response>);
 
 /// Removes a request whose encoding fails or panics.
 struct Unfinished<'o> {
@@ -109,6 +128,18 @@ impl Shared {
         waiter: Option<Waiter>,
         encode: impl FnOnce(&mut BytesMut, &mut bool) -> Result<(), String>,
     ) -> Result<(), WireError> {
+        if self.append(waiter, encode)? {
+            self.wakers.wake_by_ref();
+        }
+        Ok(())
+    }
+
+    /// As `send`, without the wake-up. Returns true if the socket needs one.
+    fn append(
+        &self,
+        waiter: Option<Waiter>,
+        encode: impl FnOnce(&mut BytesMut, &mut bool) -> Result<(), String>,
+    ) -> Result<bool, WireError> {
         let mut guard = lock(&self.state);
         let state = &mut *guard;
         if let Some(cause) = &state.cause {
@@ -125,10 +156,7 @@ impl Shared {
         if let Some(waiter) = waiter {
             state.waiters.push_back(waiter);
         }
-        let task = state.task.take();
-        drop(guard);
-        task.into_iter().for_each(Waker::wake);
-        Ok(())
+        Ok(std::mem::take(&mut state.is_idle))
     }
 
     async fn request(
@@ -137,7 +165,13 @@ impl Shared {
     ) -> Result<Response, WireError> {
         let (sender, receiver) = oneshot::channel();
         self.send(Some(Waiter::Caller(sender)), encode)?;
-        let Ok(mut response) = receiver.await else {
+        self.outcome(receiver.await.ok())
+    }
+
+    /// `response` is None if the connection has ended without one.
+    #[inline]
+    fn outcome(&self, response: Option<Response>) -> Result<Response, WireError> {
+        let Some(mut response) = response else {
             let cause = lock(&self.state).cause.clone();
             return Err(WireError::Closed(cause.unwrap_or_default()));
         };
@@ -162,6 +196,8 @@ impl Shared {
         state.cause.get_or_insert(cause);
         state.waiters.clear();
         state.routes.clear();
+        drop(state);
+        self.wakers.wake_both();
     }
 }
 
@@ -222,25 +258,57 @@ fn put_length(out: &mut BytesMut, at: usize, uncounted: usize) -> Result<(), Str
 impl Lean {
     fn spawn(logged_in: LoggedIn) -> Self {
         let shared = Arc::new(Shared::default());
-        let mut task = Task {
-            stream: logged_in.stream,
-            shared: Arc::clone(&shared),
-            input: BytesMut::new(),
-            decoder: Decoder::default(),
-            out: BytesMut::new(),
-            is_flushed: true,
-        };
-        let task = tokio::spawn(async move {
-            if let Err(error) = poll_fn(|cx| task.poll(cx)).await {
-                task.shared.close(error.to_string());
-            }
-        });
+        let task = socket::spawn(&shared, logged_in.stream);
         Self {
             shared,
             offer: logged_in.offer,
             statements: AtomicU64::new(0),
-            task: task.abort_handle(),
+            task,
         }
+    }
+
+    /// Lets the connection's only user serve the socket.
+    pub fn serving(&self) -> Serving {
+        Serving(Arc::clone(&self.shared))
+    }
+
+    /// Appends a query whose response the server is to send only with a pushed result. The request
+    /// leaves when the caller serves the socket, or polls the response.
+    pub fn begin_held(
+        &self,
+        statement: &LeanStatement,
+        params: Params<'_>,
+    ) -> Result<Begun, WireError> {
+        let (sender, receiver) = oneshot::channel();
+        self.shared.append(Some(Waiter::Caller(sender)), |out, _| {
+            put_call(out, &statement.name, &statement.params, params)?;
+            put_control(out, b"h");
+            Ok(())
+        })?;
+        Ok(Begun(receiver))
+    }
+
+    /// The result of [`Self::begin_held`]. A caller that serves the socket must do that first.
+    pub fn poll_begun(
+        &self,
+        Begun(receiver): &mut Begun,
+        statement: &LeanStatement,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Rows, WireError>> {
+        let response = match receiver.try_recv() {
+            // With its waker at the channel, it would wake itself.
+            Err(TryRecvError::Empty) if self.shared.is_served.load(Ordering::Relaxed) => {
+                return Poll::Pending;
+            }
+            Err(TryRecvError::Empty) => {
+                if !lock(&self.shared.state).out.is_empty() {
+                    self.shared.wakers.wake_by_ref();
+                }
+                ready!(Pin::new(receiver).poll(cx)).ok()
+            }
+            response => response.ok(),
+        };
+        Poll::Ready(statement.rows_of(self.shared.outcome(response)?))
     }
 
     /// Runs a statement that is not retained, with the parameter types of `like`.
@@ -307,10 +375,13 @@ impl Lean {
         lock(&self.shared.state).holds_next = true;
     }
 
-    /// Takes [`Self::hold_next_response`] back.
-    pub fn release_responses(&self) {
+    /// Takes [`Self::hold_next_response`] back. Unless the query `is_answered`, the server is to send
+    /// the responses that it holds.
+    pub fn stop_holding(&self, is_answered: bool) {
         lock(&self.shared.state).holds_next = false;
-        self.control(b"r");
+        if !is_answered {
+            self.control(b"r");
+        }
     }
 
     /// Opens an `AWAIT ALL`, and from now on another whenever none is open. `credits` names a call
@@ -421,17 +492,7 @@ impl Wire for Lean {
             }
             Ok(())
         });
-        let response = request.await?;
-        if !response.cells.is_empty() && response.width != statement.columns.len() {
-            return Err(WireError::Local(
-                "a row does not match its statement".into(),
-            ));
-        }
-        Ok(Rows::new(
-            Arc::clone(&statement.columns),
-            response.body,
-            response.cells,
-        ))
+        statement.rows_of(request.await?)
     }
 
     async fn simple(&self, sql: &str) -> Result<Option<String>, WireError> {
@@ -464,92 +525,6 @@ async fn user_types(sql: &str, endpoint: &Endpoint) -> Result<(Vec<Type>, Vec<Ty
         .iter()
         .map(|column| column.type_().clone());
     Ok((statement.params().to_vec(), columns.collect()))
-}
-
-/// Serves the socket. Dropping it ends all requests and routes.
-struct Task {
-    stream: Box<dyn Stream>,
-    shared: Arc<Shared>,
-    input: BytesMut,
-    decoder: Decoder,
-    /// What is being written.
-    out: BytesMut,
-    is_flushed: bool,
-}
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.shared.close("connection closed".into());
-    }
-}
-
-impl Task {
-    /// It reads while a write waits, because the server may wait for that. It also reads before it
-    /// reports a failed write: the server's last message names the cause.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        loop {
-            let written = self.poll_write(cx);
-            if self.input.is_empty() && self.input.capacity() > BUFFER_KEPT_BYTES {
-                self.input = BytesMut::new();
-            }
-            self.input.reserve(READ_BYTES);
-            match pin!(self.stream.read_buf(&mut self.input)).poll(cx)? {
-                Poll::Ready(0) => return Poll::Ready(Ok(())),
-                Poll::Ready(_) => self.distribute()?,
-                Poll::Pending => return written,
-            }
-        }
-    }
-
-    /// It is ready when a dropped connection has had its last response.
-    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        loop {
-            while !self.out.is_empty() {
-                match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.out))? {
-                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                    all if all == self.out.len() => self.out.clear(),
-                    some => self.out.advance(some),
-                }
-            }
-            if !self.is_flushed {
-                ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-                self.is_flushed = true;
-                if self.out.capacity() > BUFFER_KEPT_BYTES {
-                    self.out = BytesMut::new();
-                }
-            }
-            let mut state = lock(&self.shared.state);
-            if state.is_dropped && state.waiters.is_empty() {
-                if state.cause.replace("connection closed".into()).is_some() {
-                    return Poll::Ready(Ok(()));
-                }
-                frontend::terminate(&mut state.out);
-            }
-            if state.out.is_empty() {
-                state.task.get_or_insert_with(|| cx.waker().clone());
-                return Poll::Pending;
-            }
-            std::mem::swap(&mut state.out, &mut self.out);
-            self.is_flushed = false;
-        }
-    }
-
-    fn distribute(&mut self) -> io::Result<()> {
-        let mut state = lock(&self.shared.state);
-        loop {
-            let is_await_all = matches!(state.waiters.front(), Some(Waiter::AwaitAll));
-            match self.decoder.next(&mut self.input, is_await_all)? {
-                None => return Ok(()),
-                Some(Event::Response(response)) => state.answer(response)?,
-                Some(Event::Pushed(pushed)) => {
-                    if let Some(route) = state.routes.get(&pushed.call) {
-                        // A call that is being dropped needs no result.
-                        let _ = route.send(pushed);
-                    }
-                }
-            }
-        }
-    }
 }
 
 impl State {

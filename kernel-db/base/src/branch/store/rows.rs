@@ -125,6 +125,10 @@ impl Store for BranchStore<'_> {
         }
     }
 
+    fn get_common(&mut self, key: &'static [u8]) -> Result<Option<Bytes>> {
+        self.get(key, None)
+    }
+
     fn get_for(
         &mut self,
         purpose: Purpose,

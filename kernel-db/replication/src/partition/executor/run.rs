@@ -237,20 +237,15 @@ impl<S: StateStore> Executor<S> {
     /// batch of what woke them; what they are told leaves when that is committed (I4).
     pub(super) fn wake(&mut self, config: &ReplicaConfig, now: Now) {
         if !self.overlay.written.is_empty() {
-            let mut written = std::mem::take(&mut self.overlay.written);
+            let written = &mut self.overlay.written;
             if config.injected.is(InjectedBug::LostWakeUp) {
                 written.truncate(1);
             }
-            for request in self.waits.changed(&written, now.mono_us) {
-                self.queue.push_back(request);
-            }
+            self.waits.changed(written, now.mono_us, &mut self.queue);
             written.clear();
-            self.overlay.written = written;
             self.queue_woken_if_due();
         }
-        for request in self.waits.promoted(now.mono_us) {
-            self.queue.push_back(request);
-        }
+        self.waits.promote(now.mono_us, &mut self.queue);
         self.overlay.watched = self.waits.watching();
     }
 
@@ -272,7 +267,7 @@ impl<S: StateStore> Executor<S> {
         self.touch_standing_sessions(now);
         let (over, again) = self.waits.due(now.mono_us);
         self.queue.extend(over);
-        self.queue.extend(self.waits.promoted(now.mono_us));
+        self.waits.promote(now.mono_us, &mut self.queue);
         for request in again {
             self.requests -= 1;
             let (id, result) = (request.id, Err(still_waiting()));
@@ -282,6 +277,7 @@ impl<S: StateStore> Executor<S> {
 }
 
 /// What a client is to be told takes its memory here: without room it is an error, and every write is undone.
+#[inline]
 pub(super) fn run_once(
     config: &ReplicaConfig,
     txn: &dyn Transaction,
@@ -305,6 +301,7 @@ pub(super) fn run_once(
 }
 
 /// Keeps or undoes what a run wrote.
+#[inline]
 pub(super) fn finish<S: StateStore>(
     view: TxnView<'_, S>,
     txn: &dyn Transaction,
@@ -337,6 +334,7 @@ fn reads_too_much() -> Error {
 }
 
 /// The environment of one run of a single-partition transaction.
+#[inline]
 pub(super) fn environment(
     config: &ReplicaConfig,
     now: Now,

@@ -36,6 +36,7 @@ impl<S: StateStore> Overlay<S> {
     /// Drops all that is known of a table, because apply has changed it directly. None of the
     /// table's rows may be waiting for apply.
     pub(crate) fn forget(&mut self, id: u32) {
+        self.common = None;
         self.eviction.take_if(|pass| pass.table == id);
         if let Some(mut table) = self.tables.remove(&id) {
             let cut = table.cut(&id.to_be_bytes(), &super::table_end(id));

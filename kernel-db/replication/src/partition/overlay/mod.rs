@@ -93,6 +93,13 @@ pub(crate) struct Record {
     pub(crate) value: Option<Bytes>,
 }
 
+#[derive(Debug)]
+struct CommonRow {
+    table: u32,
+    key: &'static [u8],
+    row: Option<Bytes>,
+}
+
 /// How to take back one write of the running transaction.
 #[derive(Debug)]
 pub(crate) enum Undo {
@@ -163,6 +170,8 @@ pub struct Overlay<S> {
     /// The bound of each table's key filter.
     filter_bytes_max: usize,
     keys: KeyBuffer,
+    /// The last result of `Store::get_common`, until its table changes.
+    common: Option<CommonRow>,
     base_cache: base_cache::BaseCache,
     /// Keys of the open batch whose change has a commit timestamp of its own: those of settled transactions.
     pub(crate) stamped: foldhash::HashMap<Bytes, u64>,
@@ -204,6 +213,7 @@ impl<S: StateStore> Overlay<S> {
             batch_bytes: 0,
             bytes_bound: 0,
             keys: KeyBuffer::default(),
+            common: None,
             base_cache: base_cache::BaseCache::default(),
             stamped: HashMap::default(),
             rewritten: Vec::new(),
@@ -400,9 +410,18 @@ impl<S: StateStore> Overlay<S> {
     }
 
     /// Takes the running transaction's writes back until `undo` has `length` records.
+    #[inline]
     pub(crate) fn undo_to(&mut self, length: usize) {
+        if self.undo.len() > length {
+            self.take_back(length);
+        }
+        self.mark += 1;
+    }
+
+    fn take_back(&mut self, length: usize) {
+        self.bytes_bound = usize::MAX;
+        self.common = None;
         while self.undo.len() > length {
-            self.bytes_bound = usize::MAX;
             match self.undo.pop() {
                 Some(Undo::Row {
                     record: number,
@@ -455,7 +474,6 @@ impl<S: StateStore> Overlay<S> {
                 None => break,
             }
         }
-        self.mark += 1;
     }
 
     /// Ends the running transaction: keeps its writes in the open batch, and house-keeps.
@@ -527,6 +545,7 @@ impl<S: StateStore> Overlay<S> {
 
     /// Drops a range of one table in the running transaction.
     pub(crate) fn drop_range(&mut self, id: u32, from: &[u8], to: &[u8]) -> Result<()> {
+        self.common = None;
         let batch = self.batch;
         let table = self.table(id)?;
         let cut = table.cut(from, to);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use super::keys::KeyBuffer;
 use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Written};
-use super::{Overlay, Record, Undo, table_of};
+use super::{CommonRow, Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Restart, Result};
@@ -99,6 +99,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     }
 
     /// Set once the transaction met what it must wait for.
+    #[inline]
     pub(crate) fn blocked(&self) -> Option<Blocked> {
         self.blocked.clone()
     }
@@ -244,6 +245,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
         self.check_room(key.len() + new)?;
         let (writer, deletes) = (self.overlay.writer(), value.is_none());
         let id = table_of(key)?;
+        self.overlay.common.take_if(|common| common.table == id);
         let table = match self.overlay.tried_table(id) {
             Some(table) => table,
             None => self.overlay.table(id)?,
@@ -333,6 +335,24 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             reads.push(span_read(&scan, noted));
         }
         self.check_span(span, false)
+    }
+
+    fn get_common(&mut self, key: &'static [u8]) -> Result<Option<Bytes>> {
+        if self.locks.is_some() || self.reads.is_some() {
+            return self.get(key, None);
+        }
+        if let Some(common) = &self.overlay.common
+            && std::ptr::eq(common.key, key)
+        {
+            return Ok(common.row.clone());
+        }
+        let row = self.overlay.row(key, false)?;
+        self.overlay.common = Some(CommonRow {
+            table: table_of(key)?,
+            key,
+            row: row.clone(),
+        });
+        Ok(row)
     }
 
     fn get_for(

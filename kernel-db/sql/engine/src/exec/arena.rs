@@ -4,7 +4,7 @@
 //! A [`Pooled`] vector returns its memory to the arena when it is dropped. The arena keeps a bounded
 //! number of small buffers per element type, and frees the others.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
@@ -16,7 +16,39 @@ use crate::Value;
 const BUFFERS_MAX: usize = 32;
 const BUFFER_BYTES_MAX: usize = 16 << 10;
 
-type Pool<T> = RefCell<Vec<Vec<T>>>;
+/// A stack of empty buffers. The places from `len` on have no memory.
+pub struct Pool<T> {
+    len: Cell<usize>,
+    buffers: [Cell<Vec<T>>; BUFFERS_MAX],
+}
+
+impl<T> Pool<T> {
+    const fn new() -> Self {
+        Self {
+            len: Cell::new(0),
+            buffers: [const { Cell::new(Vec::new()) }; BUFFERS_MAX],
+        }
+    }
+
+    #[inline]
+    fn pop(&self) -> Vec<T> {
+        let top = self.len.get().wrapping_sub(1);
+        let Some(buffer) = self.buffers.get(top) else {
+            return Vec::new();
+        };
+        self.len.set(top);
+        buffer.take()
+    }
+
+    /// Takes the memory of `buffer`, unless the pool is full.
+    #[inline]
+    fn push(&self, buffer: &mut Vec<T>) {
+        if let Some(place) = self.buffers.get(self.len.get()) {
+            self.len.set(self.len.get() + 1);
+            std::mem::forget(place.replace(std::mem::take(buffer)));
+        }
+    }
+}
 
 /// An element type that has a pool.
 pub trait Element: Sized + 'static {
@@ -29,7 +61,7 @@ macro_rules! elements {
         $(impl Element for $element {
             #[inline]
             fn pool() -> &'static LocalKey<Pool<Self>> {
-                thread_local!(static POOL: Pool<$element> = const { RefCell::new(Vec::new()) });
+                thread_local!(static POOL: Pool<$element> = const { Pool::new() });
                 &POOL
             }
 
@@ -46,11 +78,11 @@ elements!(u8: Vec::clear, Value: clear_values, Bytes: Vec::clear, (Bytes, Bytes)
 /// Saves the call of a destructor for each value that has nothing to free.
 #[inline]
 fn clear_values(values: &mut Vec<Value>) {
-    while let Some(last) = values.last() {
-        match last.is_plain() {
-            true => std::mem::forget(values.pop()),
-            false => drop(values.pop()),
-        }
+    for value in values.iter_mut().filter(|value| !value.is_plain()) {
+        *value = Value::Null;
+    }
+    while let Some(plain) = values.pop() {
+        std::mem::forget(plain);
     }
 }
 
@@ -62,14 +94,14 @@ impl<T: Element> Pooled<T> {
     /// An empty vector.
     #[inline]
     pub fn new() -> Self {
-        Self(T::pool().with_borrow_mut(Vec::pop).unwrap_or_default())
+        Self(T::pool().with(Pool::pop))
     }
 
     /// Gets a buffer of the arena, unless it has memory.
     #[inline]
     pub fn make_room(&mut self) {
         if self.0.capacity() == 0 {
-            *self = Self::new();
+            std::mem::forget(std::mem::replace(self, Self::new()));
         }
     }
 
@@ -98,17 +130,11 @@ impl<T: Element> From<Vec<T>> for Pooled<T> {
 impl<T: Element> Drop for Pooled<T> {
     #[inline]
     fn drop(&mut self) {
-        if !(1..=BUFFER_BYTES_MAX / size_of::<T>()).contains(&self.0.capacity()) {
-            return;
+        if (1..=BUFFER_BYTES_MAX / size_of::<T>()).contains(&self.0.capacity()) {
+            T::clear(&mut self.0);
+            // A thread that is ending has no pool.
+            let _ = T::pool().try_with(|pool| pool.push(&mut self.0));
         }
-        T::clear(&mut self.0);
-        // A thread that is ending has no pool.
-        let _ = T::pool().try_with(|pool| {
-            let mut pool = pool.borrow_mut();
-            if pool.len() < BUFFERS_MAX {
-                pool.push(std::mem::take(&mut self.0));
-            }
-        });
     }
 }
 
@@ -145,6 +171,6 @@ mod tests {
     fn idle_buffers_are_bounded() {
         let buffers: Vec<_> = (0..100).map(|_| Pooled::copy_of(b"row")).collect();
         drop(buffers);
-        assert_eq!(u8::pool().with_borrow(Vec::len), BUFFERS_MAX);
+        assert_eq!(u8::pool().with(|pool| pool.len.get()), BUFFERS_MAX);
     }
 }

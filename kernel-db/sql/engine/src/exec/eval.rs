@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::arena::Pooled;
+use super::compiled::fill_with_copy;
 use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query, sequences};
@@ -145,10 +146,7 @@ fn eval_rare(expr: &Expr, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Va
         Expr::Subquery { query, once, .. } => {
             kept(query, *once, ctx, |ctx| scalar(query, frame, ctx))
         }
-        Expr::Routine(call) => match routine(call, frame, ctx)? {
-            Returned::One(value) => Ok(value),
-            Returned::Set(_) => Err(Error::internal("a set was planned as one value")),
-        },
+        Expr::Routine(call) => routine_value(call, frame, ctx),
         Expr::Domain(own) => {
             let value = eval(&own.value, frame, ctx)?;
             own.check.run(&value, ctx).map(|()| value)
@@ -397,6 +395,19 @@ pub(crate) fn routine(
     called(call, frame, ctx).map_err(parser::without_position)
 }
 
+/// As [`routine`], for a function that returns one value.
+#[inline]
+pub(super) fn routine_value(
+    call: &RoutineCall,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Value> {
+    match routine(call, frame, ctx)? {
+        Returned::One(value) => Ok(value),
+        Returned::Set(_) => Err(Error::internal("a set was planned as one value")),
+    }
+}
+
 fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Returned> {
     // DDL earlier in the same statement may have changed what the body was compiled against.
     let replacement = match ctx.state.schema {
@@ -408,8 +419,12 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     let slots = compiled.as_ref().map_or(0, |made| made.slots());
     let mut args = Pooled::new();
     args.reserve(slots.max(call.args.len()));
-    for arg in &call.args {
-        args.push(eval(arg, frame, ctx)?);
+    args.extend(call.args.iter().map(|_| Value::Null));
+    for (place, arg) in args.iter_mut().zip(&call.args) {
+        match peek(arg, frame) {
+            Some(value) => fill_with_copy(place, value),
+            None => *place = eval(arg, frame, ctx)?,
+        }
     }
     if call.def.strict && args.iter().any(Value::is_null) {
         return Ok(if call.def.returns.set {
@@ -439,7 +454,7 @@ pub(super) fn call_function(
     enter(def, compiled, args, ctx)
 }
 
-#[inline]
+#[inline(always)]
 fn enter(
     def: &Arc<FunctionDef>,
     compiled: Result<&Arc<dyn Procedure>>,

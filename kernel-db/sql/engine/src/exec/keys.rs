@@ -25,13 +25,13 @@ pub fn start(table: u32, index: u16) -> Vec<u8> {
 }
 
 /// As [`start`], in the arena.
-#[inline]
+#[inline(always)]
 pub fn pooled(table: u32, index: u16) -> Pooled<u8> {
     let ([a, b, c, d], [e, f]) = (table.to_be_bytes(), index.to_be_bytes());
     Pooled::copy_of(&[a, b, c, d, e, f])
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn pooled_row_key(table: &Table, row: &[Value]) -> Pooled<u8> {
     let mut key = pooled(table.id, 0);
     append_primary(&mut key, table, row);
@@ -59,6 +59,7 @@ pub fn row_key(table: &Table, row: &[Value]) -> Vec<u8> {
     out
 }
 
+#[inline]
 pub fn append_primary(out: &mut Vec<u8>, table: &Table, row: &[Value]) {
     for column in &table.primary_key {
         key::encode_value(out, &row[*column], false);

@@ -467,6 +467,7 @@ impl Done {
 }
 
 /// Appends a command tag, such as `INSERT 0 1`.
+#[inline]
 fn put_tag(out: &mut Vec<u8>, verb: &str, count: u64) {
     out.extend_from_slice(verb.as_bytes());
     match u8::try_from(count) {

@@ -11,7 +11,7 @@ use kernel_base::shared;
 use kernel_sql_types::reply::put_notices;
 
 /// The reply of a transaction of one statement.
-pub fn encode_one(mut rows: Rows, notices: &[Notice]) -> Bytes {
+pub fn encode_one(rows: &Rows, notices: &[Notice]) -> Bytes {
     let mut out = Pooled::new();
     let value_bytes: usize = rows.values().iter().map(|value| value.bytes() + 4).sum();
     let is_short = value_bytes <= shared::INLINE_BYTES_MAX;
@@ -25,8 +25,8 @@ pub fn encode_one(mut rows: Rows, notices: &[Notice]) -> Bytes {
     out[1] = (out.len() - 2) as u8;
     put_len(&mut out, rows.count);
     put_len(&mut out, rows.len() as u64);
-    for n in 0..rows.len() {
-        put_all(&mut out, rows.row(n));
+    for row in rows.iter() {
+        put_all(&mut out, row);
     }
     put_notices(&mut out, notices);
     match is_short {

@@ -10,7 +10,7 @@ use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
 use crate::functions::Volatility;
 use crate::plan::{Expr, Plan, QueryBody, Routing};
-use crate::prepare::{Kind, ParamScope, Prepared, prepare_syntax};
+use crate::prepare::{Column, Kind, ParamScope, Prepared, prepare_syntax};
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
 use kernel_sql_syntax::parser::{Syntax, parse_many};
@@ -24,6 +24,8 @@ struct SqlFunction {
     source: Option<(Vec<(Syntax, String)>, ParamScope)>,
     /// Types of the result's columns; empty for void.
     returns: Vec<DataType>,
+    /// The last statement may return values of other types.
+    casts: bool,
     set: bool,
     /// The result is a record even if it has one column.
     is_row: bool,
@@ -62,7 +64,11 @@ pub(super) fn compile_sql_function(
     let touches_no_table = statements
         .iter()
         .all(|s| matches!(s.routing(), Routing::Nothing));
+    let is_dynamic = statements.iter().any(Prepared::is_dynamic);
+    let columns = statements.last().map_or(&[][..], |last| &last.columns);
+    let differs = |(column, to): (&Column, &DataType)| column.data_type != *to || to.is_row();
     Ok(Arc::new(SqlFunction {
+        casts: is_dynamic || columns.iter().zip(&returns).any(differs),
         sites: parsed
             .iter()
             .filter(|_| catalog.traces)
@@ -80,7 +86,7 @@ pub(super) fn compile_sql_function(
             _ => None,
         },
         returns,
-        source: (statements.iter().any(Prepared::is_dynamic)).then_some((parsed, scope)),
+        source: is_dynamic.then_some((parsed, scope)),
         statements,
     }))
 }
@@ -231,12 +237,12 @@ impl Procedure for SqlFunction {
                 false => Returned::One(Value::Null),
             });
         }
-        let returned = if self.set {
-            rows.len()
-        } else {
-            rows.len().min(1)
+        let cast_rows = match (self.casts, self.set) {
+            (false, _) => 0,
+            (true, true) => rows.len(),
+            (true, false) => rows.len().min(1),
         };
-        for n in 0..returned {
+        for n in 0..cast_rows {
             for (value, to) in rows.row(n).iter_mut().zip(&self.returns) {
                 if value.data_type() != *to && !value.is_null() {
                     *value = cast::cast_in(

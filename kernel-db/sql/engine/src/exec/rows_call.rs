@@ -125,14 +125,21 @@ pub(super) fn expression_rows(
     let mut rows = compiled::Rows::none();
     match returned {
         Returned::One(value) => add_value(&mut rows, value, call)?,
-        Returned::Set(parts) => {
+        Returned::Set(mut parts) => {
+            if let [only] = &mut parts[..]
+                && call.columns.len() > 1
+                && only.values().len() == only.len() * call.columns.len()
+            {
+                rows.append(only);
+                return Ok(rows);
+            }
             for mut part in parts.into_iter().filter(|part| !part.is_empty()) {
                 if part.width() == 1 {
                     for n in 0..part.len() {
                         add_value(&mut rows, take(&mut part.row(n)[0]), call)?;
                     }
                 } else if part.width() == call.columns.len() {
-                    rows.append(part);
+                    rows.append(&mut part);
                 } else {
                     return Err(record_mismatch());
                 }

@@ -37,33 +37,35 @@ pub fn rows(
 ) -> Result<ControlFlow<()>> {
     match access {
         Access::Nothing => Ok(ControlFlow::Continue(())),
-        Access::Point { key } => point((table, fields), key, frame, ctx, f),
+        Access::Point { key } => match point((table, fields), key, frame, ctx)? {
+            Some((_, row)) => f(ctx, &*table.arranged(&row)?),
+            None => Ok(ControlFlow::Continue(())),
+        },
         Access::Range(range) => range_rows((table, fields), range, frame, ctx, f),
     }
 }
 
-fn point(
+/// The key that `parts` name, and its stored row.
+#[inline(always)]
+pub(super) fn point(
     (table, fields): (&Table, Fields),
     parts: &[KeyPart],
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-    f: &mut dyn FnMut(&mut ExecCtx<'_>, &Bytes) -> Result<ControlFlow<()>>,
-) -> Result<ControlFlow<()>> {
+) -> Result<Option<(Pooled<u8>, Bytes)>> {
     let Some((key, slot)) = point_key(table, parts, frame, ctx)? else {
-        return Ok(ControlFlow::Continue(()));
+        return Ok(None);
     };
     ctx.step()?;
-    match heads::row(fields, ctx, |ctx| ctx.read(&key, slot))? {
-        Some(row) => {
-            ctx.steps(cost::of_row(row.len()))?;
-            f(ctx, &*table.arranged(&row)?)
-        }
-        None => Ok(ControlFlow::Continue(())),
-    }
+    let Some(row) = heads::row(fields, ctx, |ctx| ctx.read(&key, slot))? else {
+        return Ok(None);
+    };
+    ctx.steps(cost::of_row(row.len()))?;
+    Ok(Some((key, row)))
 }
 
 /// The row's key and slot; none if no row can have these values.
-#[inline]
+#[inline(always)]
 fn point_key(
     table: &Table,
     parts: &[KeyPart],
@@ -146,8 +148,31 @@ enum Fit {
 }
 
 /// Appends the part's value to `key` if it fits, and stores its slot in `slot`.
-#[inline]
+#[inline(always)]
 fn append(
+    key: &mut Vec<u8>,
+    part: &KeyPart,
+    slot: Option<&mut Option<Slot>>,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Fit> {
+    match (peek(&part.expr, frame), part.to) {
+        (Some(value @ Value::Int4(_)), DataType::Int4)
+        | (Some(value @ Value::Int8(_)), DataType::Int8) => Ok(put(key, value, part, slot)),
+        _ => append_any(key, part, slot, frame, ctx),
+    }
+}
+
+#[inline(always)]
+fn put(key: &mut Vec<u8>, value: &Value, part: &KeyPart, slot: Option<&mut Option<Slot>>) -> Fit {
+    if let Some(slot) = slot {
+        *slot = Some(codec::slot(value));
+    }
+    key::encode_value(key, value, part.desc);
+    Fit::Value
+}
+
+fn append_any(
     key: &mut Vec<u8>,
     part: &KeyPart,
     slot: Option<&mut Option<Slot>>,
@@ -170,11 +195,7 @@ fn append(
             &converted
         }
     };
-    if let Some(slot) = slot {
-        *slot = Some(codec::slot(value));
-    }
-    key::encode_value(key, value, part.desc);
-    Ok(Fit::Value)
+    Ok(put(key, value, part, slot))
 }
 
 /// An integer in the type `to`, or the side on which it leaves that type.

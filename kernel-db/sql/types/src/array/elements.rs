@@ -61,7 +61,7 @@ impl<'e> Iterator for Strings<'e> {
     type Item = Option<&'e [u8]>;
 
     /// Damaged bytes end it.
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.layout == Layout::General {
             return take_string(&mut self.rest, self.is_text);
@@ -84,6 +84,25 @@ impl Encoded {
             rest: &self.bytes,
             layout: self.layout,
             is_text: self.is_text,
+        }
+    }
+
+    /// All but the first `count` elements. It reads only those.
+    fn after(&self, count: usize) -> Self {
+        let mut strings = self.strings();
+        let mut nulls = self.nulls;
+        let mut string_bytes = self.string_bytes;
+        for string in strings.by_ref().take(count) {
+            nulls -= usize::from(string.is_none());
+            string_bytes -= string.map_or(0, <[u8]>::len);
+        }
+        Self {
+            bytes: self.bytes.slice_ref(strings.rest),
+            len: self.len - count,
+            nulls,
+            string_bytes,
+            decoded: OnceLock::new(),
+            ..*self
         }
     }
 
@@ -205,8 +224,11 @@ impl Elements {
         }
         // A short part of a long list is usually one of many, which must not each walk the list.
         if let Form::Encoded(encoded) = &self.0
-            && range.len() >= range.start
+            && range.len() >= range.start.max(1)
         {
+            if range.end == encoded.len {
+                return Self(Form::Encoded(Arc::new(encoded.after(range.start))));
+            }
             let mut strings = encoded.strings();
             strings.by_ref().take(range.start).for_each(drop);
             let element = if encoded.is_text {

@@ -31,7 +31,7 @@ mod tag {
 
 /// The bytes of a row.
 pub fn encode(values: &[Value]) -> Result<Vec<u8>> {
-    let mut out = Vec::with_capacity(values.len() * 6);
+    let mut out = Vec::with_capacity(values.len() * 6 + 8);
     encode_into(&mut out, values)?;
     Ok(out)
 }
@@ -106,28 +106,26 @@ pub fn length_max(values: &[Value]) -> usize {
     values.iter().map(one).sum()
 }
 
+#[inline(always)]
 fn put_int(out: &mut Vec<u8>, int: i64) {
-    if int == 0 {
-        out.push(tag::ZERO);
-    } else if let Ok(int) = i8::try_from(int) {
-        out.push(tag::INT1);
-        out.extend_from_slice(&int.to_le_bytes());
-    } else if let Ok(int) = i16::try_from(int) {
-        out.push(tag::INT2);
-        out.extend_from_slice(&int.to_le_bytes());
-    } else if let Ok(int) = i32::try_from(int) {
-        out.push(tag::INT4);
-        out.extend_from_slice(&int.to_le_bytes());
-    } else {
-        out.push(tag::INT8);
-        out.extend_from_slice(&int.to_le_bytes());
-    }
+    let (tag, length) = match int {
+        0 => (tag::ZERO, 0),
+        -0x80..0x80 => (tag::INT1, 1),
+        -0x8000..0x8000 => (tag::INT2, 2),
+        -0x8000_0000..0x8000_0000 => (tag::INT4, 4),
+        _ => (tag::INT8, 8),
+    };
+    // One store of the longest form costs less than a copy of varying length.
+    let mut bytes = [tag; 9];
+    bytes[1..].copy_from_slice(&int.to_le_bytes());
+    let end = out.len() + 1 + length;
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
     if let Ok(length) = u8::try_from(bytes.len()) {
-        out.push(tag::SHORT);
-        out.push(length);
+        out.extend_from_slice(&[tag::SHORT, length]);
     } else {
         let length = u32::try_from(bytes.len())
             .map_err(|_| Error::limit_exceeded("a value is longer than 4 GiB"))?;
@@ -181,18 +179,33 @@ pub fn decode_wanted(
     values: &mut Vec<Value>,
 ) -> Result<()> {
     let mut rest: &[u8] = row;
-    let end = values.len() + wanted.len();
-    values.reserve(wanted.len());
+    let start = values.len();
+    values.extend(wanted.iter().map(|_| Value::Null));
     // The fields after the last wanted one are not parsed.
     let parsed = wanted.iter().rposition(Option::is_some);
-    for data_type in &wanted[..parsed.map_or(0, |last| last + 1)] {
-        values.push(match data_type {
+    let wanted = &wanted[..parsed.map_or(0, |last| last + 1)];
+    for (place, data_type) in values[start..].iter_mut().zip(wanted) {
+        // The place holds a NULL, which needs no destructor.
+        let mut fill = |value| std::mem::forget(std::mem::replace(place, value));
+        let mut tail = rest;
+        match data_type {
             _ if rest.is_empty() => break,
-            Some(data_type) => decode_column(row, &mut rest, *data_type)?,
-            None => skip_field(&mut rest).map(|()| Value::Null)?,
-        });
+            None => skip_field(&mut tail)?,
+            Some(data_type) => match (take_field(&mut tail)?, *data_type) {
+                (Field::Int(int), DataType::Int8) => fill(Value::Int8(int)),
+                (Field::Int(int), DataType::Timestamptz) => fill(Value::Timestamptz(int)),
+                (Field::Int(int), DataType::Int4) => {
+                    fill(Value::Int4(int.try_into().map_err(|_| corrupt())?));
+                }
+                (Field::Varying(bytes), DataType::Bytea) => {
+                    fill(Value::Bytea(row.slice_ref(bytes)))
+                }
+                _ if rest[0] == tag::NULL => {}
+                _ => fill(decode_column(row, &mut { rest }, *data_type)?),
+            },
+        }
+        rest = tail;
     }
-    values.resize_with(end, || Value::Null);
     Ok(())
 }
 
@@ -300,16 +313,19 @@ fn decode_other(row: &Bytes, rest: &mut &[u8], tag: u8, data_type: DataType) -> 
     }
 }
 
+#[cold]
 fn corrupt() -> Error {
     Error::new(sqlstate::DATA_CORRUPTED, "a stored row is damaged")
 }
 
+#[inline(always)]
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N]> {
     let (head, tail) = rest.split_first_chunk::<N>().ok_or_else(corrupt)?;
     *rest = tail;
     Ok(*head)
 }
 
+#[inline(always)]
 fn take_bytes<'a>(rest: &mut &'a [u8], tag: u8) -> Result<&'a [u8]> {
     let length = if tag == tag::SHORT {
         usize::from(take::<1>(rest)?[0])

@@ -87,17 +87,31 @@ pub fn put_len(out: &mut Vec<u8>, mut n: u64) {
     out.push(n as u8);
 }
 
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_len(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 /// Appends a count and the values.
+#[inline]
 pub fn put_all(out: &mut Vec<u8>, values: &[Value]) {
     put_len(out, values.len() as u64);
     for value in values {
-        put(out, value);
+        match value {
+            Value::Null => out.push(tag::NULL),
+            Value::Int8(word) => put_word(out, tag::INT8, *word),
+            Value::Timestamptz(word) => put_word(out, tag::TIMESTAMPTZ, *word),
+            _ => put(out, value),
+        }
     }
+}
+
+#[inline(always)]
+fn put_word(out: &mut Vec<u8>, tag: u8, word: i64) {
+    let mut bytes = [tag; 9];
+    bytes[1..].copy_from_slice(&word.to_le_bytes());
+    out.extend_from_slice(&bytes);
 }
 
 fn put_fixed(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
@@ -105,9 +119,15 @@ fn put_fixed(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+#[inline(always)]
 fn put_varying(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
-    out.push(tag);
-    put_bytes(out, bytes);
+    if let Ok(length @ ..0x80) = u8::try_from(bytes.len()) {
+        out.extend_from_slice(&[tag, length]);
+    } else {
+        out.push(tag);
+        put_len(out, bytes.len() as u64);
+    }
+    out.extend_from_slice(bytes);
 }
 
 pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
@@ -117,7 +137,7 @@ pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
         Value::Bool(true) => out.push(tag::TRUE),
         Value::Int2(v) => put_fixed(out, tag::INT2, &v.to_le_bytes()),
         Value::Int4(v) => put_fixed(out, tag::INT4, &v.to_le_bytes()),
-        Value::Int8(v) => put_fixed(out, tag::INT8, &v.to_le_bytes()),
+        Value::Int8(v) => put_word(out, tag::INT8, *v),
         Value::Float4(v) => put_fixed(out, tag::FLOAT4, &v.to_le_bytes()),
         Value::Float8(v) => put_fixed(out, tag::FLOAT8, &v.to_le_bytes()),
         Value::Numeric(v) => v.with_text(|text| put_varying(out, tag::NUMERIC, text.as_bytes())),
@@ -132,7 +152,7 @@ pub(super) fn put(out: &mut Vec<u8>, value: &Value) {
             out.extend_from_slice(&offset.to_le_bytes());
         }
         Value::Timestamp(v) => put_fixed(out, tag::TIMESTAMP, &v.to_le_bytes()),
-        Value::Timestamptz(v) => put_fixed(out, tag::TIMESTAMPTZ, &v.to_le_bytes()),
+        Value::Timestamptz(v) => put_word(out, tag::TIMESTAMPTZ, *v),
         Value::Interval {
             months,
             days,
@@ -238,22 +258,24 @@ fn fixed<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     Some(*head)
 }
 
-#[inline]
+#[inline(always)]
 pub fn take_len(rest: &mut &[u8]) -> Option<u64> {
     if let [length @ ..0x80, tail @ ..] = *rest {
         *rest = tail;
         return Some(u64::from(*length));
     }
-    take_long_len(rest)
+    let (n, length) = long_len(rest)?;
+    *rest = &rest[length..];
+    Some(n)
 }
 
-fn take_long_len(rest: &mut &[u8]) -> Option<u64> {
+/// The number at the start of `bytes`, and its length.
+fn long_len(bytes: &[u8]) -> Option<(u64, usize)> {
     let mut n = 0;
-    for shift in (0..64).step_by(7) {
-        let [byte] = fixed(rest)?;
-        n |= u64::from(byte & 0x7f) << shift;
+    for (at, byte) in bytes.iter().take(10).enumerate() {
+        n |= u64::from(byte & 0x7f) << (7 * at);
         if byte & 0x80 == 0 {
-            return Some(n);
+            return Some((n, at + 1));
         }
     }
     None
@@ -267,7 +289,7 @@ pub fn take_count(rest: &mut &[u8]) -> Option<usize> {
         .filter(|count| *count <= rest.len())
 }
 
-#[inline]
+#[inline(always)]
 pub fn take_bytes<'r>(rest: &mut &'r [u8]) -> Option<&'r [u8]> {
     let length = take_count(rest)?;
     rest.split_off(..length)
@@ -285,6 +307,7 @@ pub fn take(whole: &Bytes, rest: &mut &[u8]) -> Option<Value> {
         tag::NULL => Value::Null,
         tag::INT4 => Value::Int4(i32::from_le_bytes(fixed(&mut tail)?)),
         tag::INT8 => Value::Int8(i64::from_le_bytes(fixed(&mut tail)?)),
+        tag::TIMESTAMPTZ => Value::Timestamptz(i64::from_le_bytes(fixed(&mut tail)?)),
         _ => return take_nested(whole, rest, 0),
     };
     *rest = tail;
@@ -315,6 +338,16 @@ pub fn take_borrowed<'r>(rest: &mut &'r [u8], or_bytea: bool) -> Option<&'r [u8]
     let bytes = take_bytes(&mut tail)?;
     *rest = tail;
     Some(bytes)
+}
+
+/// Takes a `bigint`. Any other value stays in `rest`.
+#[inline]
+pub fn take_int8(rest: &mut &[u8]) -> Option<i64> {
+    let (&[tag::INT8, ref word @ ..], tail) = rest.split_first_chunk::<9>()? else {
+        return None;
+    };
+    *rest = tail;
+    Some(i64::from_le_bytes(*word))
 }
 
 /// The number that `encoded` holds, if that is a numeric with few digits.
@@ -363,7 +396,7 @@ fn string_tag(is_text: bool) -> u8 {
 }
 
 /// Takes a `text` or a `bytea`, without copying or validating it. The inner None is NULL.
-#[inline]
+#[inline(always)]
 pub(crate) fn take_string<'r>(rest: &mut &'r [u8], is_text: bool) -> Option<Option<&'r [u8]>> {
     match *rest.split_off_first()? {
         tag::NULL => Some(None),

@@ -180,7 +180,8 @@ impl Upsert {
         if !all_hold(&self.filter, &frame.with_row(&both), ctx)? {
             return Ok(false);
         }
-        self.rewrite.apply(rules, &stored, &mut both, frame, ctx)?;
+        let key = keys::pooled_row_key(&rules.table, &both);
+        (self.rewrite).apply(rules, (&key, &stored), &mut both, frame, ctx)?;
         *row = both;
         Ok(true)
     }

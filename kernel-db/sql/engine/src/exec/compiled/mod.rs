@@ -28,6 +28,7 @@ use crate::Value;
 use crate::plan::{Expr, Plan};
 use kernel_base::error::{Error, Result};
 pub use rows::{Rows, take};
+pub(crate) use scalar::fill_with_copy;
 use scalar::{Scalar, keeps_state};
 
 /// The compiled form of a plan. It runs together with that plan.
@@ -110,6 +111,18 @@ impl Expression {
     pub fn eval(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Value> {
         let value = |ctx: &mut ExecCtx<'_>| self.scalar.value(&Frame::new(params), ctx);
         isolated(self.keeps_state, ctx, value)
+    }
+
+    /// True only for true: NULL counts as false.
+    #[inline]
+    pub fn holds(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<bool> {
+        match &self.scalar {
+            Scalar::Test(test) => {
+                let test = |ctx: &mut ExecCtx<'_>| test(&Frame::new(params), ctx);
+                Ok(isolated(self.keeps_state, ctx, test)? == Some(true))
+            }
+            _ => Ok(matches!(self.eval(ctx, params)?, Value::Bool(true))),
+        }
     }
 }
 

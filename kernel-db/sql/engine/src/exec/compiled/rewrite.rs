@@ -96,8 +96,9 @@ impl Compiler {
             return None;
         }
         let values = assignments.iter().map(|own| &own.value);
-        let checks = rules.checks.iter().map(|(_, check)| check);
-        wanted.read_by(values.clone().chain(checks.clone()));
+        let may_fail = |(name, check): &&(String, Expr)| !still_holds(rules, name, check, &changed);
+        let checks = Vec::from_iter(rules.checks.iter().filter(may_fail).map(|(_, check)| check));
+        wanted.read_by(values.clone().chain(checks.iter().copied()));
         wanted.read_by(rules.generated.iter().map(|own| &own.value));
         if !table.stored_fields.is_empty() {
             wanted.all();
@@ -122,24 +123,42 @@ impl Compiler {
     }
 }
 
+/// True if every stored row passes a CHECK, and passes it whatever the `changed` columns become.
+fn still_holds(rules: &RowRules, name: &str, check: &Expr, changed: &[usize]) -> bool {
+    let mut own = rules.table.checks.iter();
+    let mut holds = own.any(|own| own.name == name && !own.not_valid);
+    check.walk(&mut |expr| {
+        holds &= match expr {
+            Expr::Column(column) => !changed.contains(column),
+            Expr::Const(_) | Expr::Compare { .. } | Expr::And(_) | Expr::Or(_) => true,
+            _ => false,
+        };
+    });
+    holds
+}
+
 impl Rewrite {
-    /// Updates the row `stored`. `row` begins with its wanted columns, which become the new row's.
+    /// Updates the row `stored`, which has `key`. `row` begins with its wanted columns, which become the new row's.
     pub fn apply(
         &self,
         rules: &RowRules,
-        stored: &Bytes,
+        (key, stored): (&[u8], &Bytes),
         row: &mut [Value],
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
         let table = &rules.table;
-        let mut made = Pooled::new();
-        scalar::extend(&mut made, &self.values, &frame.with_row(row), ctx)?;
-        let row = &mut row[..rules.types.len()];
-        let old = self.keeps_old.then(|| Pooled::copy_of(row));
-        for (column, value) in self.columns.iter().zip(made.iter_mut()) {
-            row[*column] = take(value);
+        let old = (self.keeps_old).then(|| Pooled::copy_of(&row[..rules.types.len()]));
+        if let ([column], [value]) = (&self.columns[..], &self.values[..]) {
+            row[*column] = value.value(&frame.with_row(row), ctx)?;
+        } else {
+            let mut made = Pooled::new();
+            scalar::extend(&mut made, &self.values, &frame.with_row(row), ctx)?;
+            for (column, value) in self.columns.iter().zip(made.iter_mut()) {
+                row[*column] = take(value);
+            }
         }
+        let row = &mut row[..rules.types.len()];
         generate(rules, row, ctx)?;
         if !self.is_valid(rules, row, frame, ctx)? {
             return Err(self.violation(rules, stored, row, ctx));
@@ -150,6 +169,7 @@ impl Rewrite {
             row_value(table, row)?
         };
         let patch = Patch {
+            key,
             old: old.as_ref().map(|old| &old[..]),
             new: row,
             indexes: &self.indexes,

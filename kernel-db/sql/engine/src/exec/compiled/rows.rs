@@ -59,15 +59,16 @@ impl Rows {
         self.count += 1;
     }
 
-    /// Appends rows, which must be as wide as these.
-    pub fn append(&mut self, mut other: Self) {
+    /// Moves the rows of `other` here. They must be as wide as these.
+    #[inline]
+    pub fn append(&mut self, other: &mut Self) {
         if self.len == 0 {
             std::mem::swap(&mut self.values, &mut other.values);
         } else {
             self.values.append(&mut other.values);
         }
-        self.len += other.len;
         self.count += other.len as u64;
+        self.len += std::mem::take(&mut other.len);
     }
 
     /// The first row. It is empty if there is none.

@@ -6,7 +6,7 @@ use super::integer::Integer;
 use super::{Compiler, take};
 use crate::compare::sql_compare;
 use crate::exec::arena::Pooled;
-use crate::exec::eval::{built_in, eval, kept, more_than_one_row, no_value};
+use crate::exec::eval::{built_in, eval, kept, more_than_one_row, no_value, routine_value};
 use crate::exec::truth::{as_truth, holds, is_null, truth};
 use crate::exec::{ExecCtx, Frame, cost};
 use crate::functions::Function;
@@ -19,6 +19,7 @@ pub(super) type Closure<T> = Box<dyn Fn(&Frame<'_>, &mut ExecCtx<'_>) -> Result<
 /// Deeper nodes are left to the general evaluator, which bounds the compiler's stack.
 pub(super) const DEPTH_MAX: usize = 24;
 
+#[repr(u8)]
 pub(super) enum Scalar {
     Const(Value),
     Param(usize),
@@ -79,6 +80,20 @@ impl Scalar {
                     value!(value, inner, frame, ctx);
                     Ok(Some(is_null(value, negated)))
                 })
+            }
+            Expr::IsBool {
+                expr,
+                want,
+                negated,
+            } => {
+                let inner = child(expr);
+                let want = Some(*want);
+                let negated = *negated;
+                test(move |frame, ctx| Ok(Some((inner.truth(frame, ctx)? == want) != negated)))
+            }
+            Expr::Routine(call) => {
+                let call = call.clone();
+                computed(move |frame, ctx| routine_value(&call, frame, ctx))
             }
             Expr::Case { whens, otherwise } => case(
                 (whens.iter().map(|(when, then)| (child(when), child(then)))).collect(),
@@ -141,16 +156,34 @@ pub(super) fn extend(
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    for scalar in list {
-        // Integers are written in place.
+    let start = out.len();
+    out.extend(list.iter().map(|_| Value::Null));
+    for (place, scalar) in out[start..].iter_mut().zip(list) {
         match scalar.peek(frame) {
-            Some(Value::Int4(int)) => out.push(Value::Int4(*int)),
-            Some(Value::Int8(int)) => out.push(Value::Int8(*int)),
-            Some(value) => out.push(value.clone()),
-            None => out.push(scalar.compute(frame, ctx)?),
+            Some(value) => fill_with_copy(place, value),
+            None => fill(place, scalar.compute(frame, ctx)?),
         }
     }
     Ok(())
+}
+
+/// Replaces a NULL, which needs no destructor.
+#[inline(always)]
+fn fill(place: &mut Value, value: Value) {
+    std::mem::forget(std::mem::replace(place, value));
+}
+
+/// As `fill`. The most common values are written in place.
+#[inline(always)]
+pub(crate) fn fill_with_copy(place: &mut Value, value: &Value) {
+    match value {
+        Value::Null => {}
+        Value::Int4(int) => fill(place, Value::Int4(*int)),
+        Value::Int8(int) => fill(place, Value::Int8(*int)),
+        Value::Timestamptz(time) => fill(place, Value::Timestamptz(*time)),
+        Value::Bytea(bytes) => fill(place, Value::Bytea(bytes.clone())),
+        _ => fill(place, value.clone()),
+    }
 }
 
 /// True if every condition is true. Evaluation ends at the first one that is not.
@@ -186,7 +219,7 @@ fn computed(
 fn general(expr: &Expr) -> Scalar {
     let own = expr.clone();
     match expr {
-        Expr::In(_) | Expr::Any(_) | Expr::Like { .. } | Expr::IsBool { .. } => {
+        Expr::In(_) | Expr::Any(_) | Expr::Like { .. } => {
             test(move |frame, ctx| truth(&own, frame, ctx))
         }
         _ => computed(move |frame, ctx| eval(&own, frame, ctx)),

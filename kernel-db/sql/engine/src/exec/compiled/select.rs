@@ -55,8 +55,9 @@ impl Compiler {
             [step] if is_plain => self.conditions(step)?,
             _ => return None,
         };
-        // Any other source may run queries.
-        self.keeps_state |= steps.iter().any(|step| direct(step).is_none());
+        // Any other source may run queries. A stored function's have a state of their own.
+        let runs_queries = |step| direct(step).is_none() && only_call(step).is_none();
+        self.keeps_state |= steps.iter().any(runs_queries);
         // So may the general executor, which sorts under a large limit.
         self.keeps_state |= !query.sort.is_empty();
         query.limit.iter().for_each(|limit| self.note(limit));
@@ -183,6 +184,11 @@ impl Select {
             ctx.steps(rows.count)?;
             return checked(rows, is_result, ctx);
         }
+        if step.is_none() && !sorts {
+            rows.push(&self.project, &frame.with_row(&[]), ctx)?;
+            rows.count = 1;
+            return checked(rows, is_result, ctx);
+        }
         let rows_max = limit.unwrap_or(u64::MAX).min(rows_max as u64);
         let mut bytes = 0;
         let mut emit = |ctx: &mut ExecCtx<'_>, row: &[Value]| {
@@ -219,7 +225,7 @@ impl Select {
 }
 
 /// 54000 if the rows are a result, and too large for one.
-#[inline]
+#[inline(always)]
 fn checked(rows: Rows, is_result: bool, ctx: &ExecCtx<'_>) -> Result<Rows> {
     if is_result {
         ctx.env.budget.check_result(row_bytes(rows.values()))?;

@@ -13,8 +13,8 @@ use crate::exec::arena::Pooled;
 use crate::exec::heads::{self, Fields};
 use crate::exec::write::{WRITE_LOCK, lock_row, update_lock};
 use crate::exec::writer::RowWriter;
-use crate::exec::{ExecCtx, Frame, capture, limit, scan};
-use crate::plan::{self, Access, Expr, JoinKind, RowRules, Source, Step};
+use crate::exec::{ExecCtx, Frame, capture, keys, limit, scan};
+use crate::plan::{self, Access, Expr, JoinKind, KeyPart, RowRules, Source, Step};
 use crate::{DataType, Value, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Property, RowLock};
@@ -223,14 +223,52 @@ impl Update {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Rows> {
         let (rules, search) = (&plan.rules, &self.search);
-        let mut found = search.run(&plan.steps, update_lock(rules), frame, ctx)?;
         let mut rows = Rows::new("UPDATE");
+        if let (Path::Planned, [step]) = (&search.path, &plan.steps[..])
+            && let Some((_, Access::Point { key }, _)) = direct(step)
+        {
+            return self
+                .update_one(rules, key, &mut rows, frame, ctx)
+                .map(|()| rows);
+        }
+        let mut found = search.run(&plan.steps, update_lock(rules), frame, ctx)?;
         let values = found.values.chunks_exact_mut(search.wanted.len());
         for (stored, row) in found.stored.iter().zip(values) {
-            self.rewrite.apply(rules, stored, row, frame, ctx)?;
+            let key = keys::pooled_row_key(&rules.table, row);
+            self.rewrite.apply(rules, (&key, stored), row, frame, ctx)?;
             search.written(&mut rows, &frame.with_row(row), ctx)?;
         }
         Ok(rows)
+    }
+
+    /// Updates the row that a whole primary key names. It needs no list of the rows found.
+    #[inline]
+    fn update_one(
+        &self,
+        rules: &RowRules,
+        parts: &[KeyPart],
+        rows: &mut Rows,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        let table = &*rules.table;
+        let search = &self.search;
+        if !all_hold(&search.filter, frame, ctx)? {
+            return Ok(());
+        }
+        let Some((key, stored)) = scan::point((table, search.fields), parts, frame, ctx)? else {
+            return Ok(());
+        };
+        let stored = table.arranged(&stored)?;
+        let mut row = Pooled::new();
+        codec::row::decode_wanted(&stored, &search.wanted, &mut row)?;
+        if !all_hold(&search.conditions, &frame.with_row(&row), ctx)? {
+            return Ok(());
+        }
+        lock_row(table, &row, update_lock(rules), ctx)?;
+        capture::read(table, &row, false, ctx)?;
+        (self.rewrite).apply(rules, (&key, &stored), &mut row, frame, ctx)?;
+        search.written(rows, &frame.with_row(&row), ctx)
     }
 }
 

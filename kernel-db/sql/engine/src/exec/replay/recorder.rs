@@ -319,6 +319,10 @@ impl Store for Recorder<'_> {
         self.scan_for(Purpose::Look, scan, out)
     }
 
+    fn get_common(&mut self, key: &'static [u8]) -> Result<Option<Bytes>> {
+        self.get(key, None)
+    }
+
     fn get_for(
         &mut self,
         purpose: Purpose,

@@ -42,7 +42,7 @@ impl<'p> Run<'p> {
                 continue;
             };
             self.extend_frame()?;
-            let flow = self.statement(ctx, &code)?;
+            let flow = self.statements(ctx, std::slice::from_ref(&code))?;
             if flow != Flow::Next {
                 return Ok(flow);
             }

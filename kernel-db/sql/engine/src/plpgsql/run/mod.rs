@@ -16,7 +16,7 @@ use super::extra_checks::Severity;
 use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
 use crate::exec::arena::Pooled;
-use crate::exec::compiled::{Rows, take};
+use crate::exec::compiled::{Rows, fill_with_copy, take};
 use crate::exec::replay::{Site, traced};
 use crate::exec::{ExecCtx, row_bytes};
 use crate::prepare::{Kind, Prepared, PreparedExpr};
@@ -61,7 +61,11 @@ impl Procedure for Program {
             )));
         }
         let mut frame = Pooled::from(args);
-        frame.extend_from_slice(&self.frame[self.inputs..]);
+        let locals = &self.frame[self.inputs..];
+        frame.extend(locals.iter().map(|_| Value::Null));
+        for (place, value) in frame[self.inputs..].iter_mut().zip(locals) {
+            fill_with_copy(place, value);
+        }
         let mut run = Run {
             program: self,
             frame,
@@ -129,19 +133,23 @@ impl Run<'_> {
         }
     }
 
+    #[inline(always)]
     fn statements(&mut self, ctx: &mut ExecCtx<'_>, codes: &[Code]) -> Result<Flow> {
+        match codes {
+            [] => Ok(Flow::Next),
+            _ => self.perform_all(ctx, codes),
+        }
+    }
+
+    fn perform_all(&mut self, ctx: &mut ExecCtx<'_>, codes: &[Code]) -> Result<Flow> {
         for code in codes {
-            let flow = self.statement(ctx, code)?;
+            ctx.step()?;
+            let flow = self.perform(ctx, code)?;
             if flow != Flow::Next {
                 return Ok(flow);
             }
         }
         Ok(Flow::Next)
-    }
-
-    fn statement(&mut self, ctx: &mut ExecCtx<'_>, code: &Code) -> Result<Flow> {
-        ctx.step()?;
-        self.perform(ctx, code)
     }
 
     /// It takes no step of its own, because plans adapt to the steps that were used.
@@ -217,10 +225,7 @@ impl Run<'_> {
 
     /// True only for true: NULL counts as false.
     fn test(&mut self, ctx: &mut ExecCtx<'_>, condition: &PreparedExpr) -> Result<bool> {
-        Ok(matches!(
-            condition.eval(ctx, &self.frame)?,
-            Value::Bool(true)
-        ))
+        condition.holds(ctx, &self.frame)
     }
 
     fn value(&mut self, ctx: &mut ExecCtx<'_>, value: &Value1) -> Result<Value> {
@@ -231,7 +236,38 @@ impl Run<'_> {
         }
     }
 
-    fn store(&mut self, ctx: &mut ExecCtx<'_>, place: &Place, mut value: Value) -> Result<()> {
+    #[inline(always)]
+    fn store(&mut self, ctx: &mut ExecCtx<'_>, place: &Place, value: Value) -> Result<()> {
+        let Place {
+            slot,
+            convert: None,
+            max_len: None,
+            not_null: None,
+            typing: None,
+        } = place
+        else {
+            return self.store_checked(ctx, place, value);
+        };
+        self.set(*slot, value);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn set(&mut self, slot: usize, value: Value) {
+        let variable = &mut self.frame[slot];
+        if variable.is_plain() {
+            std::mem::forget(std::mem::replace(variable, value));
+        } else {
+            *variable = value;
+        }
+    }
+
+    fn store_checked(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        place: &Place,
+        mut value: Value,
+    ) -> Result<()> {
         if let Some(to) = place.convert {
             value = convert(ctx, &value, to)?;
         }
@@ -334,7 +370,7 @@ impl Run<'_> {
     }
 
     fn set_found(&mut self, found: bool) {
-        self.frame[self.program.found] = Value::Bool(found);
+        self.set(self.program.found, Value::Bool(found));
     }
 
     fn sql(
@@ -406,13 +442,13 @@ impl Run<'_> {
         self.return_rows(ctx, rows)
     }
 
-    fn return_rows(&mut self, ctx: &ExecCtx<'_>, rows: Rows) -> Result<()> {
+    fn return_rows(&mut self, ctx: &ExecCtx<'_>, mut rows: Rows) -> Result<()> {
         self.row_count = i64::try_from(rows.len()).unwrap_or(i64::MAX);
         self.set_found(self.row_count > 0);
         self.rows += rows.len();
         self.bytes += row_bytes(rows.values());
         if !rows.is_empty() {
-            part_for(&mut self.parts, rows.width()).append(rows);
+            part_for(&mut self.parts, rows.width()).append(&mut rows);
         }
         self.check_rows(ctx)
     }
