@@ -24,6 +24,7 @@ use dbos_client::{Client, ServerKind, StandOptions};
 use futures::future::{try_join, try_join_all};
 use ipc::{BATCH_MAX, Exchanged, Inbox, Messages};
 use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 
 use crate::peers::Background;
 use crate::run::{CALLS_IN_FLIGHT_MAX, Operation, Prepared, expect_equal, on_slots, operation};
@@ -186,12 +187,16 @@ impl Post for SqlPost {
         let (&[to], ..=BATCH_MAX) = (to, count) else {
             return Box::pin(side_by_side(self, own, to, count)).await;
         };
-        let batch = vec![self.data.as_slice(); count];
+        let one = [self.data.as_slice()];
+        let batch = match count {
+            1 => &one[..],
+            _ => &one.repeat(count),
+        };
         let Exchanged { sent, received } = match self.inboxes.get(&own) {
-            Some(inbox) => inbox.lock().await.exchange(to, &batch, RECEIVE_WAIT).await,
+            Some(inbox) => inbox.lock().await.exchange(to, batch, RECEIVE_WAIT).await,
             None => {
                 let exchange =
-                    (self.messages).exchange(to, own, &batch, RECEIVE_MAX, Duration::ZERO);
+                    (self.messages).exchange(to, own, batch, RECEIVE_MAX, Duration::ZERO);
                 // In a box: this future is moved for each round.
                 Box::pin(exchange).await
             }
@@ -430,8 +435,12 @@ fn start_responders(
             };
             group[1..].iter().copied().map(answer).collect::<Vec<_>>()
         });
-        let ended: anyhow::Result<Vec<()>> = try_join_all(answers).await;
-        if let Err(error) = ended {
+        // A task each: a joined future would make the runtime poll its sockets once more for each message.
+        let mut tasks = JoinSet::<anyhow::Result<()>>::new();
+        for answer in answers {
+            tasks.spawn_local(answer);
+        }
+        if let Some(Ok(Err(error))) = tasks.join_next().await {
             // The senders run into their timeout and tell.
             tracing::warn!(%error, "a receiver ended");
         }

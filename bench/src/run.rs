@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use dbos_client::{CacheStats, Client};
 
+use futures::future::LocalBoxFuture;
 use hdrhistogram::Histogram;
 
 use crate::load::{self, BySource, Load, Source};
@@ -212,7 +213,16 @@ pub struct Run {
 }
 
 /// Runs a benchmark, at each number in flight that `options` asks for, and returns the best.
-pub async fn run(
+pub fn run<'r>(
+    target: &'r Target,
+    options: &'r Options,
+    progress: Progress<'r>,
+) -> LocalBoxFuture<'r, anyhow::Result<Report>> {
+    // The box makes this crate compile the benchmarks, once and with its own optimisation.
+    Box::pin(run_each(target, options, progress))
+}
+
+async fn run_each(
     target: &Target,
     options: &Options,
     progress: Progress<'_>,

@@ -15,14 +15,36 @@ pub struct SortKey {
     key: Bytes,
 }
 
+/// The bytes of `key` from `start` on as big-endian words, padded with zeroes.
+#[inline(always)]
+pub fn words_of<const N: usize>(key: &[u8], start: usize) -> [u64; N] {
+    let mut words = [0; N];
+    let mut rest = key.get(start..).unwrap_or_default();
+    for word in &mut words {
+        let Some((whole, after)) = rest.split_first_chunk() else {
+            *word = last_word(key, rest.len());
+            break;
+        };
+        *word = u64::from_be_bytes(*whole);
+        rest = after;
+    }
+    words
+}
+
+/// The last `count` bytes of `key`, fewer than eight, at the start of a word.
+#[inline]
+fn last_word(key: &[u8], count: usize) -> u64 {
+    let last = match key.last_chunk() {
+        Some(last) => u64::from_be_bytes(*last),
+        None => (key.iter()).fold(0, |word, byte| word << 8 | u64::from(*byte)),
+    };
+    last.unbounded_shl(64 - 8 * count as u32)
+}
+
 impl SortKey {
     #[inline]
     pub fn new(key: Bytes) -> Self {
-        let mut bytes = [0; HEAD_BYTES];
-        let length = key.len().min(HEAD_BYTES);
-        bytes[..length].copy_from_slice(&key[..length]);
-        let words = bytes.as_chunks().0;
-        let head = std::array::from_fn(|n| u64::from_be_bytes(words[n]));
+        let head = words_of(&key, 0);
         Self { head, key }
     }
 

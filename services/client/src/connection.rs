@@ -331,13 +331,13 @@ impl Connection<Lean> {
     ) -> Option<Begun> {
         let mut next = lock(&self.next);
         let mut window = lock(&self.window);
-        if *next != Some(number) || window.as_ref().is_some_and(|w| !w.stays(number, oldest)) {
+        let mut admitted = *window;
+        let resize = admitted.as_mut().and_then(|w| w.admit(number, oldest));
+        if *next != Some(number) || resize.is_some() {
             return None;
         }
         let begun = self.wire.begin_held(&prepared.statement, params).ok()?;
-        if let Some(window) = window.as_mut() {
-            window.admit(number, oldest);
-        }
+        *window = admitted;
         *next = Some(number + 1);
         Some(begun)
     }

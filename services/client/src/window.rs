@@ -16,7 +16,7 @@ const PERIOD_MAX: u64 = 4096;
 const SLACK: u64 = 4;
 
 /// The window of one connection.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Window {
     size: u64,
     /// The most that a call of this period has needed.
@@ -33,11 +33,6 @@ impl Window {
             calls: 0,
             period: PERIOD_MIN,
         }
-    }
-
-    /// True if [`Window::admit`] of these ids would return None.
-    pub fn stays(&self, number: u64, oldest: u64) -> bool {
-        (number + 1 - oldest).max(self.needed_max) <= self.size && self.calls + 1 < self.period
     }
 
     /// Counts a call of request `number`, while `oldest` is the oldest awaited id. Returns the size

@@ -425,11 +425,14 @@ impl EventLoop {
         }
     }
 
+    #[inline(always)]
     fn step(&self, number: u32, group: &Group, now: Now, input: Input, outputs: &mut Vec<Output>) {
         if let Err(error) = step_replica(&mut group.replica.borrow_mut(), now, input, outputs) {
             fatal(&error);
         }
-        self.carry_out(number, group, outputs);
+        if !outputs.is_empty() {
+            self.carry_out(number, group, outputs);
+        }
     }
 
     fn carry_out(&self, number: u32, group: &Group, outputs: &mut Vec<Output>) {

@@ -103,7 +103,7 @@ impl EventLoop {
 
     /// A request joins the backlog if the turn is over, or if its role pauses or waits there. Only a
     /// request can take long, so only a request advances `now`.
-    #[inline]
+    #[inline(always)]
     fn step_or_defer(
         &self,
         number: u32,
@@ -160,7 +160,7 @@ impl EventLoop {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn step_group(&self, number: u32, input: Input, now: Now, buffers: &mut Buffers) {
         let Some(group) = self.group(number) else {
             return self.refuse(input);

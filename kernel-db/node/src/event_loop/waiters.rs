@@ -76,6 +76,7 @@ impl<T> Waiters<T> {
 impl EventLoop {
     /// Submits the request that `request` builds from its id and the highest timestamp seen here.
     /// The reply goes to `sink`.
+    #[inline(always)]
     pub fn submit_to(
         &self,
         sink: Rc<dyn ReplySink>,

@@ -38,6 +38,7 @@ pub struct StatementCounter {
 }
 
 impl StatementCounter {
+    #[inline(always)]
     pub(super) fn count_statement(
         &self,
         info: &ConnInfo,

@@ -27,6 +27,7 @@ pub(super) enum Target {
 
 impl Gateway {
     /// Works out where the statements run, all of them together.
+    #[inline]
     pub(super) fn target<'p>(
         &self,
         plans: &[Arc<CachedPlan>],

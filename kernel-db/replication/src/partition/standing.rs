@@ -24,7 +24,7 @@ use foldhash::fast::FixedState;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::replica::Request;
-use super::watches::Watches;
+use super::watches::{Change, Watches};
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
 use kernel_base::fingerprint::Fingerprint;
@@ -259,18 +259,17 @@ impl StandingCalls {
         is_unchanged
     }
 
-    /// Notes writes, and marks the resting calls that they wake.
-    pub fn changed(&mut self, written: &[Span]) {
-        for span in written.iter().filter(|_| !self.watches.is_empty()) {
-            self.watches.for_each_watcher(span, |id| {
-                if let Some(call) = self.calls.get_mut(&id) {
-                    call.note(span);
-                    if call.resting.is_some() && !std::mem::replace(&mut call.is_woken, true) {
-                        self.woken.push((call.served, id));
-                    }
+    /// Notes a write, and marks the resting calls that it wakes.
+    #[inline]
+    pub fn changed(&mut self, change: Change<'_>) {
+        self.watches.for_each_watcher(change, |id| {
+            if let Some(call) = self.calls.get_mut(&id) {
+                call.note(change);
+                if call.resting.is_some() && !std::mem::replace(&mut call.is_woken, true) {
+                    self.woken.push((call.served, id));
                 }
-            });
-        }
+            }
+        });
     }
 
     pub fn has_woken(&self) -> bool {
@@ -327,14 +326,14 @@ impl StandingCalls {
 }
 
 impl Call {
-    fn note(&mut self, span: &Span) {
-        if self.is_stale || self.written.contains(&span.from) && span.is_key() {
-            return;
-        }
-        if span.is_key() && self.baseline.is_some() && self.written.len() < WRITTEN_MAX {
-            self.written.push(span.from.clone());
-        } else {
-            self.is_stale = true;
+    fn note(&mut self, change: Change<'_>) {
+        match change {
+            _ if self.is_stale => {}
+            Change::Key(key) if self.written.contains(key) => {}
+            Change::Key(key) if self.baseline.is_some() && self.written.len() < WRITTEN_MAX => {
+                self.written.push(key.clone());
+            }
+            _ => self.is_stale = true,
         }
     }
 }

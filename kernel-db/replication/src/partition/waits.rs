@@ -11,7 +11,7 @@ use kernel_base::transaction::Line;
 use super::lines::Lines;
 use super::replica::Request;
 use super::standing::StandingCalls;
-use super::watches::Watches;
+use super::watches::{Change, Watches};
 use crate::txn::messages::Span;
 
 /// A request of another node's client waits here for a change for so many microseconds at most; then its gateway sends it
@@ -115,14 +115,21 @@ impl Waits {
     }
 
     /// Queues the requests that wait for a change in `written`, in order.
-    pub fn changed(&mut self, written: &[Span], now_us: u64, queue: &mut VecDeque<Request>) {
-        self.standing.changed(written);
+    pub fn changed<'c>(
+        &mut self,
+        written: impl Iterator<Item = Change<'c>> + Clone,
+        now_us: u64,
+        queue: &mut VecDeque<Request>,
+    ) {
+        for change in written.clone() {
+            self.standing.changed(change);
+        }
         if self.watches.is_empty() {
             return;
         }
         let mut woken = BTreeSet::new();
-        for span in written {
-            self.watches.met(span, &mut woken);
+        for change in written {
+            self.watches.met(change, &mut woken);
         }
         for arrival in woken {
             self.wake(arrival, now_us, queue);

@@ -1,6 +1,7 @@
-//! The watchers of spans that hold all keys with one prefix, such as the rows of one mailbox.
+//! The watchers of single keys, or of spans that hold all keys with one prefix, such as the rows of
+//! one mailbox.
 //!
-//! Most watched spans are of that kind, and their prefixes have few different lengths. A written key
+//! Most watched spans are of these kinds, and they have few different lengths. A written key
 //! therefore finds them with one hash lookup for each length.
 
 use std::collections::HashMap;
@@ -15,8 +16,9 @@ const PREFIX_BYTES_MAX: usize = 64;
 /// What a prefix takes beside its bytes.
 const PREFIX_OVERHEAD: usize = 100;
 
+/// With `IS_WHOLE`, each prefix is a whole key, and no longer key meets it.
 #[derive(Default)]
-pub(super) struct WatchedPrefixes {
+pub(super) struct WatchedPrefixes<const IS_WHOLE: bool> {
     /// The fixed seed makes the simulator's runs repeatable.
     watchers: HashMap<Bytes, Watched, FixedState>,
     /// Each length that prefixes have, and their number.
@@ -39,7 +41,12 @@ pub(super) fn is_prefix(span: &Span) -> bool {
     !span.is_key() && span.from.len() <= PREFIX_BYTES_MAX && span.to.split_last() == end
 }
 
-impl WatchedPrefixes {
+/// True for a single key that is short.
+pub(super) fn is_short_key(span: &Span) -> bool {
+    span.is_key() && span.from.len() <= PREFIX_BYTES_MAX
+}
+
+impl<const IS_WHOLE: bool> WatchedPrefixes<IS_WHOLE> {
     pub fn is_empty(&self) -> bool {
         self.lengths.is_empty()
     }
@@ -83,15 +90,18 @@ impl WatchedPrefixes {
         }
     }
 
-    /// Visits the watchers of anything in `span`. A range, which only a drop writes, looks at all.
+    /// Visits the watchers of anything in a range, which only a drop writes. It looks at all.
+    pub fn for_each_watcher_in(&self, range: &Span, visit: impl FnMut(u64)) {
+        let met = self.watchers.values().filter(|w| w.span.overlaps(range));
+        met.flat_map(|watched| &watched.by).copied().for_each(visit);
+    }
+
     #[inline]
-    pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
-        if !span.is_key() {
-            let met = self.watchers.values().filter(|w| w.span.overlaps(span));
-            return met.flat_map(|watched| &watched.by).copied().for_each(visit);
-        }
+    pub fn for_each_watcher_of(&self, key: &[u8], mut visit: impl FnMut(u64)) {
         for (length, _) in &self.lengths {
-            let prefix = span.from.get(..*length);
+            let prefix = key
+                .get(..*length)
+                .filter(|_| !IS_WHOLE || key.len() == *length);
             if let Some(watched) = prefix.and_then(|prefix| self.watchers.get(prefix)) {
                 watched.by.iter().copied().for_each(&mut visit);
             }

@@ -2,12 +2,14 @@
 //!
 //! The key space is cut where watched spans begin and end; each segment between two cuts knows who watches it. So a write
 //! asks for its own segment only, however many wait elsewhere. Segments nobody watches are dropped.
-//! The spans of a prefix have a [quicker structure](super::watched_prefixes).
+//! Short keys and the spans of a prefix have a [quicker structure](super::watched_prefixes).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::watched_prefixes::{WatchedPrefixes, is_prefix};
+use bytes::Bytes;
+
+use super::watched_prefixes::{WatchedPrefixes, is_prefix, is_short_key};
 use crate::txn::messages::Span;
 use kernel_base::sort_key::SortKey;
 
@@ -15,22 +17,39 @@ use kernel_base::sort_key::SortKey;
 const CUT_OVERHEAD: usize = 140;
 const WATCHER_BYTES: usize = size_of::<u64>();
 
+/// What a transaction has written.
+#[derive(Clone, Copy)]
+pub enum Change<'c> {
+    Key(&'c Bytes),
+    Range(&'c Span),
+}
+
+impl<'c> From<&'c Span> for Change<'c> {
+    fn from(span: &'c Span) -> Self {
+        match span.is_key() {
+            true => Self::Key(&span.from),
+            false => Self::Range(span),
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct Watches {
     /// Who watches from this key up to the next one; nobody before the first.
     segments: BTreeMap<SortKey, Vec<u64>>,
-    prefixes: WatchedPrefixes,
+    prefixes: WatchedPrefixes<false>,
+    keys: WatchedPrefixes<true>,
     bytes: usize,
 }
 
 impl Watches {
     pub fn is_empty(&self) -> bool {
-        self.segments.is_empty() && self.prefixes.is_empty()
+        self.segments.is_empty() && self.prefixes.is_empty() && self.keys.is_empty()
     }
 
     /// Memory, roughly, with that of the spans.
     pub fn bytes(&self) -> usize {
-        self.bytes + self.prefixes.bytes()
+        self.bytes + self.prefixes.bytes() + self.keys.bytes()
     }
 
     pub fn watch(&mut self, watcher: u64, span: &Span) {
@@ -41,6 +60,8 @@ impl Watches {
         self.bytes += size_of_span(span);
         if is_prefix(span) {
             return self.prefixes.watch(watcher, span);
+        } else if is_short_key(span) {
+            return self.keys.watch(watcher, span);
         }
         self.cut(&from);
         self.cut(&to);
@@ -59,6 +80,8 @@ impl Watches {
         self.bytes -= size_of_span(span);
         if is_prefix(span) {
             return self.prefixes.forget(watcher, span);
+        } else if is_short_key(span) {
+            return self.keys.forget(watcher, span);
         }
         for (_, watchers) in self.segments.range_mut(from.clone()..to.clone()) {
             let before = watchers.len();
@@ -87,28 +110,43 @@ impl Watches {
         }
     }
 
-    /// Adds those who watch anything in `span`.
-    pub fn met(&self, span: &Span, watchers: &mut BTreeSet<u64>) {
-        self.for_each_watcher(span, |watcher| _ = watchers.insert(watcher));
+    /// Adds the watchers of a change.
+    pub fn met(&self, change: Change<'_>, watchers: &mut BTreeSet<u64>) {
+        self.for_each_watcher(change, |watcher| _ = watchers.insert(watcher));
     }
 
     /// As `met`. It visits a watcher once for each of its segments.
     #[inline]
-    pub fn for_each_watcher(&self, span: &Span, mut visit: impl FnMut(u64)) {
-        self.prefixes.for_each_watcher(span, &mut visit);
-        if self.segments.is_empty() {
+    pub fn for_each_watcher(&self, change: Change<'_>, mut visit: impl FnMut(u64)) {
+        match change {
+            Change::Key(key) => {
+                self.prefixes.for_each_watcher_of(key, &mut visit);
+                self.keys.for_each_watcher_of(key, &mut visit);
+                if !self.segments.is_empty() {
+                    self.for_each_watcher_at(key, &mut visit);
+                }
+            }
+            Change::Range(range) => self.for_each_watcher_in(range, &mut visit),
+        }
+    }
+
+    fn for_each_watcher_at(&self, key: &Bytes, visit: &mut dyn FnMut(u64)) {
+        let key = &SortKey::new(key.clone());
+        if let Some((_, here)) = self.segments.range::<SortKey, _>(..=key).next_back() {
+            here.iter().copied().for_each(visit);
+        }
+    }
+
+    fn for_each_watcher_in(&self, range: &Span, mut visit: &mut dyn FnMut(u64)) {
+        if range.from >= range.to {
             return;
         }
-        let from = &SortKey::new(span.from.clone());
-        if let Some((_, here)) = self.segments.range::<SortKey, _>(..=from).next_back() {
-            here.iter().copied().for_each(&mut visit);
-        }
-        if span.is_key() || span.from >= span.to {
-            return;
-        }
-        let to = &SortKey::new(span.to.clone());
+        self.prefixes.for_each_watcher_in(range, &mut visit);
+        self.keys.for_each_watcher_in(range, &mut visit);
+        self.for_each_watcher_at(&range.from, visit);
+        let (from, to) = ends(range);
         let within = (Bound::Excluded(from), Bound::Excluded(to));
-        for (_, here) in self.segments.range::<SortKey, _>(within) {
+        for (_, here) in self.segments.range(within) {
             here.iter().copied().for_each(&mut visit);
         }
     }
@@ -143,8 +181,6 @@ fn ends(span: &Span) -> (SortKey, SortKey) {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     fn key(n: u8) -> Bytes {
@@ -153,7 +189,7 @@ mod tests {
 
     fn met(watches: &Watches, span: &Span) -> Vec<u64> {
         let mut watchers = BTreeSet::new();
-        watches.met(span, &mut watchers);
+        watches.met(span.into(), &mut watchers);
         watchers.into_iter().collect()
     }
 
@@ -164,7 +200,7 @@ mod tests {
         for from in 0..5 {
             spans.extend((from..=5).map(|to| Span::range(key(from), key(to))));
         }
-        let longer: [&'static [u8]; 4] = [&[1, 0], &[1, 255], &[1, 255, 7], &[255]];
+        let longer: [&'static [u8]; 5] = [&[1, 0], &[1, 255], &[1, 255, 7], &[255], &[1; 70]];
         for from in longer.map(Bytes::from_static) {
             spans.push(Span::key(from.clone()));
             let ends = [key(2), Bytes::from_static(&[1, 1])];

@@ -373,15 +373,20 @@ impl Prepared {
             exec::capture::store_writes(ctx)?;
             return ddl.run(ctx, params).map(|tag| Done::of_ddl(&tag).into());
         }
-        if ctx.trace.is_some() {
-            return self.run_traced(rows_max, ctx, params).map(T::from);
+        if ctx.trace.is_some() || self.is_dynamic() {
+            return self.run_checked(rows_max, ctx, params).map(T::from);
         }
-        let done = self.run_either(rows_max, ctx, params)?;
-        self.check_target(ctx).map(|()| done)
+        self.run_either(rows_max, ctx, params)
     }
 
+    /// Runs a statement that is traced, or that may change the table which it writes.
     #[cold]
-    fn run_traced(&self, rows_max: usize, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<Done> {
+    fn run_checked(
+        &self,
+        rows_max: usize,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+    ) -> Result<Done> {
         let done = self.run_either(rows_max, ctx, params)?;
         if let Some(trace) = &mut ctx.trace {
             trace.set_rows(&done);
@@ -390,7 +395,7 @@ impl Prepared {
     }
 
     /// As `run_code`, with the snapshot that the statement needs.
-    #[inline]
+    #[inline(always)]
     fn run_either<T: From<Rows> + From<Done>>(
         &self,
         rows_max: usize,
@@ -400,12 +405,22 @@ impl Prepared {
         if self.snapshot.is_none() && !ctx.has_snapshots() {
             return self.run_code(rows_max, ctx, params);
         }
+        self.run_in_snapshot(rows_max, ctx, params)
+    }
+
+    #[inline(never)]
+    fn run_in_snapshot<T: From<Rows> + From<Done>>(
+        &self,
+        rows_max: usize,
+        ctx: &mut ExecCtx<'_>,
+        params: &[Value],
+    ) -> Result<T> {
         let run = |ctx: &mut ExecCtx<'_>| self.run_code(rows_max, ctx, params);
         ctx.with_snapshot(self.snapshot.as_ref(), self.plan.changes_rows(), run)
     }
 
     /// Runs the compiled form if it can run here, and otherwise the plan.
-    #[inline]
+    #[inline(always)]
     fn run_code<T: From<Rows> + From<Done>>(
         &self,
         rows_max: usize,

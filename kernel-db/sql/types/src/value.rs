@@ -168,7 +168,7 @@ impl Value {
     }
 
     /// Whether this is NULL or the representation of a value of the type.
-    #[inline]
+    #[inline(always)]
     pub fn is_of(&self, data_type: DataType) -> bool {
         match (self, data_type) {
             (Value::Null, _)

@@ -156,6 +156,7 @@ impl Decoder {
 }
 
 /// Removes the input up to `end`, and returns that from `start` on.
+#[inline]
 fn take(input: &mut BytesMut, start: usize, end: usize) -> Bytes {
     if end - start >= SHARED_BYTES_MIN {
         input.advance(start);

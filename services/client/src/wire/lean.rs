@@ -202,6 +202,7 @@ impl Shared {
 }
 
 /// Appends a message about pushed results.
+#[inline]
 fn put_control(out: &mut BytesMut, body: &[u8]) {
     let [a, b, c, d] = (body.len() as u32 + 4).to_be_bytes();
     out.extend_from_slice(&[PUSH_MESSAGE, a, b, c, d]);
@@ -248,6 +249,7 @@ fn put_call(
 }
 
 /// Writes the length of `out` from `at` on, less `uncounted`, at `at`.
+#[inline]
 fn put_length(out: &mut BytesMut, at: usize, uncounted: usize) -> Result<(), String> {
     let length = i32::try_from(out.len() - at - uncounted);
     let length = length.map_err(|_| "value too large to transmit")?;

@@ -236,13 +236,12 @@ impl<S: StateStore> Executor<S> {
     /// Those who waited for what was just written run next. They run on the overlay, often in the
     /// batch of what woke them; what they are told leaves when that is committed (I4).
     pub(super) fn wake(&mut self, config: &ReplicaConfig, now: Now) {
-        if !self.overlay.written.is_empty() {
-            let written = &mut self.overlay.written;
-            if config.injected.is(InjectedBug::LostWakeUp) {
-                written.truncate(1);
-            }
-            self.waits.changed(written, now.mono_us, &mut self.queue);
-            written.clear();
+        if self.overlay.has_written() {
+            let is_lossy = config.injected.is(InjectedBug::LostWakeUp);
+            let told = if is_lossy { 1 } else { usize::MAX };
+            let changes = self.overlay.changes().take(told);
+            self.waits.changed(changes, now.mono_us, &mut self.queue);
+            self.overlay.forget_written();
             self.queue_woken_if_due();
         }
         self.waits.promote(now.mono_us, &mut self.queue);

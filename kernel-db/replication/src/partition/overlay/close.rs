@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::table::Base;
 use super::{InFlight, Overlay, Record, table_of};
 use crate::partition::patches::between;
+use crate::txn::messages::Span;
 use kernel_storage::{Op, Patch, Section, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 
 /// A batch reuses the memory of the last one's records, up to this number of them.
@@ -56,6 +57,9 @@ impl<S: StateStore> Overlay<S> {
     ) -> Vec<Op> {
         std::mem::take(&mut self.batch_ts).store(ts, Ordering::Relaxed);
         let mut records = std::mem::take(&mut self.records);
+        for place in self.written_records.drain(..) {
+            self.written.push(Span::key(records[place].key.clone()));
+        }
         if std::mem::take(&mut self.removed) {
             one_per_key(&mut records);
         }
@@ -139,6 +143,9 @@ impl Record {
 /// Joins the records of each key: what it held before the first, what it holds after the last.
 fn one_per_key(records: &mut Vec<Record>) {
     let mut repeats = repeated_keys(records);
+    if repeats.is_empty() {
+        return;
+    }
     for &(first, later) in &repeats {
         records[first].value = records[later].value.take();
     }
@@ -150,20 +157,34 @@ fn one_per_key(records: &mut Vec<Record>) {
     });
 }
 
-/// For each record whose key has an earlier one: the place of the first, and its place.
+/// For each record that follows the deletion of its key's old row: the place of that deletion, and
+/// its own. The record of a row that has come and gone says nothing, so it can stay apart.
 fn repeated_keys(records: &[Record]) -> Vec<(usize, usize)> {
-    /// Up to this many keys, comparing all pairs is cheaper than hashing.
-    const COMPARED_MAX: usize = 8;
-    let is_repeat = |(first, place): &(usize, usize)| first != place;
-    let keys = records.iter().map(|record| &record.key[..]);
-    if records.len() <= COMPARED_MAX {
-        let first_of = |place, key| keys.clone().take(place).position(|other| other == key);
-        let with_first = |(place, key)| Some((first_of(place, key)?, place));
-        return keys.clone().enumerate().filter_map(with_first).collect();
+    /// Up to this many records, a search of the deletions is cheaper than hashing.
+    const SEARCHED_MAX: usize = 8;
+    let is_new = |record: &Record| matches!(record.base, Base::Known(None));
+    let is_deletion = |record: &Record| record.value.is_none() && !is_new(record);
+    let mut deletions = foldhash::HashMap::default();
+    let mut repeats = Vec::new();
+    for (place, record) in records.iter().enumerate() {
+        let first = if records.len() <= SEARCHED_MAX {
+            let mut earlier = records[..place].iter();
+            earlier.position(|other| is_deletion(other) && other.key == record.key)
+        } else {
+            deletions.get(&record.key[..]).copied()
+        };
+        match first {
+            Some(first) => repeats.push((first, place)),
+            None if records.len() > SEARCHED_MAX && is_deletion(record) => {
+                if deletions.is_empty() {
+                    deletions.reserve(records.len() - place);
+                }
+                deletions.insert(&record.key[..], place);
+            }
+            None => {}
+        }
     }
-    let mut firsts = foldhash::HashMap::with_capacity_and_hasher(records.len(), Default::default());
-    let with_first = |(place, key)| (*firsts.entry(key).or_insert(place), place);
-    keys.enumerate().map(with_first).filter(is_repeat).collect()
+    repeats
 }
 
 /// What one key of the batch adds to its entry.

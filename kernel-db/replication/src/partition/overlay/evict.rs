@@ -84,11 +84,17 @@ impl<S: StateStore> Overlay<S> {
     ///
     /// A pass visits the whole table, so it frees a large share to make passes rare. It evicts the
     /// oldest rows because recent ones are the most likely to be read again.
+    #[inline]
     pub(crate) fn evict(&mut self, written: usize) {
+        if self.eviction.is_some() || self.is_over_bound() {
+            self.evict_some(written);
+        }
+    }
+
+    fn evict_some(&mut self, written: usize) {
         let max = self.limits.overlay_bytes_max;
         let pass = match self.eviction.take() {
             Some(pass) => pass,
-            None if !self.is_over_bound() => return,
             None => {
                 let tables = self.tables.iter();
                 let first = tables.max_by_key(|(id, t)| (t.evicted_upto == LEFT, t.bytes(), **id));

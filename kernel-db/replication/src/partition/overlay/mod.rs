@@ -40,6 +40,7 @@ use self::view::TxnView;
 use super::journal::Journal;
 use super::locks::Locks;
 use super::named::Named;
+use super::watches::Change;
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
 use kernel_storage::{StateStore, Versioned};
@@ -162,6 +163,8 @@ pub struct Overlay<S> {
     /// Somebody waits for changes: what is written is noted in `written`, for him to be woken.
     pub(crate) watched: bool,
     pub(crate) written: Vec<Span>,
+    /// The same for rows of the open batch: their places in `records`.
+    written_records: Vec<usize>,
     /// A partial table that was read a lot: try to load it before the next transaction.
     pub(crate) reload: Option<u32>,
     batch_bytes: usize,
@@ -209,6 +212,7 @@ impl<S: StateStore> Overlay<S> {
             txn_bytes: 0,
             watched: false,
             written: Vec::new(),
+            written_records: Vec::new(),
             reload: None,
             batch_bytes: 0,
             bytes_bound: 0,
@@ -478,26 +482,19 @@ impl<S: StateStore> Overlay<S> {
 
     /// Ends the running transaction: keeps its writes in the open batch, and house-keeps.
     pub(crate) fn end(&mut self) {
-        if self.watched {
-            let spans = self.undo.iter().filter_map(|undo| match undo {
-                Undo::Row { record, .. } => {
-                    let record = self.records.get(*record)?;
-                    Some(Span::key(record.key.clone()))
-                }
-                Undo::Range { table, .. } => {
-                    let from = Bytes::copy_from_slice(&table.to_be_bytes());
-                    let to = Bytes::copy_from_slice(&table_end(*table));
-                    Some(Span::range(from, to))
-                }
-                Undo::Journal { .. } => None,
-            });
-            self.written.extend(spans);
-        }
         let written = self.undo.len();
         for undo in &mut self.undo {
-            if let Undo::Range { cut, .. } = undo {
-                let rows = cut.drain(..).map(|(_, map)| map.rows.into_iter());
-                self.waste.extend(rows);
+            match undo {
+                Undo::Row { record, .. } if self.watched => self.written_records.push(*record),
+                Undo::Range { table, cut } => {
+                    if self.watched {
+                        let from = Bytes::copy_from_slice(&table.to_be_bytes());
+                        (self.written).push(Span::range(from, table_end(*table).into()));
+                    }
+                    let rows = cut.drain(..).map(|(_, map)| map.rows.into_iter());
+                    self.waste.extend(rows);
+                }
+                Undo::Row { .. } | Undo::Journal { .. } => {}
             }
         }
         self.undo.clear();
@@ -509,6 +506,23 @@ impl<S: StateStore> Overlay<S> {
             // An error here is met again, and reported, by the next read that needs the store.
             let _ = self.load(id);
         }
+    }
+
+    /// True if `changes` has any.
+    pub(crate) fn has_written(&self) -> bool {
+        !self.written_records.is_empty() || !self.written.is_empty()
+    }
+
+    /// What was written while `watched`, since `forget_written`.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = Change<'_>> + Clone {
+        let key = |place: &usize| Change::Key(&self.records[*place].key);
+        let keys = self.written_records.iter().map(key);
+        keys.chain(self.written.iter().map(Change::from))
+    }
+
+    pub(crate) fn forget_written(&mut self) {
+        self.written_records.clear();
+        self.written.clear();
     }
 
     /// Dropped rows that are not freed yet.

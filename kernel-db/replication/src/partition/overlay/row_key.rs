@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use bytes::{BufMut, Bytes};
 
+use kernel_base::sort_key::words_of;
+
 /// Bytes of a key that lie in the tree: table, index, and 40 behind them.
 const INLINE: usize = 46;
 
@@ -42,19 +44,14 @@ impl PartialOrd for RowKey {
 }
 
 impl RowKey {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(key: &[u8]) -> Self {
         let (inline, tail) = key.split_at(key.len().min(INLINE));
-        // Two bytes of padding: table and index make the first word.
-        let mut bytes = [0; INLINE + 2];
-        bytes[2..2 + inline.len()].copy_from_slice(inline);
-        let mut words = [0; 6];
-        for (word, bytes) in words.iter_mut().zip(bytes.as_chunks().0) {
-            *word = u64::from_be_bytes(*bytes);
-        }
-        let [map, head @ ..] = words;
+        // Table and index take six bytes.
+        let [first] = words_of(key, 0);
+        let map = first >> 16;
         Self {
-            head,
+            head: words_of(key, 6),
             origin: map << 16 | inline.len() as u64,
             tail: (!tail.is_empty()).then(|| tail.into()),
         }

@@ -233,6 +233,7 @@ impl<'a, S: StateStore> TxnView<'a, S> {
     }
 
     /// False if `presence` cancels the write.
+    #[inline(never)]
     fn write_row(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
         if journal::is_journal_key(key) {
             return self.write_journal(key, value.unwrap_or_default());

@@ -233,19 +233,25 @@ impl FunctionDef {
         }
         let (compiled, dependencies) = match self.compiled.get() {
             Some(compiled) => compiled,
-            None => {
-                let scoped = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
-                let catalog = &scoped.borrowed();
-                let compile = || crate::exec::compile_function(catalog, self);
-                // Later statements use the result, so no refusal may become part of it.
-                kernel_sql_syntax::parser::reserve_tree(&self.body)?;
-                let compile = || kernel_base::meter::unmetered(compile);
-                let made = compiling::within(self.id, || Dependencies::record(catalog, compile))?;
-                self.compiled.get_or_init(|| made)
-            }
+            None => self.compile(catalog)?,
         };
         dependencies.note();
         compiled.as_ref().map_err(Error::clone)
+    }
+
+    #[cold]
+    fn compile(
+        &self,
+        catalog: &Arc<Catalog>,
+    ) -> Result<&(Result<Arc<dyn Procedure>>, Dependencies)> {
+        let scoped = catalog.scoped(self.scope.as_ref().unwrap_or(catalog.scope()));
+        let catalog = &scoped.borrowed();
+        let compile = || crate::exec::compile_function(catalog, self);
+        // Later statements use the result, so no refusal may become part of it.
+        kernel_sql_syntax::parser::reserve_tree(&self.body)?;
+        let compile = || kernel_base::meter::unmetered(compile);
+        let made = compiling::within(self.id, || Dependencies::record(catalog, compile))?;
+        Ok(self.compiled.get_or_init(|| made))
     }
 
     /// What compiling it has looked up.

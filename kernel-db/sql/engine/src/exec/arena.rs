@@ -5,6 +5,7 @@
 //! number of small buffers per element type, and frees the others.
 
 use std::cell::Cell;
+use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
@@ -40,14 +41,22 @@ impl<T> Pool<T> {
         buffer.take()
     }
 
-    /// Takes the memory of `buffer`, unless the pool is full.
+    /// Frees `buffer`, which is empty, if the pool is full.
     #[inline]
-    fn push(&self, buffer: &mut Vec<T>) {
-        if let Some(place) = self.buffers.get(self.len.get()) {
-            self.len.set(self.len.get() + 1);
-            std::mem::forget(place.replace(std::mem::take(buffer)));
+    fn push(&self, buffer: Vec<T>) {
+        match self.buffers.get(self.len.get()) {
+            Some(place) => {
+                self.len.set(self.len.get() + 1);
+                std::mem::forget(place.replace(buffer));
+            }
+            None => free(buffer),
         }
     }
+}
+
+#[cold]
+fn free<T>(buffer: Vec<T>) {
+    drop(buffer);
 }
 
 /// An element type that has a pool.
@@ -88,13 +97,13 @@ fn clear_values(values: &mut Vec<Value>) {
 
 /// A vector whose memory belongs to the arena.
 #[derive(Debug, PartialEq)]
-pub struct Pooled<T: Element>(Vec<T>);
+pub struct Pooled<T: Element>(ManuallyDrop<Vec<T>>);
 
 impl<T: Element> Pooled<T> {
     /// An empty vector.
     #[inline]
     pub fn new() -> Self {
-        Self(T::pool().with(Pool::pop))
+        T::pool().with(Pool::pop).into()
     }
 
     /// Gets a buffer of the arena, unless it has memory.
@@ -107,8 +116,8 @@ impl<T: Element> Pooled<T> {
 
     /// Takes the memory out of the arena. `From` gives it back.
     #[inline]
-    pub fn into_vec(mut self) -> Vec<T> {
-        std::mem::take(&mut self.0)
+    pub fn into_vec(self) -> Vec<T> {
+        std::mem::take(&mut ManuallyDrop::new(self).0)
     }
 }
 
@@ -122,20 +131,33 @@ impl<T: Element + Clone> Pooled<T> {
 }
 
 impl<T: Element> From<Vec<T>> for Pooled<T> {
+    #[inline]
     fn from(elements: Vec<T>) -> Self {
-        Self(elements)
+        Self(ManuallyDrop::new(elements))
     }
 }
 
 impl<T: Element> Drop for Pooled<T> {
     #[inline]
     fn drop(&mut self) {
-        if (1..=BUFFER_BYTES_MAX / size_of::<T>()).contains(&self.0.capacity()) {
-            T::clear(&mut self.0);
-            // A thread that is ending has no pool.
-            let _ = T::pool().try_with(|pool| pool.push(&mut self.0));
+        if self.0.capacity() > 0 {
+            give_back(&mut self.0);
         }
     }
+}
+
+/// Leaves `buffer` without memory.
+#[inline(never)]
+fn give_back<T: Element>(buffer: &mut Vec<T>) {
+    if buffer.capacity() <= BUFFER_BYTES_MAX / size_of::<T>() {
+        T::clear(buffer);
+        // A thread that is ending has no pool.
+        let kept = T::pool().try_with(|pool| pool.push(std::mem::take(buffer)));
+        if kept.is_ok() {
+            return;
+        }
+    }
+    free(std::mem::take(buffer));
 }
 
 impl<T: Element> Deref for Pooled<T> {

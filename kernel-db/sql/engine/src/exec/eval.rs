@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::arena::Pooled;
-use super::compiled::fill_with_copy;
+use super::compiled::push_copy;
 use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query, sequences};
@@ -419,11 +419,10 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     let slots = compiled.as_ref().map_or(0, |made| made.slots());
     let mut args = Pooled::new();
     args.reserve(slots.max(call.args.len()));
-    args.extend(call.args.iter().map(|_| Value::Null));
-    for (place, arg) in args.iter_mut().zip(&call.args) {
+    for arg in &call.args {
         match peek(arg, frame) {
-            Some(value) => fill_with_copy(place, value),
-            None => *place = eval(arg, frame, ctx)?,
+            Some(value) => push_copy(&mut args, value),
+            None => args.push(eval(arg, frame, ctx)?),
         }
     }
     if call.def.strict && args.iter().any(Value::is_null) {

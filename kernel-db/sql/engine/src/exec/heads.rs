@@ -57,7 +57,7 @@ pub(super) fn cut(stored: &mut Bytes, fields: usize) -> bool {
 }
 
 /// The row that `read` finds, with at least `fields`.
-#[inline]
+#[inline(always)]
 pub(super) fn row(
     fields: Fields,
     ctx: &mut ExecCtx<'_>,

@@ -352,20 +352,32 @@ fn with_events<'c, T>(
     ctx: &mut ExecCtx<'c>,
     run: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
 ) -> Result<T> {
-    let (events, queued) = (ctx.events.len(), ctx.queued.len());
-    let done = run(ctx);
-    if (ctx.events.len(), ctx.queued.len()) == (events, queued) {
-        return done;
+    let before = (ctx.events.len(), ctx.queued.len());
+    let mut done = run(ctx);
+    if (ctx.events.len(), ctx.queued.len()) != before
+        && let Err(error) = end_events(ctx, before, done.is_ok())
+    {
+        done = Err(error);
     }
+    done
+}
+
+/// Removes what was queued behind the given lengths. If it `fires`, it runs that first.
+#[inline(never)]
+fn end_events(ctx: &mut ExecCtx<'_>, (events, queued): (usize, usize), fires: bool) -> Result<()> {
     let fire = |ctx: &mut ExecCtx<'_>| {
         // PostgreSQL runs referential actions as triggers.
         triggers::nested(None, ctx, |ctx| foreign_keys::fire(events, ctx))?;
         triggers::fire(queued, ctx)
     };
-    let done = done.and_then(|done| as_statement(ctx, fire).map(|()| done));
+    let fired = if fires {
+        as_statement(ctx, fire)
+    } else {
+        Ok(())
+    };
     ctx.events.truncate(events);
     ctx.queued.truncate(queued);
-    done
+    fired
 }
 
 /// Ends an implicit transaction: runs its deferred checks, and writes its notifications.

@@ -89,6 +89,7 @@ pub fn patch(out: &mut Vec<u8>, stored: &[u8], changed: &[usize], values: &[Valu
 }
 
 /// Most bytes that these values take as a row.
+#[inline]
 pub fn length_max(values: &[Value]) -> usize {
     let one = |value: &Value| match value {
         Value::Text(text) | Value::Bpchar(text) => text.len() + 5,

@@ -9,7 +9,16 @@ use kernel_base::transaction::{SLOTS, Slot};
 
 /// Integers of every width take their value modulo 1,024, so that equal keys of different tables live together and 0..n
 /// spread evenly; other types are hashed by their canonical bytes. NULL, which no primary key holds, takes slot 0.
+#[inline]
 pub fn slot(value: &Value) -> Slot {
+    match value {
+        Value::Int4(int) => of_int(i64::from(*int)),
+        Value::Int8(int) => of_int(*int),
+        _ => of_any(value),
+    }
+}
+
+fn of_any(value: &Value) -> Slot {
     match value {
         Value::Null => 0,
         Value::Int2(int) => of_int(i64::from(*int)),

@@ -24,7 +24,7 @@ use crate::plan::{
     Access, Each, Expr, JoinKind, KeyPart, Query, QueryBody, RangeAccess, Source, Step,
     SubqueryKind,
 };
-use crate::{DataType, Value, codec};
+use crate::{DataType, codec};
 use kernel_base::error::Result;
 use kernel_base::transaction::Scan;
 
@@ -136,13 +136,13 @@ fn unguarded(step: &Step) -> Option<(&Table, &Access)> {
 pub(super) struct Window {
     /// The range without the bound.
     whole: RangeAccess,
-    /// These two see the first row in place of the subquery.
+    /// These two see that column of the first row in place of the subquery.
     bounded: Access,
     bound: Scalar,
     is_inclusive: bool,
-    /// The column that is bounded, and the way to decode it alone.
+    /// The column that is bounded, and its type.
     column: usize,
-    wanted: Vec<Option<DataType>>,
+    data_type: DataType,
 }
 
 impl Window {
@@ -180,13 +180,12 @@ impl Window {
         if !is_plain || !upper.part.expr.has_subquery() {
             return None;
         }
-        replace(&mut upper.part.expr, &is_first_key, column);
+        replace(&mut upper.part.expr, &is_first_key);
         if upper.part.expr.has_subquery() || upper.part.expr.is_volatile() {
             return None;
         }
-        let mut wanted = vec![None; column];
-        wanted.push(Some(upper.part.to));
         Some(Self {
+            data_type: upper.part.to,
             bound: Scalar::compile(&upper.part.expr),
             is_inclusive: upper.inclusive,
             bounded: Access::Range(RangeAccess {
@@ -195,7 +194,6 @@ impl Window {
             }),
             whole,
             column,
-            wanted,
         })
     }
 
@@ -227,16 +225,20 @@ impl Window {
         };
         ctx.steps(1 + cost::of_row(stored.len()))?;
         let stored = table.arranged(stored)?;
-        let mut first: Pooled<Value> = Pooled::new();
-        codec::row::decode_wanted(&stored, &self.wanted, &mut first)?;
+        let mut rest = &stored[..];
+        for _ in 0..self.column {
+            codec::row::skip_field(&mut rest)?;
+        }
+        let first = [codec::row::decode_column(
+            &stored,
+            &mut rest,
+            self.data_type,
+        )?];
         let frame = &frame.with_row(&first);
         if found.len() > 1 {
             return scan::rows((table, None), &self.bounded, frame, ctx, visit);
         }
-        match (
-            first[self.column].as_int(),
-            self.bound.value(frame, ctx)?.as_int(),
-        ) {
+        match (first[0].as_int(), self.bound.value(frame, ctx)?.as_int()) {
             (Some(key), Some(end)) if key < end || key == end && self.is_inclusive => {
                 visit(ctx, &stored)
             }
@@ -245,11 +247,11 @@ impl Window {
     }
 }
 
-/// Puts `column` in the place of each subquery that `is_chosen`.
-fn replace(expr: &mut Expr, is_chosen: &dyn Fn(&Expr) -> bool, column: usize) {
+/// Puts column 0 in the place of each subquery that `is_chosen`.
+fn replace(expr: &mut Expr, is_chosen: &dyn Fn(&Expr) -> bool) {
     if is_chosen(expr) {
-        *expr = Expr::Column(column);
+        *expr = Expr::Column(0);
     } else {
-        expr.children_mut(&mut |child| replace(child, is_chosen, column));
+        expr.children_mut(&mut |child| replace(child, is_chosen));
     }
 }

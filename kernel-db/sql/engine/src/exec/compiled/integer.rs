@@ -65,14 +65,14 @@ impl Integer {
     }
 
     /// None is NULL.
-    #[inline]
+    #[inline(always)]
     fn word(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Option<i64>> {
         match self {
             Self::Const(word) => Ok(Some(*word)),
             Self::Operation(compute) => compute(frame, ctx),
             Self::Other(scalar) => match scalar.peek(frame) {
                 Some(value) => Ok(value.as_int()),
-                None => Ok(scalar.value(frame, ctx)?.as_int()),
+                None => computed_word(scalar, frame, ctx),
             },
         }
     }
@@ -81,6 +81,10 @@ impl Integer {
     pub fn value(&self, to: DataType, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         Ok((self.word(frame, ctx)?).map_or(Value::Null, |word| typed(word, to)))
     }
+}
+
+fn computed_word(scalar: &Scalar, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Option<i64>> {
+    Ok(scalar.value(frame, ctx)?.as_int())
 }
 
 fn is_word(data_type: DataType) -> bool {

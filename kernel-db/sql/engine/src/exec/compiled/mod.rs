@@ -28,7 +28,7 @@ use crate::Value;
 use crate::plan::{Expr, Plan};
 use kernel_base::error::{Error, Result};
 pub use rows::{Rows, take};
-pub(crate) use scalar::fill_with_copy;
+pub(crate) use scalar::push_copy;
 use scalar::{Scalar, keeps_state};
 
 /// The compiled form of a plan. It runs together with that plan.
@@ -56,8 +56,10 @@ impl Statement {
             Plan::Delete(delete) => Shape::Delete(compiler.delete(delete)?),
             _ => return None,
         };
-        let keeps_state = compiler.keeps_state;
-        Some(Self { shape, keeps_state })
+        Some(Self {
+            shape,
+            keeps_state: compiler.keeps_state,
+        })
     }
 
     /// False if this run on an overlay needs the general executor.
@@ -72,6 +74,7 @@ impl Statement {
     }
 
     /// Runs the statement that `plan` was compiled to. A query ends after `rows_max` rows.
+    #[inline]
     pub fn run(
         &self,
         plan: &Plan,
@@ -80,7 +83,19 @@ impl Statement {
         rows_max: usize,
     ) -> Result<Rows> {
         let frame = &Frame::new(params);
-        let run = |ctx: &mut ExecCtx<'_>| match (&self.shape, plan) {
+        let run = |ctx: &mut ExecCtx<'_>| self.run_shape(plan, frame, ctx, rows_max);
+        with_events(ctx, |ctx| isolated(self.keeps_state, ctx, run))
+    }
+
+    #[inline(always)]
+    fn run_shape(
+        &self,
+        plan: &Plan,
+        frame: &Frame<'_>,
+        ctx: &mut ExecCtx<'_>,
+        rows_max: usize,
+    ) -> Result<Rows> {
+        match (&self.shape, plan) {
             (Shape::Select(code), Plan::Query(plan)) => code.run(plan, frame, ctx, rows_max),
             (Shape::Insert(code), Plan::Insert(plan)) => code.run(plan, frame, ctx),
             (Shape::Update(code), Plan::Update(plan)) => code.run(plan, frame, ctx),
@@ -88,8 +103,7 @@ impl Statement {
             _ => Err(Error::internal(
                 "a statement was compiled from another plan",
             )),
-        };
-        with_events(ctx, |ctx| isolated(self.keeps_state, ctx, run))
+        }
     }
 }
 

@@ -93,7 +93,7 @@ impl Rows {
     }
 
     /// Appends the row that `list` computes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn push(
         &mut self,
         list: &[Scalar],

@@ -59,6 +59,9 @@ impl Scalar {
             Expr::Param(slot) => Self::Param(*slot),
             Expr::Column(slot) => Self::Column(*slot),
             _ if depth >= DEPTH_MAX => general(expr),
+            Expr::Function { function, args } if function.name == "now" && args.is_empty() => {
+                computed(|_, ctx| Ok(Value::Timestamptz(ctx.env.wall_us)))
+            }
             Expr::Function { function, args } => match Integer::operation(expr, depth) {
                 Some(integer) => Self::Integer(function.ret, integer),
                 None => call(Arc::clone(function), children(args)),
@@ -127,7 +130,15 @@ impl Scalar {
     }
 
     /// The value that `peek` does not give.
+    #[inline(always)]
     fn compute(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
+        match self {
+            Self::Computed(compute) => compute(frame, ctx),
+            _ => self.compute_any(frame, ctx),
+        }
+    }
+
+    fn compute_any(&self, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<Value> {
         match self {
             Self::Integer(data_type, integer) => integer.value(*data_type, frame, ctx),
             Self::Test(test) => Ok(test(frame, ctx)?.map_or(Value::Null, Value::Bool)),
@@ -156,39 +167,43 @@ pub(super) fn extend(
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<()> {
-    let start = out.len();
-    out.extend(list.iter().map(|_| Value::Null));
-    for (place, scalar) in out[start..].iter_mut().zip(list) {
+    for scalar in list {
         match scalar.peek(frame) {
-            Some(value) => fill_with_copy(place, value),
-            None => fill(place, scalar.compute(frame, ctx)?),
+            Some(value) => push_copy(out, value),
+            None => out.push(scalar.compute(frame, ctx)?),
         }
     }
     Ok(())
 }
 
-/// Replaces a NULL, which needs no destructor.
+/// Appends a copy of `value`. The most common values are written in place.
 #[inline(always)]
-fn fill(place: &mut Value, value: Value) {
-    std::mem::forget(std::mem::replace(place, value));
-}
-
-/// As `fill`. The most common values are written in place.
-#[inline(always)]
-pub(crate) fn fill_with_copy(place: &mut Value, value: &Value) {
+pub(crate) fn push_copy(out: &mut Vec<Value>, value: &Value) {
+    if out.len() == out.capacity() {
+        return out.push(value.clone());
+    }
+    // No arm needs to grow the vector, so none builds its value on the stack.
     match value {
-        Value::Null => {}
-        Value::Int4(int) => fill(place, Value::Int4(*int)),
-        Value::Int8(int) => fill(place, Value::Int8(*int)),
-        Value::Timestamptz(time) => fill(place, Value::Timestamptz(*time)),
-        Value::Bytea(bytes) => fill(place, Value::Bytea(bytes.clone())),
-        _ => fill(place, value.clone()),
+        Value::Int8(int) => out.push(Value::Int8(*int)),
+        Value::Int4(int) => out.push(Value::Int4(*int)),
+        Value::Null => out.push(Value::Null),
+        Value::Bool(truth) => out.push(Value::Bool(*truth)),
+        Value::Timestamptz(time) => out.push(Value::Timestamptz(*time)),
+        Value::Bytea(bytes) => out.push(Value::Bytea(bytes.clone())),
+        _ => out.push(value.clone()),
     }
 }
 
 /// True if every condition is true. Evaluation ends at the first one that is not.
-#[inline]
+#[inline(always)]
 pub(super) fn all_hold(list: &[Scalar], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+    match list {
+        [] => Ok(true),
+        _ => test_all(list, frame, ctx),
+    }
+}
+
+fn test_all(list: &[Scalar], frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<bool> {
     for condition in list {
         if condition.truth(frame, ctx)? != Some(true) {
             return Ok(false);
@@ -289,9 +304,13 @@ fn case(arms: Vec<(Scalar, Scalar)>, otherwise: Scalar) -> Scalar {
 
 fn coalesce(list: Vec<Scalar>) -> Scalar {
     computed(move |frame, ctx| {
-        let mut values = list.iter().map(|item| item.value(frame, ctx));
-        let found = values.find(|value| !matches!(value, Ok(Value::Null)));
-        found.unwrap_or(Ok(Value::Null))
+        for item in &list {
+            let value = item.value(frame, ctx);
+            if !matches!(value, Ok(Value::Null)) {
+                return value;
+            }
+        }
+        Ok(Value::Null)
     })
 }
 

@@ -208,7 +208,7 @@ impl Search {
     }
 
     /// Counts a written row, and computes RETURNING.
-    #[inline]
+    #[inline(always)]
     fn written(&self, rows: &mut Rows, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         rows.count += 1;
         (self.returning.as_ref()).map_or(Ok(()), |list| rows.push(list, frame, ctx))

@@ -220,7 +220,7 @@ impl<'r> RowWriter<'r> {
         self.report(Some(row), None, ctx)
     }
 
-    #[inline]
+    #[inline(always)]
     fn store_new(
         self,
         row: &[Value],
@@ -240,7 +240,7 @@ impl<'r> RowWriter<'r> {
     }
 
     /// Passes a row to the store. False if its key was unchecked, and is taken.
-    #[inline]
+    #[inline(always)]
     fn store_row(
         self,
         key: &[u8],
@@ -265,7 +265,7 @@ impl<'r> RowWriter<'r> {
         ctx.write(key, slot, write).map(|()| true)
     }
 
-    #[inline]
+    #[inline(always)]
     fn erase_row(self, row: &[Value], command: Command, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let table = &self.rules.table;
         self.sign(command, ctx);
@@ -287,7 +287,7 @@ impl<'r> RowWriter<'r> {
     }
 
     /// Queues what reacts to a written row when its statement ends.
-    #[inline]
+    #[inline(always)]
     fn report(
         self,
         old: Option<&[Value]>,

@@ -54,11 +54,13 @@ impl Run<'_> {
     /// Runs a block. An error that a handler catches undoes what the block wrote; variables keep their values.
     pub(super) fn block(&mut self, ctx: &mut ExecCtx<'_>, block: &BlockCode) -> Result<Flow> {
         for (place, value) in &block.variables {
-            let value = match value {
-                Some(value) => self.value(ctx, value)?,
-                None => Value::Null,
-            };
-            self.store(ctx, place, value)?;
+            match value {
+                Some(value) => {
+                    let value = self.value(ctx, value)?;
+                    self.store(ctx, place, value)?;
+                }
+                None => self.store(ctx, place, Value::Null)?,
+            }
         }
         let flow = if block.handlers.is_empty() {
             self.statements(ctx, &block.body)?

@@ -16,7 +16,7 @@ use super::extra_checks::Severity;
 use crate::cast::{self, CastContext};
 use crate::catalog::{Procedure, Returned};
 use crate::exec::arena::Pooled;
-use crate::exec::compiled::{Rows, fill_with_copy, take};
+use crate::exec::compiled::{Rows, push_copy, take};
 use crate::exec::replay::{Site, traced};
 use crate::exec::{ExecCtx, row_bytes};
 use crate::prepare::{Kind, Prepared, PreparedExpr};
@@ -61,10 +61,8 @@ impl Procedure for Program {
             )));
         }
         let mut frame = Pooled::from(args);
-        let locals = &self.frame[self.inputs..];
-        frame.extend(locals.iter().map(|_| Value::Null));
-        for (place, value) in frame[self.inputs..].iter_mut().zip(locals) {
-            fill_with_copy(place, value);
+        for value in &self.frame[self.inputs..] {
+            push_copy(&mut frame, value);
         }
         let mut run = Run {
             program: self,
@@ -111,6 +109,7 @@ impl Procedure for Program {
 }
 
 impl Run<'_> {
+    #[inline(always)]
     fn finish(mut self) -> Result<Returned> {
         match &self.program.result {
             // As in PostgreSQL, void is a value, and no NULL.
@@ -224,6 +223,7 @@ impl Run<'_> {
     }
 
     /// True only for true: NULL counts as false.
+    #[inline(always)]
     fn test(&mut self, ctx: &mut ExecCtx<'_>, condition: &PreparedExpr) -> Result<bool> {
         condition.holds(ctx, &self.frame)
     }
@@ -349,7 +349,7 @@ impl Run<'_> {
     }
 
     /// As `store_row`, for a row of a query. It is empty if the query has returned none.
-    #[inline]
+    #[inline(always)]
     fn store_result(
         &mut self,
         ctx: &mut ExecCtx<'_>,
