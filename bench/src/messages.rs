@@ -15,16 +15,18 @@
 //! are all sent before the first answer is awaited.
 
 use std::collections::BTreeMap;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use dbos_client::{Client, ServerKind, StandOptions};
-use futures::future::{try_join, try_join_all};
+use futures::future::{Either, select, try_join, try_join_all};
 use ipc::{BATCH_MAX, Exchanged, Inbox, Messages};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::{Sleep, sleep};
 
 use crate::peers::Background;
 use crate::run::{CALLS_IN_FLIGHT_MAX, Operation, Prepared, expect_equal, on_slots, operation};
@@ -349,16 +351,37 @@ async fn rounds(
         Shape::AllToAll => None,
         _ => Some(start_responders(office, spec, groups.clone())?),
     };
-    let operation = on_slots(groups, NO_PAIR, async move |_, group: &mut Vec<i64>| {
-        in_time(round(&*post, &spec, group)).await
+    let slots = groups.into_iter().map(Timed::new).collect();
+    let operation = on_slots(slots, NO_PAIR, async move |_, slot: &mut Timed<i64>| {
+        in_time(&mut slot.timer, round(&*post, &spec, &slot.group)).await
     });
     Ok((operation, responders))
 }
 
-async fn in_time(round: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    match tokio::time::timeout(ROUND_TIMEOUT, round).await {
-        Ok(result) => result,
-        Err(_) => bail!(
+/// The ends of one round at a time, and the timer of that round.
+struct Timed<T> {
+    group: Vec<T>,
+    /// Moving a timer costs the generator less than making one.
+    timer: Pin<Box<Sleep>>,
+}
+
+impl<T> Timed<T> {
+    fn new(group: Vec<T>) -> Self {
+        let timer = Box::pin(sleep(ROUND_TIMEOUT));
+        Self { group, timer }
+    }
+}
+
+async fn in_time(
+    timer: &mut Pin<Box<Sleep>>,
+    round: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    timer
+        .as_mut()
+        .reset(tokio::time::Instant::now() + ROUND_TIMEOUT);
+    match select(pin!(round), timer).await {
+        Either::Left((result, _)) => result,
+        Either::Right(_) => bail!(
             "no answer in {} s; on a database each mailbox that waits holds a connection, and connections_max bounds those",
             ROUND_TIMEOUT.as_secs()
         ),
@@ -467,10 +490,10 @@ pub(crate) async fn request_rounds<L: Link>(
         for _ in 0..spec.links() {
             group.push(connect().await?);
         }
-        groups.push(group);
+        groups.push(Timed::new(group));
     }
-    Ok(on_slots(groups, NO_PAIR, async |_, group: &mut Vec<L>| {
-        let all = try_join_all(group.iter_mut().map(L::round));
-        in_time(async { all.await.map(drop) }).await
+    Ok(on_slots(groups, NO_PAIR, async |_, slot: &mut Timed<L>| {
+        let all = try_join_all(slot.group.iter_mut().map(L::round));
+        in_time(&mut slot.timer, async { all.await.map(drop) }).await
     }))
 }

@@ -94,6 +94,9 @@ impl Inbox {
 fn messages_of(results: impl IntoIterator<Item = Rows>) -> Result<Vec<Message>> {
     let mut messages = Vec::new();
     for rows in results {
+        if messages.is_empty() {
+            messages = Vec::with_capacity(rows.len());
+        }
         for row in 0..rows.len() {
             let (first_id, sender_id): (i64, i64) = (rows.field(row, 0)?, rows.field(row, 1)?);
             let (sent_at, first) = (rows.field(row, 2)?, rows.field(row, 3)?);

@@ -184,6 +184,33 @@ async fn each_message_arrives_once_across_a_repartitioning() {
     assert_eq!(ids(&received), Vec::from_iter(1..=10));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_exchange_reports_a_refused_send_and_survives_being_dropped() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let mut inbox = messages.inbox_alone(7, 100);
+    let brief = Duration::from_millis(20);
+    for id in 1..=5 {
+        assert_eq!(inbox.exchange(8, &[b"x"], brief).await.sent.unwrap(), [id]);
+    }
+    let limit = "UPDATE mailbox SET message_limit = 5 WHERE receiver_id = $1";
+    let client = messages.client();
+    client.call(8_i64, limit, &[&8_i64]).await.unwrap();
+    let refused = inbox.exchange(8, &[b"x"], brief).await.sent.unwrap_err();
+    assert_eq!(refused.sqlstate(), Some("53400"));
+
+    let unanswered = inbox.exchange(9, &[b"y"], LONG);
+    assert!(tokio::time::timeout(brief, unanswered).await.is_err());
+    assert_eq!(ids(&messages.receive(9, 10, LONG).await.unwrap()), [1]);
+    // These arrive while no future of the inbox serves its socket.
+    for _ in 0..3 {
+        messages.send(7, 1, &vec![7; 300_000]).await.unwrap();
+    }
+    assert_eq!(receive_all(&mut inbox, 3).await, [1, 2, 3]);
+    let exchanged = inbox.exchange(7, &[b"z"], LONG).await;
+    assert_eq!(ids(&exchanged.received.unwrap()), exchanged.sent.unwrap());
+}
+
 fn at_most_once() -> StandOptions {
     StandOptions::default().at_most_once()
 }

@@ -31,8 +31,9 @@ use kernel_sql_types::{DataType, Value, binary};
 
 /// The general path takes a longer call, because it can yield and use other threads.
 const BIND_BYTES_MAX: usize = 256 << 10;
-/// After the backend has declined a long call, so many long calls are not offered to it.
-const LONG_CALLS_SKIPPED: u8 = 64;
+/// While the backend declines long calls, it is offered ever fewer of them. At most so many in a row
+/// are not offered.
+const LONG_CALLS_SKIPPED_MAX: u8 = 64;
 /// Describe of the unnamed portal.
 const DESCRIBE: &[u8] = b"D\0\0\0\x06P\0";
 /// Execute of the unnamed portal without a row limit, and Sync.
@@ -72,7 +73,8 @@ pub(super) struct Scratch {
     params: Vec<Value>,
     /// The last context whose settings allowed the short path.
     allowed: Option<Arc<Context>>,
-    /// See [`LONG_CALLS_SKIPPED`].
+    /// See [`LONG_CALLS_SKIPPED_MAX`].
+    long_calls_declined: u8,
     long_calls_to_skip: u8,
 }
 
@@ -112,7 +114,12 @@ impl<'a> Messages<'a> {
 
 impl Reader {
     /// Submits the call at the start of `input` if it suits the short path, and removes its messages.
+    #[inline]
     pub(super) fn submit_direct(&mut self, input: &mut BytesMut, body_bytes_max: usize) -> bool {
+        input.starts_with(b"B") && self.submit_bind(input, body_bytes_max)
+    }
+
+    fn submit_bind(&mut self, input: &mut BytesMut, body_bytes_max: usize) -> bool {
         let Some(messages) = Messages::at_start_of(input, body_bytes_max) else {
             return false;
         };
@@ -134,10 +141,13 @@ impl Reader {
             .and_then(|m| self.submit_messages(m, Some(&shared)))
             .is_some()
         {
+            self.scratch.long_calls_declined = 0;
             return true;
         }
         // Putting the messages back copies them.
-        self.scratch.long_calls_to_skip = LONG_CALLS_SKIPPED;
+        let declined = self.scratch.long_calls_declined;
+        self.scratch.long_calls_to_skip = declined;
+        self.scratch.long_calls_declined = LONG_CALLS_SKIPPED_MAX.min(2 * declined + 1);
         let rest = std::mem::replace(input, BytesMut::from(&shared[..]));
         input.extend_from_slice(&rest);
         false

@@ -27,6 +27,11 @@ pub fn value(text: &str, label: &str) -> Option<f64> {
 pub fn command(program: &Path, folder: &Path) -> Command {
     let mut command = Command::new("valgrind");
     command.args(["--quiet", "--tool=callgrind", "--instr-atstart=no"]);
+    // A quiet node shrinks its log once, which would fall into one window or another by chance.
+    command.args([
+        "--toggle-collect=*OverflowLog as *LogStore>::shrink",
+        "--collect-atstart=yes",
+    ]);
     command.arg(format!(
         "--callgrind-out-file={}/profile.%p",
         folder.display()

@@ -3,8 +3,9 @@
 //! A fingerprint is the statement's tokens with a parameter for each constant. For example,
 //! `select v from t where k=7` counts under `SELECT v FROM t WHERE k = $1`. No value is retained.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
+
+use foldhash::HashMap;
 
 use super::{Answered, Totals};
 use kernel_sql::catalog::Catalog;
@@ -19,7 +20,7 @@ const SCANNED_BYTES_MAX: usize = 8 << 10;
 /// Of a retained text or plan.
 const SHOWN_BYTES_MAX: usize = 2 << 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StatementKey {
     pub fingerprint: u64,
     pub role: u32,
@@ -89,7 +90,7 @@ pub struct Statement {
 
 #[derive(Default)]
 pub struct Statements {
-    pub by_key: BTreeMap<StatementKey, Box<Statement>>,
+    pub by_key: HashMap<StatementKey, Box<Statement>>,
     calls: u64,
 }
 

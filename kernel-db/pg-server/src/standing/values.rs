@@ -79,7 +79,10 @@ impl Output<'_> {
                 }
                 match take_borrowed(rest, true) {
                     Some(bytes) => self.put_bytes(Some(bytes))?,
-                    None => self.put_value(&take(reply, rest)?)?,
+                    None => match take(reply, rest)? {
+                        Value::Null => self.put_bytes(None)?,
+                        value => self.put_value(&value)?,
+                    },
                 }
             }
         }

@@ -121,9 +121,7 @@ impl Waits {
         now_us: u64,
         queue: &mut VecDeque<Request>,
     ) {
-        for change in written.clone() {
-            self.standing.changed(change);
-        }
+        (written.clone()).for_each(|change| self.standing.changed(change));
         if self.watches.is_empty() {
             return;
         }

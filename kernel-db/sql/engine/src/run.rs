@@ -117,14 +117,16 @@ impl<'a> Run<'a> {
         let catalog = self.catalog;
         self.enter(|ctx| {
             ctx.state = earlier.state;
-            ctx.answers = earlier.answers;
+            if !earlier.answers.given.is_empty() {
+                ctx.answers = Some(Box::new(earlier.answers));
+            }
             if let Some(schema) = &mut ctx.state.schema {
                 schema.use_handle(catalog);
             }
             let result = run_one(plan, input, ctx)?;
             let progress = Progress {
                 state: std::mem::take(&mut ctx.state),
-                answers: std::mem::take(&mut ctx.answers),
+                answers: ctx.answers.take().map_or_else(Answers::default, |own| *own),
             };
             Ok((result, progress))
         })

@@ -22,18 +22,24 @@ const SCHEMA: &str = "
     CREATE TABLE short (k int, j int8, b int NOT NULL, PRIMARY KEY (k, j));
     INSERT INTO short VALUES (1, 1, 1), (1, 2, 2);
     ALTER TABLE short ADD a int2 CHECK (a < 5), ADD t text;
+    CREATE TABLE unchecked (LIKE plain INCLUDING ALL);
+    INSERT INTO unchecked VALUES (1, 1, 4, 1), (1, 2, 1, 2), (1, 3, 4, 3);
+    ALTER TABLE unchecked ADD CHECK (a < 3::int2) NOT VALID;
+    CREATE FUNCTION taken(low int, high int, other int) RETURNS TABLE (j int8, t text) LANGUAGE sql AS $$
+        DELETE FROM plain p WHERE p.k = 1 AND p.j BETWEEN low AND high AND 6 / other > 1 RETURNING p.j, p.t
+    $$;
     CREATE FUNCTION mixed(low int, high int) RETURNS TABLE (a int, b text) LANGUAGE plpgsql AS $$ BEGIN
         RETURN NEXT;
         RETURN QUERY SELECT n, 'n' || n FROM generate_series(low, high) n;
         a := high;
         RETURN NEXT;
     END $$";
-const TABLES: [&str; 5] = ["plain", "indexed", "child", "altered", "short"];
+const TABLES: [&str; 6] = ["plain", "indexed", "child", "altered", "short", "unchecked"];
 const NEW_ROW: &str =
     "INSERT INTO @ AS x (k, j, a, b, t) VALUES (1, $1::int, $2::int, $3::int, 'v' || $2)";
 
 /// `@` is a table. Each statement takes three integers.
-const STATEMENTS: [&str; 34] = [
+const STATEMENTS: [&str; 40] = [
     "{new}",
     "{new} RETURNING *",
     "{new} ON CONFLICT DO NOTHING RETURNING j",
@@ -64,6 +70,12 @@ const STATEMENTS: [&str; 34] = [
     "SELECT j FROM @ WHERE k = 1 AND b >= $1::int ORDER BY b % $2::int DESC, a NULLS FIRST LIMIT $3::int",
     "SELECT n % 3, n FROM generate_series($1::int, 200) n ORDER BY 1, n * $2::int % 7 LIMIT $3::int * 40",
     "SELECT (SELECT j FROM @ WHERE k = 1 AND b <> $1::int ORDER BY a + $2::int LIMIT $3::int)",
+    "UPDATE @ SET b = $2::int WHERE k = 1 AND j = $1::int AND (b < $3::int) IS NOT FALSE RETURNING b",
+    "DELETE FROM @ WHERE k = 1 AND j BETWEEN $1::int AND $2::int + $3::int RETURNING j, b, t",
+    "DELETE FROM @ WHERE k = 1 AND j BETWEEN $1::int AND $2::int + $3::int RETURNING t, j, j",
+    "SELECT coalesce($1::int, 7) * coalesce($2::int + $3::int, 1)",
+    "SELECT * FROM taken($1, $2, $3)",
+    "SELECT * FROM taken($2, $1, $3)",
     "SELECT * FROM mixed($1::int, $2::int + $3::int)",
     "SELECT b, a FROM mixed($1::int, $2::int) WHERE a > $3::int",
     "SELECT * FROM mixed($1::int, $2::int) LIMIT $3::int",

@@ -122,9 +122,9 @@ impl Decoder {
         let end = u32::try_from(end).ok()?;
         let rest = &mut &row[..];
         self.response.width = usize::from(u16::from_be_bytes(fixed(rest)?));
-        self.response
-            .cells
-            .reserve(self.response.width.min(rest.len()));
+        if self.response.cells.is_empty() {
+            self.response.cells = Vec::with_capacity(self.response.width.min(rest.len()));
+        }
         for _ in 0..self.response.width {
             let value = take_value(rest)?;
             let to = end - rest.len() as u32;

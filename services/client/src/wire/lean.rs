@@ -23,7 +23,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::task::AbortHandle;
 use tokio_postgres::Config;
-use tokio_postgres::types::{IsNull, Type};
+use tokio_postgres::types::{Format, IsNull, Type};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 pub use self::socket::Serving;
@@ -38,9 +38,8 @@ use crate::login::Dial;
 use crate::retry::Failure;
 use crate::target::Endpoint;
 
-/// The end of Bind, which asks for binary results, then Execute and Sync.
-const BINARY_RESULTS: &[u8] = &[0, 1, 0, 1];
-const EXECUTE_AND_SYNC: &[u8] = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04";
+/// The end of Bind, which asks for binary results in four bytes, then Execute and Sync.
+const END_OF_CALL: &[u8] = b"\0\x01\0\x01E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04";
 
 pub struct Lean {
     shared: Arc<Shared>,
@@ -228,11 +227,18 @@ fn put_call(
     out.extend_from_slice(b"B\0\0\0\0\0");
     out.extend_from_slice(name.as_bytes());
     let [high, low] = count.to_be_bytes();
-    out.extend_from_slice(&[0, high, low]);
-    for (param, data_type) in params.iter().zip(types) {
-        out.extend_from_slice(&(param.encode_format(data_type) as i16).to_be_bytes());
+    let formats = (params.iter().zip(types)).map(|(param, of)| param.encode_format(of));
+    if formats
+        .clone()
+        .all(|format| matches!(format, Format::Binary))
+    {
+        // One code stands for all.
+        out.extend_from_slice(&[0, 0, 1, 0, 1, high, low]);
+    } else {
+        out.extend_from_slice(&[0, high, low]);
+        out.extend(formats.flat_map(|format| (format as i16).to_be_bytes()));
+        out.extend_from_slice(&[high, low]);
     }
-    out.extend_from_slice(&[high, low]);
     for (number, (param, data_type)) in params.iter().zip(types).enumerate() {
         let at = out.len();
         out.extend_from_slice(&(-1_i32).to_be_bytes());
@@ -242,10 +248,8 @@ fn put_call(
             Err(error) => return Err(format!("error serializing parameter {number}: {error}")),
         }
     }
-    out.extend_from_slice(BINARY_RESULTS);
-    put_length(out, start, 0)?;
-    out.extend_from_slice(EXECUTE_AND_SYNC);
-    Ok(())
+    out.extend_from_slice(END_OF_CALL);
+    put_length(out, start, END_OF_CALL.len() - 4)
 }
 
 /// Writes the length of `out` from `at` on, less `uncounted`, at `at`.

@@ -235,17 +235,24 @@ impl<S: StateStore> Executor<S> {
 
     /// Those who waited for what was just written run next. They run on the overlay, often in the
     /// batch of what woke them; what they are told leaves when that is committed (I4).
+    #[inline]
     pub(super) fn wake(&mut self, config: &ReplicaConfig, now: Now) {
         if self.overlay.has_written() {
-            let is_lossy = config.injected.is(InjectedBug::LostWakeUp);
-            let told = if is_lossy { 1 } else { usize::MAX };
-            let changes = self.overlay.changes().take(told);
-            self.waits.changed(changes, now.mono_us, &mut self.queue);
-            self.overlay.forget_written();
-            self.queue_woken_if_due();
+            self.tell_changes(config, now);
         }
         self.waits.promote(now.mono_us, &mut self.queue);
         self.overlay.watched = self.waits.watching();
+    }
+
+    fn tell_changes(&mut self, config: &ReplicaConfig, now: Now) {
+        let changes = self.overlay.changes();
+        if config.injected.is(InjectedBug::LostWakeUp) {
+            (self.waits).changed(changes.take(1), now.mono_us, &mut self.queue);
+        } else {
+            (self.waits).changed(changes, now.mono_us, &mut self.queue);
+        }
+        self.overlay.forget_written();
+        self.queue_woken_if_due();
     }
 
     /// All requests that are parked for a change.

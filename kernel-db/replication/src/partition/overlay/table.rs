@@ -221,6 +221,7 @@ impl Table {
     }
 
     /// True if a key without a slot is certainly absent from the state store too.
+    #[inline]
     pub(crate) fn is_absent(&self, key: &[u8]) -> bool {
         self.residency == Residency::Whole
             || self
@@ -254,6 +255,7 @@ impl Table {
         rows.filter_map(|(row, slot)| Some((row.to_bytes(), slot.value.clone()?)))
     }
 
+    #[inline]
     pub(crate) fn slot(&self, key: &[u8]) -> Option<&Slot> {
         self.maps.get(&index_of(key))?.rows.get(&RowKey::new(key))
     }

@@ -89,6 +89,9 @@ fn limits() -> impl Strategy<Value = OverlayLimits> {
 /// Three tables of eight keys.
 const KEYS: u8 = 24;
 
+/// One of the keys. Every step reads it.
+static COMMON: &[u8] = &[0, 0, 1, 2, 0, 0, 1];
+
 /// Eight keys per table, four in each of two indexes.
 fn key(number: u8) -> Bytes {
     Bytes::copy_from_slice(&[0, 0, 1, number / 8, 0, number % 8 / 4, number % 4])
@@ -190,6 +193,7 @@ impl<S: StateStore> Bench<S> {
         let mut savepoints = Vec::new();
         let mut view = self.overlay.begin();
         for step in steps {
+            assert_eq!(view.get_common(COMMON).unwrap().as_ref(), rows.get(COMMON));
             match step {
                 TxnStep::Put(number, value) => {
                     let value = Bytes::from(vec![*value % 3; usize::from(*value % 4)]);

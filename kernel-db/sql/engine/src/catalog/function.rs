@@ -122,6 +122,10 @@ pub trait Procedure: Debug + Send + Sync {
     fn touches_no_table(&self) -> bool;
     /// True if a call may write.
     fn writes(&self) -> bool;
+    /// The statement whose rows are its result as they are, if it is no more than that.
+    fn only_statement(&self) -> Option<&crate::prepare::Prepared> {
+        None
+    }
     /// The one expression over its parameters that it is, if it is no more than that, and the expression's type.
     fn expression(&self) -> Option<&(Expr, DataType)> {
         None

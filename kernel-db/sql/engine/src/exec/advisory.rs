@@ -179,12 +179,13 @@ fn lock_for_transaction(
 
 /// The gateway's first answer to such a call that this run has not used yet.
 fn ask(call: SessionCall, ctx: &mut ExecCtx<'_>) -> Result<bool> {
-    let used = ctx.answers.used.get(&call).copied().unwrap_or(0);
-    let given = ctx.answers.given.get(&call);
+    let answers = ctx.answers.get_or_insert_default();
+    let used = answers.used.get(&call).copied().unwrap_or(0);
+    let given = answers.given.get(&call);
     let Some(&answer) = given.and_then(|given| given.get(used)) else {
-        return Err(call.into_error(ctx.answers.used.values().sum()));
+        return Err(call.into_error(answers.used.values().sum()));
     };
-    ctx.answers.used.insert(call, used + 1);
+    answers.used.insert(call, used + 1);
     Ok(answer)
 }
 

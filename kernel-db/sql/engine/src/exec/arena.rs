@@ -101,7 +101,7 @@ pub struct Pooled<T: Element>(ManuallyDrop<Vec<T>>);
 
 impl<T: Element> Pooled<T> {
     /// An empty vector.
-    #[inline]
+    #[inline(always)]
     pub fn new() -> Self {
         T::pool().with(Pool::pop).into()
     }
@@ -122,7 +122,7 @@ impl<T: Element> Pooled<T> {
 }
 
 impl<T: Element + Clone> Pooled<T> {
-    #[inline]
+    #[inline(always)]
     pub fn copy_of(elements: &[T]) -> Self {
         let mut copy = Self::new();
         copy.extend_from_slice(elements);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::arena::Pooled;
-use super::compiled::push_copy;
+use super::compiled::{Rows, push_copy};
 use super::kept::Kept;
 use super::truth::truth;
 use super::{ExecCtx, Frame, cost, query, sequences};
@@ -438,6 +438,26 @@ fn called(call: &RoutineCall, frame: &Frame<'_>, ctx: &mut ExecCtx<'_>) -> Resul
     enter(def, compiled, args.into_vec(), ctx)
 }
 
+/// Runs a function of one statement in the place of its call, whose arguments are the parameters of
+/// `frame` in their order. None if the function needs [`routine`].
+#[inline]
+pub(super) fn inlined_rows(
+    call: &RoutineCall,
+    frame: &Frame<'_>,
+    ctx: &mut ExecCtx<'_>,
+) -> Option<Result<Rows>> {
+    let def = &call.def;
+    if def.strict || def.options.is_recorded || ctx.state.schema.is_some() || ctx.depth > 0 {
+        return None;
+    }
+    let statement = def.compiled(ctx.catalog()).ok()?.only_statement()?;
+    let run = |ctx: &mut ExecCtx<'_>| {
+        ctx.step()?;
+        statement.run_first(usize::MAX, ctx, frame.params)
+    };
+    Some(within(def, ctx, run).map_err(parser::without_position))
+}
+
 /// Calls a trigger's function or its condition.
 pub(super) fn call_function(
     def: &Arc<FunctionDef>,
@@ -484,6 +504,16 @@ pub fn invoke(
     args: Vec<Value>,
     ctx: &mut ExecCtx<'_>,
 ) -> Result<Returned> {
+    within(def, ctx, |ctx| compiled.call(ctx, args))
+}
+
+/// Runs `body` as the body of a function.
+#[inline(always)]
+fn within<'c, T>(
+    def: &Arc<FunctionDef>,
+    ctx: &mut ExecCtx<'c>,
+    body: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,
+) -> Result<T> {
     if ctx.depth == 0 {
         ctx.procedure = def.meta.oid;
     }
@@ -508,7 +538,7 @@ pub fn invoke(
             (ctx.env.budget)
                 .follow_lock_timeout(ctx.env.context.as_deref(), ctx.store.kind().takes_locks())?;
         }
-        compiled.call(ctx, args)
+        body(ctx)
     };
     let returned = stacker::maybe_grow(CALL_STACK_BYTES, 4 * CALL_STACK_BYTES, call);
     ctx.snapshots.view = view;

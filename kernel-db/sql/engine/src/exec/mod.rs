@@ -42,6 +42,7 @@ mod row_locks;
 mod rows_call;
 pub mod scan;
 mod search;
+mod seldom;
 pub mod sequences;
 mod snapshot;
 mod sorted_index;
@@ -85,6 +86,7 @@ use kernel_base::transaction::{Store, StoreKind, TxnEnv};
 pub use kernel_sql_types::reply::{StatementResult, row_bytes};
 pub use keys::NoStore;
 pub use scan::rows_within;
+use seldom::Seldom;
 pub use sorted_index::run as sort_index;
 pub use state::{TxnCounters, TxnState};
 pub use stream::Stream;
@@ -121,16 +123,16 @@ pub struct ExecCtx<'a> {
     pub(super) raised: bool,
     sequences: sequences::Touched,
     /// Results of the statement's subqueries, and its long lists, that are the same for all rows, by their place in memory.
-    subqueries: Vec<(usize, Value)>,
+    subqueries: Seldom<(usize, Value)>,
     /// Of each CASE whose conditions are being evaluated.
-    operands: Vec<Value>,
+    operands: Seldom<Value>,
     /// Writes that foreign keys must react to when their statement ends.
-    events: Vec<foreign_keys::Event>,
+    events: Seldom<foreign_keys::Event>,
     /// AFTER triggers that run when their statement ends.
-    queued: Vec<triggers::Queued>,
-    pub answers: advisory::Answers,
+    queued: Seldom<triggers::Queued>,
+    pub answers: Option<Box<advisory::Answers>>,
     /// Rows of the last round of each recursive query under way, and of the statement's queries that are run once.
-    working: Vec<(usize, Rc<Vec<Vec<Value>>>)>,
+    working: Seldom<(usize, Rc<Vec<Vec<Value>>>)>,
     pub statement: Option<Box<statement::StatementState>>,
     snapshots: snapshot::Snapshots,
     pub batch: batches::State,
@@ -146,6 +148,7 @@ pub struct ExecCtx<'a> {
 }
 
 impl<'a> ExecCtx<'a> {
+    #[inline]
     pub fn new(
         store: &'a mut dyn Store,
         env: &'a mut TxnEnv,
@@ -171,12 +174,12 @@ impl<'a> ExecCtx<'a> {
             definer: None,
             raised: false,
             sequences: sequences::Touched::default(),
-            subqueries: Vec::new(),
-            operands: Vec::new(),
-            events: Vec::new(),
-            queued: Vec::new(),
-            answers: advisory::Answers::default(),
-            working: Vec::new(),
+            subqueries: Seldom::default(),
+            operands: Seldom::default(),
+            events: Seldom::default(),
+            queued: Seldom::default(),
+            answers: None,
+            working: Seldom::default(),
             statement: None,
             snapshots: snapshot::Snapshots::default(),
             batch: batches::State::default(),

@@ -287,6 +287,14 @@ impl Procedure for SqlFunction {
         self.writes
     }
 
+    fn only_statement(&self) -> Option<&Prepared> {
+        let is_plain = self.set && self.returns.len() > 1 && !self.casts && self.sites.is_empty();
+        match &self.statements[..] {
+            [only] if is_plain => Some(only),
+            _ => None,
+        }
+    }
+
     fn expression(&self) -> Option<&(Expr, DataType)> {
         self.expression.as_ref()
     }

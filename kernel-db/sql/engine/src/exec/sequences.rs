@@ -22,7 +22,7 @@ pub const SEQUENCE_SLOT: Slot = 0;
 /// What a transaction has done to sequences.
 #[derive(Default)]
 pub(super) struct Touched {
-    all: Vec<Entry>,
+    all: super::Seldom<Entry>,
     /// The oid of the sequence of the last `nextval`.
     last: Option<u32>,
 }
@@ -197,7 +197,7 @@ pub fn last_value(ctx: &ExecCtx<'_>) -> Result<Value> {
 
 /// After a rollback to a savepoint: no value is given twice within a transaction.
 pub(super) fn restore(ctx: &mut ExecCtx<'_>) -> Result<()> {
-    for entry in &ctx.sequences.all {
+    for entry in ctx.sequences.all.iter() {
         (ctx.store).set_position(&entry.key, SEQUENCE_SLOT, entry.position)?;
     }
     Ok(())

@@ -11,7 +11,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync;
 
-use super::{ExecCtx, triggers};
+use super::{ExecCtx, Seldom, triggers};
 use crate::plan::Tables;
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Purpose, RowWrite, Scan, Slot};
@@ -45,7 +45,7 @@ pub(super) struct Snapshot {
 /// The snapshots of the running statement and of the statements that have called it.
 #[derive(Default)]
 pub(super) struct Snapshots {
-    open: Vec<Snapshot>,
+    open: Seldom<Snapshot>,
     /// The position in `open` of the one that scans read. None: they read the current rows.
     pub view: Option<usize>,
 }

@@ -55,6 +55,15 @@ impl Integer {
     }
 
     fn of(expr: &Expr, depth: usize) -> Self {
+        if let Expr::Coalesce(list) = expr
+            && let [value, Expr::Const(otherwise)] = &list[..]
+            && let Some(otherwise) = otherwise.as_int().filter(|_| depth < DEPTH_MAX)
+        {
+            let value = Self::of(value, depth + 1);
+            return Self::Operation(Box::new(move |frame, ctx| {
+                Ok(value.word(frame, ctx)?.or(Some(otherwise)))
+            }));
+        }
         match Scalar::at(expr, depth) {
             Scalar::Integer(_, integer) => integer,
             Scalar::Const(value) if value.as_int().is_some() => {

@@ -128,7 +128,7 @@ impl Expression {
     }
 
     /// True only for true: NULL counts as false.
-    #[inline]
+    #[inline(always)]
     pub fn holds(&self, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Result<bool> {
         match &self.scalar {
             Scalar::Test(test) => {

@@ -92,6 +92,28 @@ impl Rows {
         &mut self.values[n * width..][..width]
     }
 
+    /// Makes the ascending `columns` of `count` rows the result. It has no rows yet.
+    #[inline]
+    pub(super) fn take_columns(
+        &mut self,
+        mut values: Pooled<Value>,
+        count: usize,
+        columns: &[usize],
+    ) {
+        let width = values.len().checked_div(count).unwrap_or(0);
+        let mut kept = 0;
+        for row in 0..count {
+            for column in columns {
+                values.swap(kept, row * width + column);
+                kept += 1;
+            }
+        }
+        values.truncate(kept);
+        self.values = values;
+        self.len = count;
+        self.count = count as u64;
+    }
+
     /// Appends the row that `list` computes.
     #[inline(always)]
     pub(super) fn push(

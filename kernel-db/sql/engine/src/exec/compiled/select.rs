@@ -7,6 +7,7 @@ use super::scalar::{Scalar, all_hold};
 use super::{Compiler, Rows, top};
 use crate::catalog::Table;
 use crate::exec::arena::Pooled;
+use crate::exec::eval::inlined_rows;
 use crate::exec::heads::{self, Fields};
 use crate::exec::{ExecCtx, Frame, capture, limit, query, row_bytes, rows_call, scan, source};
 use crate::plan::{Access, Expr, JoinKind, Query, QueryBody, RowsCall, RowsFunction, Source, Step};
@@ -25,6 +26,8 @@ pub(super) struct Select {
     captured: Option<Arc<Table>>,
     /// It returns the rows of a stored function as they are.
     is_wrapper: bool,
+    /// The arguments of that function are the statement's parameters, in their order.
+    passes_params: bool,
     /// Its rows go into an INSERT, so `result_bytes_max` does not bound them.
     pub is_inserted: bool,
 }
@@ -80,6 +83,7 @@ impl Compiler {
             conditions,
             project: self.scalars(project),
             is_wrapper,
+            passes_params: steps.first().and_then(only_call).is_some_and(passes_params),
             is_inserted: false,
             fields: steps.first().and_then(heads::fields_of),
             locks_rows: !query.locks.is_empty(),
@@ -125,6 +129,13 @@ fn only_call(step: &Step) -> Option<&RowsCall> {
         },
         _ => None,
     }
+}
+
+fn passes_params(call: &RowsCall) -> bool {
+    let is_param = |(place, arg): (usize, &Expr)| matches!(arg, Expr::Param(n) if *n == place);
+    matches!(&call.args[..], [Expr::Routine(routine)]
+        if routine.args.iter().enumerate().all(is_param)
+            && routine.def.returns.columns.len() == call.columns.len())
 }
 
 /// Runs a query in the general executor, up to `rows_max` rows.
@@ -180,7 +191,14 @@ impl Select {
             && rows_max == usize::MAX
             && let Some(call) = step.and_then(only_call)
         {
-            rows = rows_call::expression_rows(call, frame, ctx)?;
+            let inlined = match &call.args[..] {
+                [Expr::Routine(call)] if self.passes_params => inlined_rows(call, frame, ctx),
+                _ => None,
+            };
+            let mut rows =
+                inlined.unwrap_or_else(|| rows_call::expression_rows(call, frame, ctx))?;
+            rows.verb = "SELECT";
+            rows.count = rows.len as u64;
             ctx.steps(rows.count)?;
             return checked(rows, is_result, ctx);
         }

@@ -26,6 +26,9 @@ pub(super) struct Update {
 
 pub(super) struct Delete {
     pub search: Search,
+    /// The columns of RETURNING, if it has nothing else and they ascend. The result then takes the
+    /// values of the rows found.
+    returned_columns: Option<Vec<usize>>,
 }
 
 /// Finds the rows of a statement, and computes what it returns.
@@ -74,7 +77,17 @@ impl Compiler {
         let mut wanted = self.wanted(&plan.rules, plan.subqueries)?;
         (plan.rules.table.all_indexes()).for_each(|index| wanted.index(index));
         let search = self.search(&plan.steps, &plan.filter, &plan.returning, wanted)?;
-        Some(Delete { search })
+        let column = |expr: &Expr| match expr {
+            Expr::Column(column) if *column < search.wanted.len() => Some(*column),
+            _ => None,
+        };
+        let returned_columns = (plan.returning.as_ref())
+            .and_then(|list| list.iter().map(column).collect::<Option<Vec<_>>>())
+            .filter(|columns| columns.is_sorted_by(|a, b| a < b));
+        Some(Delete {
+            search,
+            returned_columns,
+        })
     }
 
     /// Begins a write. None if its rules, or subqueries that must not see its own rows, need the
@@ -283,7 +296,12 @@ impl Delete {
         let mut rows = Rows::new("DELETE");
         for row in found.values.chunks_exact(self.search.wanted.len()) {
             RowWriter::new(&plan.rules).delete(row, ctx)?;
-            self.search.written(&mut rows, &frame.with_row(row), ctx)?;
+            if self.returned_columns.is_none() {
+                self.search.written(&mut rows, &frame.with_row(row), ctx)?;
+            }
+        }
+        if let Some(columns) = &self.returned_columns {
+            rows.take_columns(found.values, found.stored.len(), columns);
         }
         Ok(rows)
     }

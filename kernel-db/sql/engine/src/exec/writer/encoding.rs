@@ -38,17 +38,22 @@ pub fn stored_row(
 }
 
 /// A value of another type than its column's is a fault of the binder. Nobody could read the row.
-#[inline]
+#[inline(always)]
 pub fn check_type(column: &ColumnDef, value: &Value) -> Result<()> {
     if value.is_of(column.data_type) {
         return Ok(());
     }
-    Err(Error::internal(format!(
+    Err(of_other_type(column, value))
+}
+
+#[cold]
+fn of_other_type(column: &ColumnDef, value: &Value) -> Error {
+    Error::internal(format!(
         "a value of type {} for column \"{}\" of type {}",
         value.data_type(),
         column.name,
         column.data_type
-    )))
+    ))
 }
 
 pub fn check_length(table: &Table, length: usize) -> Result<()> {

@@ -294,7 +294,9 @@ impl<'r> RowWriter<'r> {
         new: Option<&[Value]>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<()> {
-        foreign_keys::note(self.rules, old, new, ctx);
+        if !self.rules.parents.is_empty() || !self.rules.children.is_empty() {
+            foreign_keys::note(self.rules, old, new, ctx);
+        }
         capture::write(&self.rules.table, old, new, ctx)?;
         triggers::after_row(self.rules, old, new, ctx)
     }
