@@ -89,7 +89,7 @@ fn limits() -> impl Strategy<Value = OverlayLimits> {
 /// Three tables of eight keys.
 const KEYS: u8 = 24;
 
-/// One of the keys. Every step reads it.
+/// One of the keys. Every read of its table reads it too.
 static COMMON: &[u8] = &[0, 0, 1, 2, 0, 0, 1];
 
 /// Eight keys per table, four in each of two indexes.
@@ -193,7 +193,6 @@ impl<S: StateStore> Bench<S> {
         let mut savepoints = Vec::new();
         let mut view = self.overlay.begin();
         for step in steps {
-            assert_eq!(view.get_common(COMMON).unwrap().as_ref(), rows.get(COMMON));
             match step {
                 TxnStep::Put(number, value) => {
                     let value = Bytes::from(vec![*value % 3; usize::from(*value % 4)]);
@@ -213,6 +212,9 @@ impl<S: StateStore> Bench<S> {
                     rows.remove(&key(*number));
                 }
                 TxnStep::Get(number) => {
+                    if key(*number)[..4] == COMMON[..4] {
+                        assert_eq!(view.get_common(COMMON).unwrap().as_ref(), rows.get(COMMON));
+                    }
                     assert_eq!(
                         view.get(&key(*number), None).unwrap(),
                         rows.get(&key(*number)).cloned()

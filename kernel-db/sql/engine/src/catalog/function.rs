@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Catalog, Dependencies, FunctionOptions, Key, Meta, NameScope, TriggerCall, serial};
 use crate::exec::ExecCtx;
+use crate::exec::compiled::Rows;
 use crate::plan::Expr;
 use crate::{DataType, Value};
 use kernel_base::error::{Error, Result};
@@ -122,8 +123,13 @@ pub trait Procedure: Debug + Send + Sync {
     fn touches_no_table(&self) -> bool;
     /// True if a call may write.
     fn writes(&self) -> bool;
-    /// The statement whose rows are its result as they are, if it is no more than that.
-    fn only_statement(&self) -> Option<&crate::prepare::Prepared> {
+    /// Runs it on borrowed arguments, if it is one statement whose rows are its result as they are.
+    fn run_in_place(
+        &self,
+        _def: &Arc<FunctionDef>,
+        _ctx: &mut ExecCtx<'_>,
+        _args: &[Value],
+    ) -> Option<Result<Rows>> {
         None
     }
     /// The one expression over its parameters that it is, if it is no more than that, and the expression's type.
@@ -138,7 +144,7 @@ pub enum Returned {
     /// A scalar, `Null` for void, a `Value::Record` for several OUT parameters.
     One(Value),
     /// SETOF and TABLE: the rows in parts, which may differ in their width.
-    Set(Vec<crate::exec::compiled::Rows>),
+    Set(Vec<Rows>),
 }
 
 /// Omits the compiled body, which may call the function again.

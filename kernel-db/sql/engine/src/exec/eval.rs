@@ -450,12 +450,9 @@ pub(super) fn inlined_rows(
     if def.strict || def.options.is_recorded || ctx.state.schema.is_some() || ctx.depth > 0 {
         return None;
     }
-    let statement = def.compiled(ctx.catalog()).ok()?.only_statement()?;
-    let run = |ctx: &mut ExecCtx<'_>| {
-        ctx.step()?;
-        statement.run_first(usize::MAX, ctx, frame.params)
-    };
-    Some(within(def, ctx, run).map_err(parser::without_position))
+    let compiled = def.compiled(ctx.catalog()).ok()?;
+    let rows = compiled.run_in_place(def, ctx, frame.params)?;
+    Some(rows.map_err(parser::without_position))
 }
 
 /// Calls a trigger's function or its condition.
@@ -509,7 +506,7 @@ pub fn invoke(
 
 /// Runs `body` as the body of a function.
 #[inline(always)]
-fn within<'c, T>(
+pub(super) fn within<'c, T>(
     def: &Arc<FunctionDef>,
     ctx: &mut ExecCtx<'c>,
     body: impl FnOnce(&mut ExecCtx<'c>) -> Result<T>,

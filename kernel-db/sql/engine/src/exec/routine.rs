@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::ExecCtx;
 use super::arena::Pooled;
 use super::compiled::{Rows, take};
+use super::eval::within;
 use super::replay::{Site, traced};
 use crate::cast::{self, CastContext};
 use crate::catalog::{ArgMode, Catalog, FunctionDef, Procedure, Returned};
@@ -287,12 +288,20 @@ impl Procedure for SqlFunction {
         self.writes
     }
 
-    fn only_statement(&self) -> Option<&Prepared> {
+    fn run_in_place(
+        &self,
+        def: &Arc<FunctionDef>,
+        ctx: &mut ExecCtx<'_>,
+        args: &[Value],
+    ) -> Option<Result<Rows>> {
         let is_plain = self.set && self.returns.len() > 1 && !self.casts && self.sites.is_empty();
-        match &self.statements[..] {
-            [only] if is_plain => Some(only),
-            _ => None,
-        }
+        let ([only], true) = (&self.statements[..], is_plain) else {
+            return None;
+        };
+        Some(within(def, ctx, |ctx| {
+            ctx.step()?;
+            only.run_first(usize::MAX, ctx, args)
+        }))
     }
 
     fn expression(&self) -> Option<&(Expr, DataType)> {
