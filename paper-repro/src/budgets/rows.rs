@@ -151,46 +151,46 @@ pub fn all() -> Vec<Row> {
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
-        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 161_000),
+        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 125_000),
         rounds(
             "ping-pong-10",
             at_most_once(PingPong, SMALL),
             SENDERS,
-            113_000,
+            97_000,
         ),
         rounds(
             "ping-pong-10-8k",
             at_most_once(PingPong, LARGE),
             SENDERS,
-            120_000,
+            119_000,
         ),
         rounds(
             "ping-pong-stored",
             exactly_once(PingPong, SMALL),
             1,
-            161_000,
+            130_000,
         ),
         rounds(
             "ping-pong-stored-8k",
             exactly_once(PingPong, LARGE),
             1,
-            222_000,
+            200_000,
         ),
-        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 189_000),
-        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 729_000),
-        fan_out("fan-out", Shape::FanOut, 38_000),
-        fan_out("fan-out-shared", Shape::FanOutShared, 36_000),
+        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 149_000),
+        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 694_000),
+        fan_out("fan-out", Shape::FanOut, 30_000),
+        fan_out("fan-out-shared", Shape::FanOutShared, 27_500),
         Row {
-            instructions_max: 77_000,
+            instructions_max: 67_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },
         Row {
-            instructions_max: 49_000,
+            instructions_max: 42_000,
             ..Row::new("fifo-64", "call", fifo(64), 3200)
         },
         Row {
             side: Side::Client,
-            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 41_000)
+            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 28_500)
         },
         Row {
             instructions_max: 72_000,
