@@ -316,7 +316,7 @@ impl Connection<Lean> {
     pub fn counted(&self, sql: &str) -> Option<Arc<Prepared<Lean>>> {
         let statements = lock(&self.statements);
         let is_counted =
-            |own: &&Arc<Prepared<Lean>>| own.counting.load(Ordering::Relaxed) == COUNTED;
+            |known: &&Arc<Prepared<Lean>>| known.counting.load(Ordering::Relaxed) == COUNTED;
         statements.get(sql).filter(is_counted).cloned()
     }
 

@@ -126,7 +126,10 @@ impl<'a> Run<'a> {
             let result = run_one(plan, input, ctx)?;
             let progress = Progress {
                 state: std::mem::take(&mut ctx.state),
-                answers: ctx.answers.take().map_or_else(Answers::default, |own| *own),
+                answers: ctx
+                    .answers
+                    .take()
+                    .map_or_else(Answers::default, |boxed| *boxed),
             };
             Ok((result, progress))
         })

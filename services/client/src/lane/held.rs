@@ -57,7 +57,7 @@ impl Lane<Lean> {
     ) -> Option<Held> {
         let session = self.current_session()?;
         let connection =
-            (self.current(Some(session.id))).filter(|own| Arc::ptr_eq(own, connection))?;
+            (self.current(Some(session.id))).filter(|used| Arc::ptr_eq(used, connection))?;
         let prepared = connection.counted(sql)?;
         let mut numbers = lock(&session.numbers);
         let number = numbers.take()?;

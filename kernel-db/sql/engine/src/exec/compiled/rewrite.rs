@@ -125,8 +125,8 @@ impl Compiler {
 
 /// True if every stored row passes a CHECK, and passes it whatever the `changed` columns become.
 fn still_holds(rules: &RowRules, name: &str, check: &Expr, changed: &[usize]) -> bool {
-    let mut own = rules.table.checks.iter();
-    let mut holds = own.any(|own| own.name == name && !own.not_valid);
+    let mut declared = rules.table.checks.iter();
+    let mut holds = declared.any(|def| def.name == name && !def.not_valid);
     check.walk(&mut |expr| {
         holds &= match expr {
             Expr::Column(column) => !changed.contains(column),

@@ -58,7 +58,7 @@ impl Compiler {
             [step] if is_plain => self.conditions(step)?,
             _ => return None,
         };
-        // Any other source may run queries. A stored function's have a state of their own.
+        // Any other source may run queries. A stored function's queries have a separate state.
         let runs_queries = |step| direct(step).is_none() && only_call(step).is_none();
         self.keeps_state |= steps.iter().any(runs_queries);
         // So may the general executor, which sorts under a large limit.
