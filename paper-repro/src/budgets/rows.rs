@@ -156,13 +156,13 @@ pub fn all() -> Vec<Row> {
             "ping-pong-10",
             at_most_once(PingPong, SMALL),
             SENDERS,
-            97_000,
+            88_000,
         ),
         rounds(
             "ping-pong-10-8k",
             at_most_once(PingPong, LARGE),
             SENDERS,
-            119_000,
+            108_000,
         ),
         rounds(
             "ping-pong-stored",
