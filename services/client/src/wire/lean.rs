@@ -1,6 +1,6 @@
-//! The lean connection: an output buffer, a queue of waiters, and a [socket] that one task serves.
+//! The lean connection: an output buffer, a queue of waiters, and a [socket].
 //!
-//! A request is encoded straight into the buffer. The task writes all that has gathered there at once,
+//! A request is encoded straight into the buffer. The socket writes all that has gathered there at once,
 //! and gives each response to the oldest waiter. It gives each pushed result to the route of its
 //! standing call. The server sends no result without a credit, which bounds a route's channel.
 //!

@@ -47,6 +47,7 @@ impl<T> Pool<T> {
         match self.buffers.get(self.len.get()) {
             Some(place) => {
                 self.len.set(self.len.get() + 1);
+                // The vector that was there has no memory, so it needs no destructor.
                 std::mem::forget(place.replace(buffer));
             }
             None => free(buffer),

@@ -252,6 +252,7 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Assigns to a variable. It saves the call of a destructor if the old value has nothing to free.
     #[inline(always)]
     fn set(&mut self, slot: usize, value: Value) {
         let variable = &mut self.frame[slot];
