@@ -170,6 +170,7 @@ fn row_of(run: &Run, x: f64) -> Row {
         errors: report.errors,
         value: report.throughput_per_s,
         latency: (!run.latency.is_empty()).then(|| (&run.latency).into()),
+        start_delay_p99: report.start_delay_us.map(|delay| delay.p99),
         fdatasync: both(report.fdatasync_p50_us),
         fdatasync_p99: both(report.fdatasync_p99_us),
         processors: report.processors.clone(),

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::plan::Experiment;
 use crate::record::{Cache, Record, Results, Row, Status, Timed};
 
-const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_us,p95_us,p99_us,p999_us,max_us,\
+const HEADER: &str = "series,x,label,repeat,status,count,errors,value,unit,p50_us,p95_us,p99_us,p999_us,max_us,start_delay_p99_us,\
                       fdatasync_before_us,fdatasync_after_us,fdatasync_p99_before_us,fdatasync_p99_after_us,hits,hit_p50_us,hit_p99_us,misses,miss_p50_us,miss_p99_us,\
                       processors_busy,processors_stolen,processors_us_per_operation,memory_mib,version";
 
@@ -44,6 +44,7 @@ fn fields(record: &Record, row: &Row, unit: &str) -> Vec<String> {
     fields.extend(optional(
         row.latency.map(|l| [l.p50, l.p95, l.p99, l.p999, l.max]),
     ));
+    fields.extend(optional(row.start_delay_p99.map(|us| [us])));
     for times in [row.fdatasync, row.fdatasync_p99] {
         fields.extend(optional(times.map(<[u64; 2]>::from)));
     }
@@ -89,6 +90,7 @@ struct Line {
     p99_us: Option<u64>,
     p999_us: Option<u64>,
     max_us: Option<u64>,
+    start_delay_p99_us: Option<u64>,
     fdatasync_before_us: Option<u64>,
     fdatasync_after_us: Option<u64>,
     fdatasync_p99_before_us: Option<u64>,
@@ -215,6 +217,7 @@ impl Line {
             errors: self.errors,
             value: self.value,
             latency: self.latency(),
+            start_delay_p99: self.start_delay_p99_us,
             fdatasync: self.fdatasync_before_us.zip(self.fdatasync_after_us),
             fdatasync_p99: self
                 .fdatasync_p99_before_us

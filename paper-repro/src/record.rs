@@ -60,6 +60,9 @@ pub struct Row {
     pub value: f64,
     /// Microseconds.
     pub latency: Option<Latency>,
+    /// Microseconds by which the generator started operations late.
+    #[serde(default)]
+    pub start_delay_p99: Option<u64>,
     /// Median microseconds of an fdatasync before and after.
     pub fdatasync: Option<(u64, u64)>,
     /// 99th percentile.
@@ -124,6 +127,7 @@ pub enum Metric {
     Value,
     P50,
     P99,
+    StartDelayP99,
     /// Microseconds of processor time per operation.
     Cpu,
 }
@@ -134,6 +138,7 @@ impl Metric {
             Self::Value => Some(row.value),
             Self::P50 => row.latency.map(|l| l.p50 as f64),
             Self::P99 => row.latency.map(|l| l.p99 as f64),
+            Self::StartDelayP99 => row.start_delay_p99.map(|us| us as f64),
             Self::Cpu => {
                 let threads = &row.processors.as_ref()?.threads;
                 Some(threads.iter().map(|thread| thread.run_us).sum())
@@ -387,6 +392,7 @@ pub mod tests {
                 value,
                 fdatasync: Some((fdatasync, 100)),
                 fdatasync_p99: None,
+                start_delay_p99: None,
                 ..Row::default()
             }],
             version: "1".into(),

@@ -19,6 +19,7 @@ use crate::systems::Durability::Memory;
 use crate::systems::System;
 
 pub const DBOS: &str = "DBOS, TCP";
+const DBOS_EXACTLY_ONCE: &str = "DBOS, TCP, exactly once";
 const DBOS_UNIX: &str = "DBOS, Unix socket";
 const DBOS_SHARED: &str = "DBOS, shared memory";
 /// Only in Figure 8.
@@ -118,7 +119,7 @@ fn specs(shape: Shape) -> Vec<Spec> {
         },
         pairs,
         receivers,
-        at_most_once: false,
+        at_most_once: true,
     };
     match shape {
         Shape::FanOut => RECEIVERS.map(|count| spec(CASES[0], count)).into(),
@@ -133,7 +134,10 @@ type Side = (&'static str, System, Transport);
 fn sides(shape: Shape, is_compared: bool) -> Vec<Side> {
     let dbos = |series, transport| (series, System::one(Memory), transport);
     let tcp = |series, peer| (series, System::TcpPeer(peer), Transport::Tcp);
-    let mut sides = vec![dbos(DBOS, Transport::Tcp)];
+    let mut sides = vec![
+        dbos(DBOS, Transport::Tcp),
+        dbos(DBOS_EXACTLY_ONCE, Transport::Tcp),
+    ];
     if shape == Shape::FanOut {
         sides.push(dbos(DBOS_ONE_CONNECTION, Transport::Tcp));
     }
@@ -175,9 +179,14 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
             let is_detail = is_detail(shape, series, x, compared);
             let shares = series == DBOS_ONE_CONNECTION;
             let shape = if shares { Shape::FanOutShared } else { shape };
+            let at_most_once = series != DBOS_EXACTLY_ONCE;
             let load = runs::load(
                 system,
-                Kind::Ipc(Spec { shape, ..spec }),
+                Kind::Ipc(Spec {
+                    shape,
+                    at_most_once,
+                    ..spec
+                }),
                 spec.pairs,
                 duration,
             );
@@ -189,8 +198,9 @@ fn plan(scale: Scale, shape: Shape, compared: f64) -> Plan {
     }
     let ours = format!(
         "The paper's cases, on one node with memory durability. A round ends when all replies have \
-         arrived, and a run lasts {} s. Each receiver is a standing call. The node is paused \
-         while a peer runs. gRPC is tonic, with unary calls unless a series names a stream. NATS \
+         arrived, and a run lasts {} s. Each receiver is a standing call. It gets its messages at \
+         most once, as the paper's receivers and gRPC's do, unless a series says exactly once. The \
+         node is paused while a peer runs. gRPC is tonic, with unary calls unless a series names a stream. NATS \
          core shows what a broker reaches that stores nothing. The checks use TCP on both sides, \
          as the paper does.",
         duration.as_secs_f64()
@@ -237,8 +247,8 @@ fn ping_pong(data: &Data<'_>) -> View {
     View {
         summary: span(rates).map(|span| {
             format!(
-                "DBOS reaches {span} gRPC's throughput. In its favour, each receiver is a standing \
-                 call and does not poll."
+                "With delivery at most once, DBOS reaches {span} gRPC's throughput. In its favour, \
+                 each receiver is a standing call and does not poll."
             )
         }),
         headline: span(rates)
@@ -275,8 +285,8 @@ fn batch(data: &Data<'_>) -> View {
     let large = |peer| lowest(cases(peer, [2.0, 3.0]));
     let summary = || {
         Some(format!(
-            "DBOS reaches up to {} the stream's throughput with 64 B, and as little as {} with 8 \
-             KB. Against a stream that merges its writes, it reaches {} and {}. In its favour, a \
+            "With delivery at most once, DBOS reaches up to {} the stream's throughput with 64 B, \
+             and as little as {} with 8 KB. Against a stream that merges its writes, it reaches {} and {}. In its favour, a \
              batch is one transaction and one row, where the paper has 20 of each.",
             times(small(STREAM))?,
             times(large(STREAM))?,
@@ -313,8 +323,8 @@ fn fan_out(data: &Data<'_>) -> View {
     let shared = data.ratio((DBOS_ONE_CONNECTION, FORTY), (GRPC, FORTY));
     let summary = || {
         Some(format!(
-            "With 40 receivers, DBOS reaches {} gRPC's throughput, at {} its median latency. A \
-             separate series, in which the receivers share one connection, reaches {}. In DBOS's \
+            "With 40 receivers and delivery at most once, DBOS reaches {} gRPC's throughput, at {} \
+             its median latency. A separate series, in which the receivers share one connection, reaches {}. In DBOS's \
              favour, a fan-out is one transaction per partition, where the paper has 40.",
             times(rate)?,
             times(p50)?,

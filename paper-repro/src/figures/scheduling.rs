@@ -25,8 +25,9 @@ use crate::systems::{System, Systems};
 /// The x of these two series is the offered rate.
 pub const FIFO: &str = "DBOS, FIFO";
 const LEAST_LOADED: &str = "DBOS, least-loaded";
-/// These series have one point, at x = 0.
+/// This series has one point, at x = 0.
 pub const SEARCH: &str = "DBOS, FIFO, highest rate with p99 under 1 ms";
+/// The x of these two series is the number of calls in flight.
 const FIFO_PEAK: &str = "DBOS, FIFO, closed loop";
 pub const LEAST_LOADED_PEAK: &str = "DBOS, least-loaded, closed loop";
 /// Of the paper's two database hosts.
@@ -38,7 +39,12 @@ const LOADED_PER_S: f64 = 1e6 / PAPER_CORES;
 const TAIL_US: f64 = 1000.0;
 /// Calls that may be outstanding in the open loop before later ones wait.
 const OUTSTANDING_MAX: u32 = 1024;
+/// The paper has 40 schedulers, each with one call in flight.
+const PAPER_IN_FLIGHT: u32 = 40;
+/// With several calls for each key, a batch merges FIFO's writes of one worker's row.
 const PEAK_IN_FLIGHT: u32 = 160;
+/// The median of this many runs decides a probe of the search.
+const RUNS_PER_PROBE: usize = 3;
 /// The planned time to start a node, register its workers, check its rows and remove it.
 const SETUP_MS: u64 = 1000;
 
@@ -70,10 +76,9 @@ fn load(policy: Policy, rate: Option<f64>, duration: Duration) -> Load {
         rows_stay: true,
         ..Spec::new(policy)
     });
-    let in_flight = rate.map_or(PEAK_IN_FLIGHT, |_| OUTSTANDING_MAX);
     Load {
         rate,
-        ..runs::load(System::OwnCore, kind, in_flight, duration)
+        ..runs::load(System::OwnCore, kind, OUTSTANDING_MAX, duration)
     }
 }
 
@@ -91,7 +96,7 @@ fn point(series: &str, x: f64, load: Load) -> Point {
     }
 }
 
-/// The highest rate that `passes` within `probes` runs, or zero. The search starts at the paper's
+/// The highest rate that `passes` within `probes` tries, or zero. The search starts at the paper's
 /// rate. It doubles or halves the rate until the result changes, and then bisects.
 fn search(probes: u32, mut passes: impl FnMut(f64) -> anyhow::Result<bool>) -> anyhow::Result<f64> {
     let (mut passed, mut failed): (Option<f64>, Option<f64>) = (None, None);
@@ -111,16 +116,28 @@ fn search(probes: u32, mut passes: impl FnMut(f64) -> anyhow::Result<bool>) -> a
     Ok(passed.unwrap_or(0.0))
 }
 
-/// The row has the rate that was found, with the latencies of its run. If no rate passes, it has
-/// those of the last run.
+/// Of the runs at `rate`, the one with the median p99.
+fn probe(systems: &mut Systems, rate: f64, duration: Duration) -> anyhow::Result<Outcome> {
+    let mut outcomes = Vec::new();
+    for _ in 0..RUNS_PER_PROBE {
+        let outcome = on_new_node(systems, load(Policy::Fifo, Some(rate), duration), 0.0)?;
+        anyhow::ensure!(outcome.rows[0].errors == 0, "{}", outcome.errors.join("; "));
+        outcomes.push(outcome);
+    }
+    outcomes.sort_by_key(|outcome| outcome.rows[0].latency.map_or(u64::MAX, |l| l.p99));
+    Ok(outcomes.swap_remove(RUNS_PER_PROBE / 2))
+}
+
+/// The row has the rate that was found, with the latencies of its probe. If no rate passes, it has
+/// those of the last probe.
 fn search_point(probes: u32, duration: Duration) -> Point {
     let action = move |systems: &mut Systems| {
         let (mut best, mut last) = (None, None);
         let rate = search(probes, |rate| {
-            let outcome = on_new_node(systems, load(Policy::Fifo, Some(rate), duration), 0.0)?;
-            let row = &outcome.rows[0];
-            anyhow::ensure!(row.errors == 0, "{}", outcome.errors.join("; "));
-            let passes = Metric::P99.of(row).is_some_and(|us| us < TAIL_US);
+            let outcome = probe(systems, rate, duration)?;
+            let passes = Metric::P99
+                .of(&outcome.rows[0])
+                .is_some_and(|us| us < TAIL_US);
             *(if passes { &mut best } else { &mut last }) = Some(outcome);
             Ok(passes)
         })?;
@@ -129,7 +146,8 @@ fn search_point(probes: u32, duration: Duration) -> Point {
         Ok(outcome)
     };
     let each = duration.mul_f64(1.2) + Duration::from_millis(SETUP_MS);
-    runs::planned(Point::new(SEARCH, 0.0, Box::new(action)), each * probes, 0)
+    let all = each * probes * RUNS_PER_PROBE as u32;
+    runs::planned(Point::new(SEARCH, 0.0, Box::new(action)).once(), all, 0)
 }
 
 fn plan(scale: Scale) -> Plan {
@@ -145,15 +163,21 @@ fn plan(scale: Scale) -> Plan {
             let point = point(series, rate, load(policy, Some(rate), open));
             points.push(point.detail_if(rate != LOADED_PER_S));
         }
-        let closed = load(policy, None, runs::duration(scale, 2000));
-        points.push(point(peak, 0.0, closed));
+        for in_flight in [PAPER_IN_FLIGHT, PEAK_IN_FLIGHT] {
+            let closed = Load {
+                in_flight,
+                ..load(policy, None, runs::duration(scale, 2000))
+            };
+            points.push(point(peak, in_flight.into(), closed));
+        }
     }
     let ours = format!(
         "One node with memory durability and 8,000 workers on 40 keys. All its threads share one \
          core, and the load generator has the others. Each run of the open loop lasts {} s on a \
-         new node, and latency counts from a call's scheduled start. A search of {probes} such \
-         runs finds the highest rate with a p99 under 1 ms. A closed loop with {PEAK_IN_FLIGHT} \
-         calls in flight gives each policy's peak.",
+         new node, and latency counts from a call's scheduled start. A search of {probes} probes \
+         finds the highest rate with a p99 under 1 ms, and the median of {RUNS_PER_PROBE} such \
+         runs decides each probe. Closed loops compare the policies: with the paper's \
+         {PAPER_IN_FLIGHT} calls in flight, and with {PEAK_IN_FLIGHT}.",
         open.as_secs_f64()
     );
     Plan::new(ours, points, 0)
@@ -181,7 +205,15 @@ fn panel(data: &Data<'_>, title: &'static str, metric: Metric, mark: Mark) -> Pa
 
 fn view(data: &Data<'_>) -> View {
     let under_tail = data.value((SEARCH, 0.0));
-    let least_loaded = data.ratio((LEAST_LOADED_PEAK, 0.0), (FIFO_PEAK, 0.0));
+    let least_loaded = |in_flight: u32| {
+        let x = f64::from(in_flight);
+        data.ratio((LEAST_LOADED_PEAK, x), (FIFO_PEAK, x))
+    };
+    let fifo = |in_flight: u32| Some(rounded(data.value((FIFO_PEAK, in_flight.into()))?.median));
+    let paused = data.get((SEARCH, 0.0), Metric::StartDelayP99).map(|us| {
+        let us = number(us.median);
+        format!(" The generator's own pauses have a p99 of {us} µs there.")
+    });
     let bounded = under_tail.map(|rate| {
         let tasks = if rate.median > 0.0 {
             format!("{} tasks/s", rounded(rate.median))
@@ -196,12 +228,15 @@ fn view(data: &Data<'_>) -> View {
     });
     let summary = || {
         Some(format!(
-            "{} Without that bound, it reaches {} tasks/s with FIFO, and {} as many with \
-             least-loaded. In DBOS's favour, there is no network, and one core need not scale to \
-             80.",
+            "{}{} In a closed loop of {PAPER_IN_FLIGHT} calls, it reaches {} tasks/s with FIFO, \
+             and {} as many with least-loaded. With {PEAK_IN_FLIGHT} calls, these figures are {} \
+             and {}. In DBOS's favour, there is no network, and one core need not scale to 80.",
             bounded.as_ref()?,
-            rounded(data.value((FIFO_PEAK, 0.0))?.median),
-            times(least_loaded)?
+            paused.as_deref().unwrap_or_default(),
+            fifo(PAPER_IN_FLIGHT)?,
+            times(least_loaded(PAPER_IN_FLIGHT))?,
+            fifo(PEAK_IN_FLIGHT)?,
+            times(least_loaded(PEAK_IN_FLIGHT))?
         ))
     };
     let median = Mark::Level(papers::FIFO_P50_US, "paper: about 200 µs");
@@ -230,9 +265,9 @@ fn view(data: &Data<'_>) -> View {
             .unit("µs"),
             Check::ratio(
                 "Least-loaded is only slightly slower",
-                "peak throughput ÷ FIFO's",
+                "throughput ÷ FIFO's, with 40 calls in flight",
                 AtLeast(NEARLY),
-                least_loaded,
+                least_loaded(PAPER_IN_FLIGHT),
             ),
         ],
         ..View::default()

@@ -207,7 +207,7 @@ fn scheduling_is_judged_on_one_core_by_the_search_the_papers_rate_and_the_peaks(
         let measured = |series: &str, x: f64| match series {
             scheduling::SEARCH => (highest, 900),
             scheduling::FIFO if x == 12_500.0 => (x, p50),
-            scheduling::LEAST_LOADED_PEAK => (least_loaded, 5000),
+            scheduling::LEAST_LOADED_PEAK if x == 40.0 => (least_loaded, 5000),
             _ => (1000.0, 5000),
         };
         let checks = view(&scheduling::FIGURE, measured).checks;
