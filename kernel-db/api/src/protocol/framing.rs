@@ -1,18 +1,14 @@
 //! Framing: a length (u32, big endian), then one `Frame`.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::proto::{Frame, GroupMessage, RaftBatch, frame};
+use super::proto::{Frame, frame};
 use kernel_base::error::{Error, Result};
 
 /// Bytes of one frame at most: a log entry's bound with room to spare; anything longer is a broken peer.
 pub const FRAME_BYTES_MAX: usize = 256 << 20;
-
-/// Bytes of Raft messages in one frame. A larger message gets a frame of its own; the Raft driver
-/// keeps each message far below `FRAME_BYTES_MAX`.
-const RAFT_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Room made for every read.
 const READ_BYTES: usize = 64 << 10;
@@ -23,24 +19,30 @@ const COPY_BELOW: usize = 16 << 10;
 pub fn encode_frame(body: frame::Body) -> Bytes {
     let frame = Frame { body: Some(body) };
     let length = frame.encoded_len();
-    let mut out = BytesMut::with_capacity(4 + length);
-    out.put_u32(length as u32);
+    let mut out = Vec::with_capacity(4 + length);
+    out.extend_from_slice(&(length as u32).to_be_bytes());
     frame.encode_raw(&mut out);
-    out.freeze()
+    out.into()
 }
 
-/// Splits messages into batches for one frame each, in order.
-pub fn raft_batches(mut messages: Vec<GroupMessage>) -> impl Iterator<Item = RaftBatch> {
-    std::iter::from_fn(move || {
-        let mut bytes = messages.first()?.encoded_len();
-        let fitting = messages[1..].iter().take_while(|message| {
-            bytes += message.encoded_len();
-            bytes <= RAFT_BATCH_BYTES_MAX
-        });
-        let rest = messages.split_off(1 + fitting.count());
-        let messages = std::mem::replace(&mut messages, rest);
-        Some(RaftBatch { messages })
-    })
+/// Appends a `Frame` with one Raft message, up to the `length` bytes of that message. Protobuf merges
+/// what is concatenated, so several of these read as one `RaftBatch`.
+pub fn put_raft_head(out: &mut Vec<u8>, group: u32, length: usize) {
+    const FRAME_RAFT: u8 = 2 << 3 | 2;
+    const BATCH_MESSAGES: u8 = 1 << 3 | 2;
+    const GROUP: u8 = 1 << 3;
+    const MESSAGE: u8 = 2 << 3 | 2;
+    let head_len = |number: usize| 1 + prost::length_delimiter_len(number);
+    let group_message = head_len(group as usize) + head_len(length) + length;
+    for (key, number) in [
+        (FRAME_RAFT, head_len(group_message) + group_message),
+        (BATCH_MESSAGES, group_message),
+        (GROUP, group as usize),
+        (MESSAGE, length),
+    ] {
+        out.push(key);
+        prost::encoding::encode_varint(number as u64, out);
+    }
 }
 
 /// Reads frames off a stream, many for each read(2).
@@ -140,7 +142,7 @@ fn broken(what: impl std::fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::super::proto::{Call, SnapshotTs, call};
+    use super::super::proto::{Call, GroupMessage, RaftBatch, SnapshotTs, call};
     use super::*;
 
     fn read_all(bytes: &[u8]) -> Result<Vec<frame::Body>> {
@@ -193,6 +195,23 @@ mod tests {
         reader.buffer.extend_from_slice(&bytes[..100]);
         assert!(reader.take().unwrap().is_none());
         assert!(reader.buffer.capacity() >= bytes.len() + READ_BYTES);
+    }
+
+    #[test]
+    fn raft_messages_behind_their_heads_read_as_one_batch() {
+        let message = |(group, length)| GroupMessage {
+            group,
+            message: vec![7; length].into(),
+        };
+        let messages = [(0, 1), (127, 123), (128, 128), (u32::MAX, 20_000)].map(message);
+        let mut body = Vec::new();
+        for GroupMessage { group, message } in &messages {
+            put_raft_head(&mut body, *group, message.len());
+            body.extend_from_slice(message);
+        }
+        let messages = messages.into();
+        let expected = frame::Body::Raft(RaftBatch { messages });
+        assert_eq!(Frame::decode(&body[..]).unwrap().body, Some(expected));
     }
 
     #[test]

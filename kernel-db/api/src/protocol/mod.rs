@@ -13,7 +13,7 @@ mod proto {
 }
 
 pub use error::{from_failure, to_failure};
-pub use framing::{FRAME_BYTES_MAX, FrameReader, encode_frame, raft_batches, write_frames};
+pub use framing::{FRAME_BYTES_MAX, FrameReader, encode_frame, put_raft_head, write_frames};
 pub use proto::*;
 pub use value::{decode_values, encode_values};
 pub use version_file::VersionFile;

@@ -13,6 +13,7 @@ pub mod disks;
 mod fuzz;
 #[cfg(feature = "next-version")]
 pub mod next_version;
+mod outbox;
 pub mod placement;
 mod pong;
 mod route;
@@ -23,26 +24,28 @@ pub mod versions;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use prost::Message as _;
+use raft::eraftpb::Message;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::clock::NodeClock;
 use super::{NodeAddress, NodeConfig};
 use crate::protocol::{
-    Answer, Call, Cancel, FrameReader, GroupMessage, Ping, REFUSAL_ID, answer, call, encode_frame,
-    frame, from_failure, raft_batches, write_frames,
+    Answer, Call, Cancel, FrameReader, Ping, REFUSAL_ID, answer, call, encode_frame, frame,
+    from_failure, write_frames,
 };
 use crate::tasks::spawn_local;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Unsent;
+use outbox::Outbox;
 use pg_wire::tls::Certificates;
 use pg_wire::{ReadHalf, Socket, WriteHalf};
 use versions::StoredVersions;
@@ -106,11 +109,11 @@ struct Link {
     drops_large_packets: Cell<bool>,
     pong: RefCell<pong::Pong>,
     heard: Cell<tokio::time::Instant>,
-    queue: RefCell<Vec<Bytes>>,
-    queued_bytes: Cell<u64>,
-    bytes_max: u64,
-    /// Raft messages of this turn.
-    batch: RefCell<Vec<GroupMessage>>,
+    outbox: RefCell<Outbox>,
+    /// The outbox has got a Raft message in this turn.
+    is_due: Cell<bool>,
+    /// A second descriptor of a connection without TLS, for the event loop.
+    tcp: RefCell<Option<TcpStream>>,
     calls: RefCell<HashMap<u64, Waiting>>,
     leaders: Leaders,
     next_call: Cell<u64>,
@@ -247,7 +250,7 @@ impl Peers {
         let load = |link: &Rc<Link>| LinkLoad {
             node: link.node,
             connected: link.connected.get(),
-            queued_bytes: link.queued_bytes.get(),
+            queued_bytes: link.outbox.borrow().bytes(),
             calls: link.calls.borrow().len(),
         };
         self.links.borrow().values().map(load).collect()
@@ -257,28 +260,29 @@ impl Peers {
         self.link(node).is_some_and(|l| l.connected.get())
     }
 
-    /// Adds a Raft message to this turn's batch for `node`.
-    pub fn send(&self, node: u64, message: GroupMessage) {
-        if let Some(link) = self.link(node)
-            && link.connected.get()
-        {
-            link.batch.borrow_mut().push(message);
+    /// Adds a Raft message for `node` to those of this turn. One that does not fit into the queue is
+    /// dropped; smaller ones behind it, such as heartbeats, may still fit.
+    pub fn send(&self, node: u64, group: u32, message: &Message) {
+        let links = self.links.borrow();
+        let Some(link) = links.get(&node).filter(|link| link.connected.get()) else {
+            return;
+        };
+        let mut outbox = link.outbox.borrow_mut();
+        #[cfg(not(feature = "next-version"))]
+        let pushed = outbox.push_raft(group, message);
+        #[cfg(feature = "next-version")]
+        let pushed = next_version::push(&mut outbox, group, message, self.versions.get().active);
+        match pushed {
+            Some(_) => link.is_due.set(true),
+            None => tracing::debug!(node, "queue full, message dropped"),
         }
     }
 
-    /// Sends the Raft messages of this turn, in frames of bounded size. A frame that does not fit
-    /// into the queue is dropped; smaller ones behind it, such as heartbeats, may still fit.
+    /// Sends the Raft messages of this turn.
     pub fn flush(&self) {
         for link in self.links.borrow().values() {
-            let messages = std::mem::take(&mut *link.batch.borrow_mut());
-            for batch in raft_batches(messages) {
-                // Checked first, so that a dropped batch is not copied into a frame.
-                let fits = link.has_room(batch.encoded_len());
-                #[cfg(feature = "next-version")]
-                let batch = next_version::encode(batch, self.versions.get().active);
-                if !(fits && link.enqueue(encode_frame(frame::Body::Raft(batch)))) {
-                    tracing::debug!(node = link.node, "queue full, messages dropped");
-                }
+            if link.is_due.take() {
+                link.flush();
             }
         }
     }
@@ -369,10 +373,9 @@ impl Link {
             drops_large_packets: Cell::new(false),
             pong: RefCell::default(),
             heard: Cell::new(tokio::time::Instant::now()),
-            queue: RefCell::default(),
-            queued_bytes: Cell::new(0),
-            bytes_max,
-            batch: RefCell::default(),
+            outbox: RefCell::new(Outbox::new(bytes_max)),
+            is_due: Cell::new(false),
+            tcp: RefCell::default(),
             calls: RefCell::default(),
             leaders,
             next_call: Cell::new(1),
@@ -381,21 +384,19 @@ impl Link {
         }
     }
 
-    /// A frame larger than the bound travels alone: refused, it would be sent again for ever.
-    fn has_room(&self, bytes: usize) -> bool {
-        let queued = self.queued_bytes.get();
-        queued == 0 || queued + bytes as u64 <= self.bytes_max
+    fn enqueue(&self, frame: Bytes) -> bool {
+        self.wake.notify_one();
+        self.outbox.borrow_mut().push(frame)
     }
 
-    fn enqueue(&self, frame: Bytes) -> bool {
-        if !self.has_room(frame.len()) {
-            return false;
+    fn flush(&self) {
+        let mut outbox = self.outbox.borrow_mut();
+        if let Some(tcp) = &*self.tcp.borrow() {
+            outbox.try_write(tcp);
         }
-        self.queued_bytes
-            .set(self.queued_bytes.get() + frame.len() as u64);
-        self.queue.borrow_mut().push(frame);
-        self.wake.notify_one();
-        true
+        if outbox.bytes() > 0 {
+            self.wake.notify_one();
+        }
     }
 
     fn is_direct(&self) -> bool {
@@ -404,6 +405,10 @@ impl Link {
 
     /// The handshake must be in the queue.
     async fn serve(&self, mut socket: Socket) -> Error {
+        if let Socket::Tcp(tcp) = &socket {
+            let second = tcp.as_fd().try_clone_to_owned().ok();
+            self.tcp.replace(second.map(TcpStream::from));
+        }
         let (read, write) = socket.split();
         self.heard.set(tokio::time::Instant::now());
         self.enqueue(self.ping_frame(&PADDING));
@@ -490,24 +495,21 @@ impl Link {
 
     async fn write(&self, mut write: WriteHalf<'_>) -> Result<()> {
         loop {
-            let frames = std::mem::take(&mut *self.queue.borrow_mut());
-            if frames.is_empty() {
+            let pieces = self.outbox.borrow_mut().take();
+            if pieces.is_empty() {
                 self.wake.notified().await;
                 continue;
             }
-            write_frames(&mut write, &frames).await?;
-            let written: u64 = frames.iter().map(|f| f.len() as u64).sum();
-            self.queued_bytes
-                .set(self.queued_bytes.get().saturating_sub(written));
+            write_frames(&mut write, &pieces).await?;
+            self.outbox.borrow_mut().written(&pieces);
         }
     }
 
     fn disconnected(&self) {
         self.connected.set(false);
         self.pong.take();
-        self.queue.borrow_mut().clear();
-        self.batch.borrow_mut().clear();
-        self.queued_bytes.set(0);
+        self.tcp.take();
+        self.outbox.borrow_mut().clear();
         let message = format!("connection to node {} was lost", self.node);
         for (_, waiting) in self.calls.borrow_mut().drain() {
             waiting.lose(&message);

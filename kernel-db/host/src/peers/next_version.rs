@@ -3,18 +3,25 @@
 //! The current program cannot read it, so the test of live upgrades fails if a node sends it early.
 
 use kernel_api::protocol::{PROTOCOL, RaftBatch};
+use raft::eraftpb::Message;
+
+use super::outbox::Outbox;
 
 /// Marks an inverted message in its group number.
 const INVERTED: u32 = 1 << 31;
 
-pub fn encode(mut batch: RaftBatch, active: u32) -> RaftBatch {
-    if active >= PROTOCOL {
-        for message in &mut batch.messages {
-            message.group |= INVERTED;
-            message.message = message.message.iter().map(|byte| !byte).collect();
-        }
+pub(super) fn push<'o>(
+    outbox: &'o mut Outbox,
+    group: u32,
+    message: &Message,
+    active: u32,
+) -> Option<&'o mut [u8]> {
+    if active < PROTOCOL {
+        return outbox.push_raft(group, message);
     }
-    batch
+    let encoded = outbox.push_raft(group | INVERTED, message)?;
+    encoded.iter_mut().for_each(|byte| *byte = !*byte);
+    Some(encoded)
 }
 
 pub fn decode(mut batch: RaftBatch) -> RaftBatch {

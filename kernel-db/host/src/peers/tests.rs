@@ -1,7 +1,6 @@
 //! The queue to a peer, without a connection.
 
 use super::*;
-use crate::protocol::Frame;
 
 fn connected_to_node_2() -> (Rc<Peers>, Rc<Link>) {
     let config = NodeConfig::default();
@@ -22,50 +21,15 @@ fn connected_to_node_2() -> (Rc<Peers>, Rc<Link>) {
     (peers, link)
 }
 
-/// Flushes messages of these sizes, for groups 0, 1 and so on. Returns the groups in each frame.
-fn flushed(sizes: &[usize]) -> Vec<Vec<u32>> {
+#[test]
+fn only_a_connected_node_gets_raft_messages() {
     let (peers, link) = connected_to_node_2();
-    let zeros = Bytes::from(vec![0; sizes.iter().copied().max().unwrap_or(0)]);
-    for (group, size) in (0..).zip(sizes) {
-        let message = zeros.slice(..*size);
-        peers.send(2, GroupMessage { group, message });
-    }
-    peers.flush();
-    let groups = |bytes: Bytes| match Frame::decode(bytes.slice(4..)).unwrap().body {
-        Some(frame::Body::Raft(batch)) => batch.messages.iter().map(|m| m.group).collect(),
-        _ => panic!("not a Raft frame"),
-    };
-    link.queue.take().into_iter().map(groups).collect()
-}
-
-#[test]
-fn flush_splits_large_batches_into_frames_in_order() {
-    assert!(flushed(&[]).is_empty());
-    let frames = flushed(&[400_000, 400_000, 400_000, 10, 12_000_000, 10, 10]);
-    assert_eq!(frames, [vec![0, 1], vec![2, 3], vec![4], vec![5, 6]]);
-}
-
-#[test]
-fn flush_drops_what_exceeds_the_queue_and_keeps_heartbeats() {
-    // Together more than a receiver accepts in one frame. The queue takes 64 MiB.
-    let mut sizes = vec![12_000_000; 26];
-    sizes.push(10);
-    assert_eq!(flushed(&sizes), [[0], [1], [2], [3], [4], [26]]);
-}
-
-#[test]
-fn the_messages_of_all_groups_for_a_node_travel_in_one_frame() {
-    let (peers, link) = connected_to_node_2();
-    for group in 0..50 {
-        let message = Bytes::from_static(b"heartbeat");
-        peers.send(2, GroupMessage { group, message });
-    }
-    peers.flush();
-    assert_eq!(link.queue.borrow().len(), 1);
-    // A node that is gone, and one that was never there, get nothing.
+    peers.send(2, 1, &Message::default());
+    assert!(link.outbox.borrow().bytes() > 0);
     peers.know(&[]);
-    peers.send(2, GroupMessage::default());
+    peers.send(2, 1, &Message::default());
     assert!(peers.nodes().is_empty() && !peers.connected(2));
+    assert_eq!(link.outbox.borrow().bytes(), 0);
 }
 
 #[test]

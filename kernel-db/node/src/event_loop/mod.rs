@@ -37,12 +37,10 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use protobuf::Message as _;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::protocol::GroupMessage;
 use busy_poll::Activity;
 use kernel_base::error::{Error, Result};
 use kernel_host::State;
@@ -548,19 +546,8 @@ impl EventLoop {
 
     fn send_raft(&self, group: u32, messages: Vec<raft::eraftpb::Message>) {
         Counters::add(&self.counters.raft_messages, messages.len() as u64);
-        for message in messages {
-            match message.write_to_bytes() {
-                Ok(bytes) => {
-                    self.peers.send(
-                        node_of(message.to),
-                        GroupMessage {
-                            group,
-                            message: bytes.into(),
-                        },
-                    );
-                }
-                Err(e) => tracing::error!(group, "cannot encode a Raft message: {e}"),
-            }
+        for message in &messages {
+            self.peers.send(node_of(message.to), group, message);
         }
     }
 

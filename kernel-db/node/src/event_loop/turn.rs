@@ -76,8 +76,6 @@ impl EventLoop {
                 }
             }
             self.postpone_or_release(&mut buffers.outputs);
-            // Followers write in parallel with this node.
-            self.peers.flush();
             let writes = std::mem::take(&mut *self.writes.borrow_mut());
             if !writes.is_empty() {
                 let done = self.threads.borrow().write(writes);
@@ -89,6 +87,8 @@ impl EventLoop {
                 break;
             }
         }
+        // Followers write in parallel with this node's log writer.
+        self.peers.flush();
         buffers.inputs = inputs;
         self.buffers.set(buffers);
         if self.has_backlog() {
