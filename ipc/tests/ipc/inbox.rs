@@ -211,6 +211,25 @@ async fn an_exchange_reports_a_refused_send_and_survives_being_dropped() {
     assert_eq!(ids(&exchanged.received.unwrap()), exchanged.sent.unwrap());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_exchange_that_is_dropped_while_it_sends_loses_no_message() {
+    let cluster = LocalCluster::start(&["--nodes", "1", "--partitions", "1"]).unwrap();
+    let messages = messages_of(&cluster.client().await.unwrap()).await;
+    let inboxes = [(7, messages.inbox(7, 1)), (8, messages.inbox_alone(8, 1))];
+    let holder = testkit::sql::connect(&cluster.url(1)).await;
+    for (own, mut inbox) in inboxes {
+        assert_eq!(inbox.receive(Duration::ZERO).await.unwrap(), []);
+        messages.send(own, 1, b"kept").await.unwrap();
+        let lock = "BEGIN; SELECT msg_send(9, 1, 'x')";
+        holder.batch_execute(lock).await.unwrap();
+        let blocked = inbox.exchange(9, &[b"y"], LONG);
+        let brief = Duration::from_millis(200);
+        assert!(tokio::time::timeout(brief, blocked).await.is_err());
+        holder.batch_execute("ROLLBACK").await.unwrap();
+        assert_eq!(ids(&inbox.receive(LONG).await.unwrap()), [1]);
+    }
+}
+
 fn at_most_once() -> StandOptions {
     StandOptions::default().at_most_once()
 }

@@ -335,6 +335,7 @@ async fn pushed_results_need_credits_and_no_request() {
     insert(&writer, 11, 15).await;
     assert_eq!(pushed(&mut client), (1, Some(11)));
     assert_eq!(pushed(&mut client), (2, Some(12)));
+    assert_eq!(sqlstate(&client.query("AWAIT a").ask()), "55000");
     assert_eq!(query(&writer, LEFT).await, "3");
 
     let credits = [&b"c"[..], &2_u64.to_be_bytes(), b"a\0"].concat();

@@ -93,9 +93,17 @@ pub(crate) async fn run(
             return Ok(Cursor::done(done("WATCH", None)));
         }
         Standing::Await(name) => {
+            let call = find(reader, name)?;
+            if call.is_pushed && call.error.borrow().is_none() {
+                let message = format!("standing call \"{name}\" pushes its results");
+                return Err(
+                    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                        .hint("AWAIT a call with PUSH only after its end, to learn the reason"),
+                );
+            }
             let ms = Some(reader.info.statement_timeout_ms.get()).filter(|ms| *ms > 0);
             Awaited::One {
-                call: find(reader, name)?,
+                call,
                 timeout: ms.map(|ms| Box::pin(tokio::time::sleep(Duration::from_millis(ms)))),
             }
         }

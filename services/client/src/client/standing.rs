@@ -118,6 +118,8 @@ pub struct StandingCall {
     last: Option<Rows>,
     registered: Option<Registered>,
     repeated: Option<Repeated>,
+    /// A result that waits for the call beside it. It stays here if their future is dropped.
+    kept: Option<Rows>,
     /// A leader may have run the statement.
     has_begun: bool,
     finishes: bool,
@@ -196,6 +198,7 @@ impl StandingCall {
             last: None,
             registered: None,
             repeated: None,
+            kept: None,
             has_begun: false,
             finishes: false,
         };
@@ -220,18 +223,17 @@ impl StandingCall {
         self.next_until(Instant::now().checked_add(wait)).await
     }
 
-    /// Runs [`Client::call`] of `call` beside [`StandingCall::next_within`].
+    /// Runs [`Client::call`] of `call` beside [`StandingCall::next_within`], on another connection.
+    /// [`StandingCall::exchange`] is faster.
     pub async fn call_and_next(
         &mut self,
         call: Call<'_>,
         wait: Duration,
     ) -> (Result<Vec<Row>>, Result<Option<Rows>>) {
         let client = self.client.clone();
-        join(
-            client.call(call.key, call.sql, call.params),
-            self.next_within(wait),
-        )
-        .await
+        let called = client.call(call.key, call.sql, call.params);
+        let (called, kept) = join(called, self.keep_next(Instant::now().checked_add(wait))).await;
+        (called, kept.map(|()| self.kept.take()))
     }
 
     /// Runs [`Client::call_rows`] of `call` beside [`StandingCall::next_within`]. If this standing call
@@ -252,15 +254,18 @@ impl StandingCall {
         let Some(registered) = self.registered.as_ref().filter(is_near) else {
             let client = self.client.clone();
             let called = client.call_rows(call.key, call.sql, call.params);
+            let next = self.keep_next(Instant::now().checked_add(wait));
             // In a box: futures of calls stay small.
-            return Box::pin(join(called, self.next_within(wait))).await;
+            let (called, kept) = Box::pin(join(called, next)).await;
+            return (called, kept.map(|()| self.kept.take()));
         };
         let feed = Arc::clone(&registered.route.feed);
         let started = Instant::now();
         let mut held = (feed.lane).begin_held(&feed.connection, call.sql, call.params);
-        let mut next = pin!(self.next_until(started.checked_add(wait)));
+        let deadline = started.checked_add(wait);
         let mut received = None;
         if let Some(held) = &mut held {
+            let mut next = pin!(self.next_until(deadline));
             received = poll_fn(|cx| match (next.as_mut().poll(cx), held.is_stuck(cx)) {
                 (Poll::Ready(received), _) => Poll::Ready(Some(received)),
                 (Poll::Pending, true) => Poll::Ready(None),
@@ -275,17 +280,19 @@ impl StandingCall {
         }
         let next = async {
             match received {
-                Some(received) => received,
-                None => next.await,
+                Some(received) => received.map(|rows| self.kept = rows),
+                None => self.keep_next(deadline).await,
             }
         };
         // In a box: futures of calls stay small.
-        Box::pin(finish_exchange(&feed, held, call, (started, wait), next)).await
+        let (called, kept) =
+            Box::pin(finish_exchange(&feed, held, call, (started, wait), next)).await;
+        (called, kept.map(|()| self.kept.take()))
     }
 
     /// Ends the call, and returns the results that it has produced and not yet returned.
     pub async fn finish(mut self) -> Result<Vec<Rows>> {
-        let mut left = Vec::new();
+        let mut left = Vec::from_iter(self.kept.take());
         self.finishes = true;
         self.registered
             .take_if(|registered| !registered.is_unstored);
@@ -304,7 +311,15 @@ impl StandingCall {
         Ok(left)
     }
 
+    async fn keep_next(&mut self, deadline: Option<Instant>) -> Result<()> {
+        self.kept = self.next_until(deadline).await?;
+        Ok(())
+    }
+
     async fn next_until(&mut self, deadline: Option<Instant>) -> Result<Option<Rows>> {
+        if self.kept.is_some() {
+            return Ok(self.kept.take());
+        }
         let writes = self.statement.writes;
         loop {
             let result = match &mut self.repeated {
