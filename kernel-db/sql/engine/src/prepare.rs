@@ -95,6 +95,8 @@ pub struct Prepared {
     pub plan: Plan,
     /// Made at the first run. None if `plan` has no compiled form.
     pub(super) code: OnceLock<Option<Box<compiled::Statement>>>,
+    /// Its form in a call that is recorded or replayed.
+    pub(super) taped_code: OnceLock<Option<Box<compiled::Statement>>>,
     /// The tables that it may read after a write to them. None if it needs no snapshot.
     pub(super) snapshot: Option<Tables>,
     pub(super) variants: Option<Box<crate::variants::Variants>>,
@@ -257,7 +259,7 @@ impl Prepared {
 
     /// True if the plan has a form for the compiled executor.
     pub fn has_compiled_form(&self) -> bool {
-        compiled::Statement::compile(&self.plan).is_some()
+        compiled::Statement::compile(&self.plan, false).is_some()
     }
 
     /// True for an EXPLAIN of a query of all partitions that may get a batch plan. That plan needs statistics.
@@ -427,8 +429,12 @@ impl Prepared {
         ctx: &mut ExecCtx<'_>,
         params: &[Value],
     ) -> Result<T> {
-        let compile = || compiled::Statement::compile(&self.plan).map(Box::new);
-        let done = match ctx.is_overlay.then(|| self.code.get_or_init(compile)) {
+        let compile = || compiled::Statement::compile(&self.plan, ctx.is_taped).map(Box::new);
+        let code = match ctx.is_taped {
+            true => &self.taped_code,
+            false => &self.code,
+        };
+        let done = match ctx.is_overlay.then(|| code.get_or_init(compile)) {
             Some(Some(code)) if code.can_run(ctx) => {
                 code.run(&self.plan, ctx, params, rows_max).map(T::from)
             }

@@ -100,6 +100,34 @@ async fn a_call_is_replayed_exactly_on_every_path_and_changes_nothing() {
     );
 }
 
+/// Stored tapes have the subquery's reads and the statement's. Two of a large row exceed a tape.
+#[tokio::test]
+async fn a_recorded_call_reads_the_first_rows_as_written() {
+    let (_cluster, client) = started("write_data", |_| {}).await;
+    let table = "CREATE TABLE q (k int, id int, v text, PRIMARY KEY (k, id))";
+    query(&client, table).await;
+    let first = "(SELECT id FROM q WHERE k = p ORDER BY id LIMIT 1)";
+    for condition in [
+        format!("id IN {first}"),
+        format!("id = {first}"),
+        format!("id < {first} + 1"),
+    ] {
+        let function = format!(
+            "CREATE OR REPLACE FUNCTION take(p int) RETURNS int LANGUAGE sql \
+             AS 'DELETE FROM q WHERE k = p AND {condition} RETURNING length(v)'"
+        );
+        query(&client, &function).await;
+        query(&client, "ALTER FUNCTION take SET dbos.record = on").await;
+        query(&client, "INSERT INTO q VALUES (1, 1, 'small')").await;
+        let small = recorded(&client, "SELECT take(1)").await;
+        assert_eq!(replayed(&client, &small, "replayed").await, "5");
+        query(&client, "INSERT INTO q VALUES (1, 2, repeat('x', 140000))").await;
+        let large = recorded(&client, "SELECT take(1)").await;
+        let replay = format!("SELECT * FROM dbos_replay({large})");
+        assert_eq!(state(&client, &replay).await, "55000", "{condition}");
+    }
+}
+
 #[tokio::test]
 async fn what_cannot_be_replayed_is_refused() {
     let (cluster, client) = with_functions().await;

@@ -498,6 +498,7 @@ impl<'a> Binder<'a> {
             catalog: Arc::clone(self.catalog),
             plan,
             code: OnceLock::new(),
+            taped_code: OnceLock::new(),
             snapshot,
             variants: text.and_then(|text| Variants::of(text, decisive)),
             routing,

@@ -110,6 +110,8 @@ pub struct ExecCtx<'a> {
     pub notices: Vec<Notice>,
     /// True if the store is a `StoreKind::Overlay`.
     pub(super) is_overlay: bool,
+    /// True if the store records a call's reads, or replays them.
+    pub is_taped: bool,
     pub(super) time: Time,
     /// Applies the session's time zone and styles to this thread.
     _style: crate::time::style::Scope,
@@ -161,6 +163,7 @@ impl<'a> ExecCtx<'a> {
         Self {
             _style: crate::time::style::enter_shared(env.context.as_ref()),
             is_overlay: store.kind() == StoreKind::Overlay,
+            is_taped: false,
             time: Time::Present,
             store,
             env,

@@ -51,6 +51,7 @@ pub(super) fn replay(
     }
     let (mut store, args) = (Player::new(call), call.arguments()?);
     let mut ctx = ExecCtx::new(&mut store, &mut env, &catalog, None);
+    ctx.is_taped = true;
     ctx.trace = Some(Box::default());
     let run = || eval::invoke(&def, compiled, args, &mut ctx);
     let (result, planned) = Dependencies::record(&catalog, run);

@@ -47,8 +47,11 @@ enum Shape {
 
 impl Statement {
     /// None for a plan that only the general executor runs.
-    pub fn compile(plan: &Plan) -> Option<Self> {
-        let mut compiler = Compiler::default();
+    pub fn compile(plan: &Plan, is_taped: bool) -> Option<Self> {
+        let mut compiler = Compiler {
+            keeps_state: false,
+            is_taped,
+        };
         let shape = match plan {
             Plan::Query(query) => Shape::Select(compiler.select(query)?),
             Plan::Insert(insert) => Shape::Insert(compiler.insert(insert)?),
@@ -157,6 +160,8 @@ fn isolated<'c, T>(
 #[derive(Default)]
 struct Compiler {
     keeps_state: bool,
+    /// The order of a recorded call's reads is a stored format, so the statement must skip none.
+    is_taped: bool,
 }
 
 impl Compiler {

@@ -118,7 +118,7 @@ impl Compiler {
             return None;
         }
         let mut fields = heads::fields_of(step);
-        let path = if let Some(first) = FirstRows::named_by(step) {
+        let path = if let Some(first) = FirstRows::named_by(step).filter(|_| !self.is_taped) {
             let conditions = || first.step.on.iter().chain(&first.step.after);
             wanted.read_by(conditions());
             fields = fields
@@ -132,7 +132,7 @@ impl Compiler {
                 limit: first.limit.clone(),
                 locks_rows: first.locks_rows,
             }))
-        } else if let Some(window) = Window::of(step) {
+        } else if let Some(window) = Window::of(step).filter(|_| !self.is_taped) {
             window.expressions(&mut |expr| self.note(expr));
             Path::Window(Box::new(window))
         } else {

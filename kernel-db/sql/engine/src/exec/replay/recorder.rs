@@ -152,6 +152,7 @@ fn run(
     };
     let before = ctx.env.context.clone();
     let mut own = ExecCtx::new(&mut store, &mut *ctx.env, ctx.committed, ctx.system);
+    own.is_taped = true;
     own.schema_access = ctx.schema_access.as_deref_mut();
     macro_rules! exchange {
         () => {
