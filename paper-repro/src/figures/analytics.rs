@@ -346,7 +346,7 @@ fn view(data: &Data<'_>, suites: &[Suite]) -> View {
             .zip(speeds(DUCKDB))
             .map(|(postgres, duckdb)| {
                 format!(
-                    "By the geometric mean of each suite, analytical queries run at {postgres} \
+                    "By each suite's geometric mean, analytical queries reach {postgres} \
                      PostgreSQL's speed and {duckdb} DuckDB's."
                 )
             }),

@@ -252,7 +252,7 @@ fn ping_pong(data: &Data<'_>) -> View {
             )
         }),
         headline: span(rates)
-            .map(|span| format!("A message and its reply travel at {span} gRPC's rate.")),
+            .map(|span| format!("At most once, a message and its reply reach {span} gRPC's rate.")),
         panels: panels(data, Shape::PingPong, GRPC, &paper),
         checks: vec![
             Check::ratio(

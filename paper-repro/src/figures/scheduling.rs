@@ -221,7 +221,7 @@ fn view(data: &Data<'_>) -> View {
             "no tasks".into()
         };
         format!(
-            "With 99 % of the calls under 1 ms and no syncs, one core schedules {tasks}, against \
+            "With 99 % of calls under 1 ms and no syncs, one core schedules {tasks}, against \
              the paper's {}.",
             number(UNDER_TAIL_PER_S)
         )

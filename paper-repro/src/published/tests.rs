@@ -79,7 +79,8 @@ fn publishing_replaces_the_data_and_renders_it() {
     let out = temporary.path().join("out");
     let mut data = Data::read(&repository().join(FOLDER)).unwrap();
     // One experiment keeps the test short.
-    data.run.experiments.truncate(1);
+    data.run.retain(&[data.experiments[0].name()]);
+    data.run.updates.clear();
     data.experiments.truncate(1);
     data.results.truncate(1);
     let due = plan::select(data.run.scale, false, &[]).unwrap();

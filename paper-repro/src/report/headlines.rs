@@ -18,7 +18,7 @@ pub fn headlines(parts: &Parts<'_>) -> String {
     let cited: Vec<&Shown<'_>> = shown.iter().filter(is_cited).collect();
     let mut text = format!(
         "Of the DBOS paper's results, [the report](docs/report/summary.md) reproduces {}.\n\
-         Its [second page](docs/report/comparisons.md) compares with other systems.\n\n",
+         It also has [comparisons](docs/report/comparisons.md).\n\n",
         tally(&cited)
     );
     for name in HEADLINES {
