@@ -151,68 +151,68 @@ pub fn all() -> Vec<Row> {
         ..Row::new(name, "transaction", Work::Pgbench(protocol), 100)
     };
     vec![
-        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 125_000),
+        rounds("ping-pong", at_most_once(PingPong, SMALL), 1, 118_000),
         rounds(
             "ping-pong-10",
             at_most_once(PingPong, SMALL),
             SENDERS,
-            88_000,
+            84_000,
         ),
         rounds(
             "ping-pong-10-8k",
             at_most_once(PingPong, LARGE),
             SENDERS,
-            108_000,
+            100_000,
         ),
         rounds(
             "ping-pong-stored",
             exactly_once(PingPong, SMALL),
             1,
-            130_000,
+            122_000,
         ),
         rounds(
             "ping-pong-stored-8k",
             exactly_once(PingPong, LARGE),
             1,
-            200_000,
+            183_000,
         ),
-        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 149_000),
-        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 694_000),
-        fan_out("fan-out", Shape::FanOut, 30_000),
-        fan_out("fan-out-shared", Shape::FanOutShared, 27_500),
+        rounds("batch", at_most_once(Shape::Batch, SMALL), 1, 144_000),
+        rounds("batch-8k", at_most_once(Shape::Batch, LARGE), 1, 672_000),
+        fan_out("fan-out", Shape::FanOut, 27_000),
+        fan_out("fan-out-shared", Shape::FanOutShared, 25_500),
         Row {
-            instructions_max: 67_000,
+            instructions_max: 64_000,
             ..Row::new("fifo-1", "call", fifo(1), 1000)
         },
         Row {
-            instructions_max: 42_000,
+            instructions_max: 40_500,
             ..Row::new("fifo-64", "call", fifo(64), 3200)
         },
         Row {
             side: Side::Client,
-            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 28_500)
+            ..rounds("ping-pong-client", at_most_once(PingPong, SMALL), 1, 26_300)
         },
         Row {
-            instructions_max: 72_000,
+            instructions_max: 63_000,
             ..queue("queue", queues::Shape::Batch)
         },
         Row {
             operations: 100,
-            instructions_max: 25_000,
+            instructions_max: 21_000,
             ..queue("queue-packed", queues::Shape::Packed)
         },
         Row {
-            instructions_max: 630_000,
+            instructions_max: 560_000,
             ..pgbench("pgbench-prepared", "prepared")
         },
         Row {
-            instructions_max: 630_000,
+            instructions_max: 540_000,
             ..pgbench("pgbench-simple", "simple")
         },
-        replicated("leader-1", Side::Leader, 1, 122_000),
-        replicated("leader-64", Side::Leader, 64, 51_000),
-        replicated("follower-1", Side::Follower, 1, 47_000),
-        replicated("follower-64", Side::Follower, 64, 9_200),
+        replicated("leader-1", Side::Leader, 1, 95_000),
+        replicated("leader-64", Side::Leader, 64, 43_000),
+        replicated("follower-1", Side::Follower, 1, 37_000),
+        replicated("follower-64", Side::Follower, 64, 8_400),
     ]
 }
 
