@@ -179,7 +179,8 @@ async fn a_role_over_its_storage_quota_only_reads_and_deletes() {
 }
 
 /// In a queue without roles, each short call would wait for about 128 heavy ones. On a busy machine
-/// it still waits for a few, whatever their number.
+/// it still waits for a few, whatever their number. The count begins after the first short call,
+/// because the heavy role is alone until then, and nothing holds it back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn short_calls_pass_the_heavy_requests_of_another_role() {
     let (_cluster, admin, url) = start("").await;
@@ -194,18 +195,24 @@ async fn short_calls_pass_the_heavy_requests_of_another_role() {
         format!("SELECT {slow}"),
         format!("SELECT {slow} FROM t WHERE k = 1"),
     ] {
-        let (done, mut calls) = (Cell::new(0), 0);
+        let done = Cell::new(0);
+        let is_over = Cell::new(false);
+        let mut calls = 0;
         let load = heavy.iter().map(async |client| {
-            while done.get() < 300 {
+            while !is_over.get() {
                 query(client, &sql).await;
                 done.set(done.get() + 1);
             }
         });
         tokio::join!(join_all(load), async {
+            let short = "SELECT * FROM ann.t WHERE k = 1";
+            query(&admin, short).await;
+            done.set(0);
             while done.get() < 300 {
-                query(&admin, "SELECT * FROM ann.t WHERE k = 1").await;
+                query(&admin, short).await;
                 calls += 1;
             }
+            is_over.set(true);
         });
         println!("{calls} calls beside 300 times {sql}");
         assert!(calls > 15);
