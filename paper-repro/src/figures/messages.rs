@@ -251,8 +251,9 @@ fn ping_pong(data: &Data<'_>) -> View {
                  each receiver is a standing call and does not poll."
             )
         }),
-        headline: span(rates)
-            .map(|span| format!("At most once, a message and its reply reach {span} gRPC's rate.")),
+        headline: span(rates).map(|span| {
+            format!("With at-most-once delivery, a message and its reply reach {span} gRPC's rate.")
+        }),
         panels: panels(data, Shape::PingPong, GRPC, &paper),
         checks: vec![
             Check::ratio(
