@@ -172,7 +172,8 @@ uninstall:
 
 dist: $(PACKAGED)
 	@scripts/build/setup.sh dist
-	@$(WITH_HISTORY) scripts/package/dist.sh "$(CARGO_TARGET_DIR)/release/dbos" target/dist
+	@CARGO="$(CARGO)" scripts/build/pgo.sh "$(CARGO_TARGET_DIR)/release/dbos" "$(CARGO_TARGET_DIR)/pgo"
+	@$(WITH_HISTORY) scripts/package/dist.sh "$(CARGO_TARGET_DIR)/pgo/dbos" target/dist
 	@scripts/build/clients.sh dist "$(CLIENTS)"
 	@scripts/package/wheel.sh "$(CLIENTS)/python/bin/python" target/dist
 

@@ -5,6 +5,7 @@
 #
 # In a release build it also gives thin LTO to the crates of a call's path. Cargo's `lto` would take
 # all crates, and optimise all of them again after each edit. Here the linker does it, with a cache.
+# pgo.sh sets PGO_FLAG, an option of rustc for the kernel's crates among them.
 #
 # The script needs bash: dash drops variables such as CARGO_BIN_EXE_paper-repro from the environment.
 
@@ -37,13 +38,17 @@ lld=${1%/bin/rustc}/lib/rustlib/x86_64-unknown-linux-gnu/bin/rust-lld
 if [[ $release_dir && ! $has_other_linker && $HOSTTYPE == x86_64 && -x $lld ]]; then
   case ${is_optimised:+${CARGO_CRATE_NAME-}} in
     kernel_base | kernel_host | kernel_node | kernel_pg_server | kernel_replication | \
-      kernel_sql_engine | kernel_sql_types | kernel_storage | pg_wire | dbos | dbos_client | ipc | \
-      bytes | mio | prost | protobuf | raft | raft_engine | raft_proto | tokio)
+      kernel_sql_engine | kernel_sql_types | kernel_storage | pg_wire | dbos | raft | raft_engine)
+      flags+=(-C linker-plugin-lto ${PGO_FLAG:+-C "$PGO_FLAG"})
+      ;;
+    dbos_client | ipc | bytes | mio | prost | protobuf | raft_proto | tokio)
       flags+=(-C linker-plugin-lto)
       ;;
   esac
   flags+=(-C "link-arg=-Wl,--lto-O3,--thinlto-cache-dir=$release_dir/lto")
   flags+=(-C "link-arg=-Wl,--thinlto-cache-policy=cache_size_bytes=1g")
+  # With counters, rustc keeps unused sections. Those of RocksDB refer to parts that are not built.
+  [[ ! ${PGO_FLAG-} ]] || flags+=(-C "link-arg=-Wl,--gc-sections,-z,nostart-stop-gc")
 fi
 # A prebuilt RocksDB is a shared library outside the loader's path (scripts/build/with-rocksdb.sh).
 if [[ ${ROCKSDB_LIB_DIR-} && ! ${ROCKSDB_STATIC-} ]]; then
