@@ -33,6 +33,14 @@ pub fn built_in(url: &str, protocol: &str, flags: &[String]) -> anyhow::Result<S
     runs::output(command.args(flags).arg(url))
 }
 
+/// As [`built_in`], with the text of a script.
+pub fn script(url: &str, protocol: &str, text: &str, flags: &[String]) -> anyhow::Result<String> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, text)?;
+    let file_flag = format!("--file={}", file.path().display());
+    built_in(url, protocol, &[flags, &[file_flag]].concat())
+}
+
 /// The number that follows `label` in pgbench's output.
 pub fn reported(output: &str, label: &str) -> anyhow::Result<f64> {
     let number = output

@@ -108,6 +108,12 @@ pub enum InjectedBug {
     BaseFollowsTrunk,
     /// A leader obeys a ROLLBACK TO that a later lock request has overtaken.
     LateUnlockObeyed,
+    /// A read of overlays passes the writes of a prepared transaction, and sees only its other parts.
+    OverlayReadPassesPrepared,
+    /// A read of overlays takes rows that have changed after its timestamp.
+    OverlayReadIgnoresChanges,
+    /// A call in place responds without the leader's lease, and before what it saw has committed (I4).
+    InPlaceUnconfirmed,
 }
 
 /// The bug injected in a replica, if any.
@@ -139,7 +145,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 50] = [
+    pub const ALL: [(&'static str, InjectedBug); 53] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -196,6 +202,15 @@ impl InjectedBug {
         ("renewal-forgotten", Self::RenewalForgotten),
         ("base-follows-trunk", Self::BaseFollowsTrunk),
         ("late-unlock-obeyed", Self::LateUnlockObeyed),
+        (
+            "overlay-read-passes-prepared",
+            Self::OverlayReadPassesPrepared,
+        ),
+        (
+            "overlay-read-ignores-changes",
+            Self::OverlayReadIgnoresChanges,
+        ),
+        ("in-place-unconfirmed", Self::InPlaceUnconfirmed),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

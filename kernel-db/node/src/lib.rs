@@ -38,7 +38,7 @@
 //! | Statement | Continues in |
 //! |---|---|
 //! | a prepared call whose leader is on this node | `Calls::submit` (`gateway/direct.rs`), then step 7 |
-//! | a read of several partitions | `Gateway::read` (`gateway/snapshot/mod.rs`) |
+//! | a read of several partitions | `Gateway::read_partitions` (`gateway/short_read.rs`), and if it is long `Gateway::read` (`gateway/snapshot/mod.rs`) |
 //! | a write to several partitions | `Gateway::run_at_gateway` (`gateway/txn/implicit.rs`) |
 //! | DDL or dynamic SQL | `Gateway::run_dynamic` (`gateway/txn/dynamic.rs`) |
 //! | one in an explicit transaction | `GatewayTxn::run` (`gateway/txn/explicit.rs`) |

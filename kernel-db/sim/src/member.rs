@@ -66,6 +66,15 @@ impl Member {
         self.replica.as_mut().map_or_else(Vec::new, Replica::parked)
     }
 
+    /// Takes the replica out, for calls in place. It must be put back before the next input.
+    pub fn lend(&mut self) -> Option<Replica<MemState>> {
+        self.replica.take()
+    }
+
+    pub fn put_back(&mut self, replica: Replica<MemState>) {
+        self.replica = Some(replica);
+    }
+
     pub fn is_up(&self) -> bool {
         self.replica.is_some()
     }

@@ -55,6 +55,7 @@ mod scrub;
 mod searches;
 mod secure;
 mod short_path;
+mod short_reads;
 mod snapshots;
 mod space;
 mod stalled_disk;

@@ -20,7 +20,12 @@ const DONE: &str = "done\n";
 
 pub enum Driver {
     Bench(Box<Counted>),
-    Pgbench { url: String, protocol: &'static str },
+    Pgbench {
+        url: String,
+        protocol: &'static str,
+        /// None for the built-in workload.
+        script: Option<&'static str>,
+    },
     Process(Box<ClientProcess>),
 }
 
@@ -47,6 +52,12 @@ impl Driver {
             Work::Pgbench(protocol) => Self::Pgbench {
                 url: target.urls.concat(),
                 protocol,
+                script: None,
+            },
+            Work::Script(script) => Self::Pgbench {
+                url: target.urls.concat(),
+                protocol: "prepared",
+                script: Some(script),
             },
         };
         driver.run(warm_up).await?;
@@ -74,13 +85,20 @@ impl Driver {
     pub async fn run(&mut self, operations: u64) -> anyhow::Result<()> {
         match self {
             Self::Bench(counted) => counted.run(operations).await,
-            Self::Pgbench { url, protocol } => {
+            Self::Pgbench {
+                url,
+                protocol,
+                script,
+            } => {
                 // A transaction loses its locks if callgrind stalls the node for too long.
                 let flags = [
                     format!("--transactions={operations}"),
                     "--max-tries=5".into(),
                 ];
-                let output = pgbench::built_in(url, protocol, &flags)?;
+                let output = match script {
+                    Some(script) => pgbench::script(url, protocol, script, &flags)?,
+                    None => pgbench::built_in(url, protocol, &flags)?,
+                };
                 let all = format!("processed: {operations}/{operations}");
                 ensure!(output.contains(&all), "transactions failed: {output}");
                 Ok(())

@@ -198,6 +198,14 @@ async fn installed(home: &Home, rows: &[&Row]) -> anyhow::Result<Vec<Node>> {
         // Keys that are added afterwards would leave old tables for the node to reclaim.
         pgbench::initialise(&home.url, "--init-steps=dtpG")?;
     }
+    if rows.iter().any(|row| matches!(row.work, Work::Script(_))) {
+        pgbench::script(
+            &home.url,
+            "simple",
+            rows::SETUP,
+            &["--transactions=1".into()],
+        )?;
+    }
     for row in rows {
         let driver = Driver::prepare(&home.target(), &row.work, 1).await;
         driver.context(row.name)?.finish().await?;

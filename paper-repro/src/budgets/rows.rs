@@ -8,6 +8,10 @@ use bench::{Kind, queues};
 use crate::figures::runs;
 use crate::systems::Durability::{self, Fsync, Memory};
 
+pub const SETUP: &str = include_str!("scripts/setup.sql");
+const INDEX_LOOKUP: &str = include_str!("scripts/index_lookup.sql");
+const MIXED: &str = include_str!("scripts/mixed.sql");
+
 const BATCH: u32 = 20;
 const RECEIVERS: u32 = 40;
 const SENDERS: u32 = 10;
@@ -21,6 +25,8 @@ pub enum Work {
     },
     /// One client runs pgbench's built-in transaction with this protocol.
     Pgbench(&'static str),
+    /// One client runs this script of pgbench with prepared statements, on the table of [`SETUP`].
+    Script(&'static str),
 }
 
 /// Whose instructions a row counts.
@@ -208,6 +214,16 @@ pub fn all() -> Vec<Row> {
         Row {
             instructions_max: 540_000,
             ..pgbench("pgbench-simple", "simple")
+        },
+        Row {
+            durability: Fsync,
+            instructions_max: 100_000,
+            ..Row::new("index-lookup", "query", Work::Script(INDEX_LOOKUP), 4000)
+        },
+        Row {
+            durability: Fsync,
+            instructions_max: 3_000_000,
+            ..Row::new("mixed", "transaction", Work::Script(MIXED), 100)
         },
         replicated("leader-1", Side::Leader, 1, 95_000),
         replicated("leader-64", Side::Leader, 64, 43_000),

@@ -27,6 +27,9 @@ pub const LEASE_US_MAX: u64 = 10_000_000;
 /// The length of a claim in microseconds.
 pub const CLAIM_US: u64 = 1_000_000;
 
+/// The steps of a short run, which may read several partitions on an event loop.
+pub const SHORT_STEPS_MAX: u64 = 2048;
+
 /// Steps between two looks at the cancel flag.
 const CANCEL_STEPS: u64 = 4096;
 

@@ -121,7 +121,7 @@ const COUNTERS: [(&str, &str, Counter); 9] = [
     ),
     (
         "statement_runs_total",
-        "Runs of statements in explicit and multi-partition transactions",
+        "Runs of statements in explicit and multi-partition transactions, and in short reads",
         |c| &c.statement_runs,
     ),
 ];

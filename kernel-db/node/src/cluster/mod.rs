@@ -3,7 +3,7 @@
 //!
 //! * [`Cluster`] finds a group's leader and sends work to it, on this node or another.
 //! * `replicas` serves such work when it concerns a replica of this node.
-//! * `txn_env` is the transaction manager's way to the partitions.
+//! * `txn_env` is the transaction manager's way to the partitions. `overlays` carries its short reads.
 //! * [`Snapshots`] chooses a timestamp to read at, and [`ClusterStore`] reads all partitions at it.
 //! * `kept` is the list of named snapshots. A [`SnapshotHold`] adds the snapshot of a long dump.
 //! * [`Branches`] reads and writes the registry of branches.
@@ -12,6 +12,7 @@
 mod branches;
 mod hold;
 mod kept;
+mod overlays;
 pub mod reclaim;
 mod replicas;
 mod scans;

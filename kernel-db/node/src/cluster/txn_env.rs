@@ -19,11 +19,12 @@ use kernel_host::peers::OnLoss;
 use kernel_host::tasks::{spawn_blocking, spawn_local};
 use kernel_replication::partition;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
-use kernel_replication::txn::messages::{Answer, Work};
+use kernel_replication::txn::in_place::LocalLeader;
+use kernel_replication::txn::messages::{Answer, OverlayRequest, OverlayResponse, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
-    Config, Env, Far, Fresh, Limits, Page, PageRequest, SnapshotScans, Source, Task, TxnManager,
-    gone,
+    Config, Env, Far, Fresh, Host, Limits, Page, PageRequest, SnapshotScans, Source, Task,
+    TxnManager, gone,
 };
 
 struct NodeEnv {
@@ -90,6 +91,26 @@ impl Env for NodeEnv {
         };
         let body = call::Body::Statement(Transact { group, work });
         self.cluster.remote(group, node, body, OnLoss::Retry)
+    }
+
+    fn with_leader(&self, group: u32, visit: &mut dyn FnMut(&mut dyn LocalLeader)) {
+        self.cluster.event_loop.with_leader(group, visit);
+    }
+
+    fn leader_time(&self) -> partition::Now {
+        self.cluster.event_loop.now()
+    }
+
+    fn may_lock_in_place(&self, group: u32) -> bool {
+        self.cluster.event_loop.may_lock_in_place(group)
+    }
+
+    fn host_of(&self, group: u32) -> Option<Host> {
+        self.cluster.host_of(group)
+    }
+
+    fn read_overlays(&self, host: Host, request: OverlayRequest) -> Task<Result<OverlayResponse>> {
+        self.cluster.read_overlays(host, request)
     }
 
     fn count_runs(&self, runs: u64) {

@@ -8,6 +8,7 @@ mod applies;
 mod backlog;
 pub mod busy_poll;
 mod handback;
+mod in_place;
 pub mod loops;
 pub mod maintenance;
 mod members;
@@ -357,7 +358,7 @@ impl EventLoop {
         receiver
     }
 
-    fn now(&self) -> Now {
+    pub fn now(&self) -> Now {
         let elapsed = self.started.elapsed();
         Now {
             mono_us: elapsed.as_secs() * 1_000_000 + u64::from(elapsed.subsec_micros()),

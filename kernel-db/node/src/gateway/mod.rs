@@ -18,6 +18,7 @@ mod no_tables;
 mod order;
 mod plans;
 mod reshape;
+mod short_read;
 mod snapshot;
 mod sorted_index;
 mod standing;

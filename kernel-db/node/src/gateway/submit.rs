@@ -340,7 +340,7 @@ impl Gateway {
                     false => return self.attempt_group(group, txn, place),
                 }
             }
-            Ok(Target::Read(groups)) => self.read_groups(groups, txn),
+            Ok(Target::Read(groups)) => self.read_partitions(groups, txn),
             Ok(Target::Several(home)) => self.run_at_gateway(home, txn),
             Ok(Target::Dynamic(home)) => self.run_dynamic(home, txn),
             Err(error) => std::future::ready(Err(error)).boxed_local(),
@@ -370,7 +370,8 @@ impl Gateway {
         }
     }
 
-    fn read_groups(
+    /// Reads on a snapshot.
+    pub(super) fn read_groups(
         &self,
         groups: Vec<u32>,
         txn: &Txn,

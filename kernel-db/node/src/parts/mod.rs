@@ -102,15 +102,16 @@ impl Parts {
             temp_schemas,
         });
         spawn_local(Rc::clone(&parts.admin.journals).record_reads(reads));
-        parts.attach_all();
+        parts.attach_all(txns);
         spawn_local(cluster_view::serve(Rc::clone(&parts), view_jobs));
         parts
     }
 
-    fn attach_all(self: &Rc<Self>) {
+    fn attach_all(self: &Rc<Self>, txns: &Rc<TxnManager>) {
         let event_loop = &self.cluster.event_loop;
         event_loop.attach(self);
         event_loop.attach(&self.cluster);
+        event_loop.attach(txns);
         event_loop.attach(&self.schema);
         event_loop.attach(&self.connections);
         event_loop.attach(&self.status);

@@ -22,7 +22,7 @@ use crate::protocol::{Maintain, Transact, answer, maintain};
 use kernel_base::error::{Error, Result};
 use kernel_base::topology::Topology;
 use kernel_replication::partition::Transaction;
-use kernel_replication::txn::messages::Work;
+use kernel_replication::txn::messages::{OverlayRequest, Work};
 use kernel_sql::backup::Load;
 use kernel_sql::schema::{SchemaWork, decode};
 
@@ -46,6 +46,13 @@ impl Calls for Parts {
                 self.gateway
                     .run_forwarded_statement(group, work, &self.branches),
             ),
+            Body::ReadOverlays(Transact { group, work }) => match OverlayRequest::decode(work) {
+                Ok(request) => {
+                    let served = self.cluster.serve_overlays(loops.owner(group), request);
+                    respond(async move { Ok(served.await?.encode_to_vec()) })
+                }
+                Err(error) => failed(Error::internal(format!("malformed short read: {error}"))),
+            },
             Body::Maintain(Maintain { group, work }) => match work {
                 Some(work) => self.maintain(group, work),
                 None => failed(Error::unsupported("this maintenance")),

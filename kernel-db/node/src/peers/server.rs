@@ -345,6 +345,7 @@ fn is_for_a_partition(body: &call::Body) -> bool {
         call::Body::Execute(_)
             | call::Body::Transact(_)
             | call::Body::Statement(_)
+            | call::Body::ReadOverlays(_)
             | call::Body::SnapshotTs(_)
             | call::Body::SnapshotAt(_)
     )

@@ -10,6 +10,7 @@ mod close;
 mod commit;
 mod counters;
 mod export;
+mod in_place;
 mod injected;
 mod lease;
 mod local;
@@ -27,6 +28,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use in_place::InPlace;
 use promises::{FreshWait, SnapshotWait};
 
 use super::batch::{Batch, Held, InFlight, Rests, Stamp};

@@ -114,6 +114,11 @@ impl Locks {
         self.owners.is_empty()
     }
 
+    /// True if a prepared transaction has written a row here.
+    pub fn has_writers(&self) -> bool {
+        self.writers > 0
+    }
+
     /// Spans locked, for bounds and views.
     pub fn len(&self) -> usize {
         self.count

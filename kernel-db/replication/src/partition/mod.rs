@@ -50,6 +50,7 @@ pub use kernel_base::unsent::{Taken, Unsent};
 pub use locks::too_many_locks;
 pub(crate) use overlay::base::count_search;
 pub use overlay::view::TxnView;
+pub(crate) use overlay::view::span_read;
 pub use overlay::{Overlay, OverlayLimits, OverlayStats};
 pub use pipelines::Place;
 pub use replica::{

@@ -31,6 +31,7 @@
 mod chunks;
 mod counters;
 mod export;
+mod overlays;
 mod queues;
 mod span;
 mod statement;
@@ -42,6 +43,7 @@ pub use chunks::{Append, Chunk, ChunkWrite};
 pub use counters::{Counted, Counter, CounterOp, NextValues, ReturnValues};
 pub use export::{CopyCursor, Export, Exported};
 pub use kernel_base::locks::{LockMode, WaitPolicy};
+pub use overlays::{OverlayPage, OverlayRead, OverlayRequest, OverlayResponse, Refusal};
 pub use queues::*;
 pub use statement::*;
 

@@ -4,6 +4,7 @@
 
 pub mod busy;
 mod clock;
+pub mod in_place;
 pub mod lock_epochs;
 pub mod messages;
 pub mod shipping;

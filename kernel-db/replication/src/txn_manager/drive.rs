@@ -20,6 +20,7 @@ use crate::txn::busy::BusyTables;
 use crate::txn::messages::{KeptLeases, Write};
 use kernel_base::error::{Error, Restart, Result, caught};
 use kernel_base::lock_timeout::LockTimeout;
+use kernel_base::overlay_record::OverlayRecord;
 use kernel_base::scratch::Scratch;
 use kernel_base::transaction::{Budget, Store};
 
@@ -57,6 +58,11 @@ pub trait Body: Send + Sync + 'static {
 
     /// The group that probably has all its rows. Its leader may then run it (`shipping`).
     fn group(&self) -> Option<u32> {
+        None
+    }
+
+    /// Some if it only reads, and may try the leaders' overlays (`short_read`).
+    fn overlay_record(&self) -> Option<&OverlayRecord> {
         None
     }
 
@@ -239,6 +245,9 @@ impl TxnManager {
         work: &mut Work,
         job: &Arc<Job<B>>,
     ) -> Result<B::Output> {
+        if let Some(result) = self.run_short(holds, work, job).await {
+            return result;
+        }
         if let Some(group) = shipping::leader_for(self, holds, work, &job.body) {
             // A read of the transaction's own rows needs no request.
             if !job.body.writes() && holds.epochs(|epochs| epochs.has(group)) {

@@ -9,8 +9,10 @@ use bytes::Bytes;
 use futures::future::{Either, FutureExt, LocalBoxFuture, select};
 
 use super::{Bounds, Far, Fresh, Page, PageRequest, SnapshotScans, Source, TxnManager};
+use crate::partition::Now;
 use crate::txn::busy::{BusyTables, LargeCommits};
-use crate::txn::messages::{Answer, Work};
+use crate::txn::in_place::LocalLeader;
+use crate::txn::messages::{Answer, OverlayRequest, OverlayResponse, Work};
 use crate::txn::shipping::ShippedStatement;
 use kernel_base::error::{Error, Result};
 use kernel_base::scratch::{self, Scratch};
@@ -19,6 +21,13 @@ use kernel_base::scratch::{self, Scratch};
 const CANCEL_CHECK: Duration = Duration::from_millis(20);
 
 pub type Task<T> = LocalBoxFuture<'static, T>;
+
+/// The event loop of a group's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Host {
+    pub node: u64,
+    pub event_loop: usize,
+}
 
 /// A node implements this with its event loop and sockets, the simulator with its event queue.
 /// All methods are called on one thread.
@@ -36,6 +45,22 @@ pub trait Env {
     fn ship(&self, group: u32, statement: Arc<dyn ShippedStatement>) -> Task<Result<Answer>>;
     /// As `call`, for a statement that the leader's node passes to [`super::Received`].
     fn forward(&self, group: u32, statement: Bytes) -> Task<Result<Bytes>>;
+    /// Calls `visit` if the open leader of `group` is on the gateway's own event loop.
+    fn with_leader(&self, group: u32, visit: &mut dyn FnMut(&mut dyn LocalLeader));
+
+    /// The time as the leaders of this event loop count it.
+    fn leader_time(&self) -> Now;
+
+    /// False while a release of locks in `group` may be waiting for the loop's next turn.
+    fn may_lock_in_place(&self, group: u32) -> bool;
+
+    /// Where the leader of `group` is. None if that is unknown, or if its node serves no
+    /// [`OverlayRequest`].
+    fn host_of(&self, group: u32) -> Option<Host>;
+
+    /// Passes the request to [`TxnManager::serve_overlays`] at `host`, before this returns.
+    fn read_overlays(&self, host: Host, request: OverlayRequest) -> Task<Result<OverlayResponse>>;
+
     /// Counts runs of statements, for metrics.
     fn count_runs(&self, _runs: u64) {}
     /// After a routing error: notes the leader that it names, and waits a little.

@@ -7,6 +7,7 @@
 //! * An implicit transaction reads under locks, and is repeated after a conflict (`implicit`).
 //! * An [`Explicit`] transaction reads snapshots, and locks what it writes.
 //!   A statement of one partition runs at its leader (`shipping`).
+//! * A short read takes its rows from the leaders' overlays (`short_read`).
 //! * Both commit in one step in one partition, or by two-phase commit in several (`commit`).
 //! * A large transaction spills its `buffer`, locks whole tables, and commits in chunks (`large`).
 //! * Lock requests wait in the leaders' queues, and `deadlock` breaks the cycles among them.
@@ -25,6 +26,7 @@ mod explicit;
 mod fetch;
 mod holds;
 mod implicit;
+mod in_place;
 mod known;
 mod large;
 mod overtime;
@@ -33,6 +35,7 @@ mod recovery;
 mod rollback;
 mod schema;
 mod shipping;
+mod short_read;
 mod slot_copy;
 mod snapshot;
 mod sorted_load;
@@ -50,7 +53,7 @@ pub use claim::Claim;
 pub use commit::Recorded;
 pub use deadlock::LockInfo;
 pub use drive::{Body, Bounds, Job};
-pub use env::{Env, Task};
+pub use env::{Env, Host, Task};
 pub use explicit::{Explicit, Isolation};
 pub use implicit::{Finished, Implicit, Respond, SchemaCheck};
 pub use overtime::Overtime;
@@ -58,6 +61,7 @@ pub use owned::Owned;
 pub use recovery::RecoveryTask;
 pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use shipping::{Received, declined};
+pub use short_read::{ShortRead, ShortResult};
 pub use slot_copy::{Copied, SlotCopy};
 pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, has_base, rest};
 pub use sorted_load::SortedLoad;

@@ -21,7 +21,7 @@ pub use kept::{RENEWAL_US, lease_told};
 use kernel_base::error::{Class, Error, Restart};
 use kernel_replication::partition::{Fence, Waited};
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
-use kernel_replication::txn::messages::Work;
+use kernel_replication::txn::messages::{OverlayRequest, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{Far, Isolation, Page, PageRequest};
 use kernel_storage::memory::MemState;
@@ -72,6 +72,8 @@ pub enum What {
     /// Of a gateway: the promise of a snapshot, and rows of it.
     Promise(u64, LargeCommits),
     Page(Far, PageRequest),
+    /// A round of a gateway's short read.
+    Overlays(OverlayRequest),
     /// Of whoever moves the group.
     Fence(Fence),
     /// Of a lane that keeps something.

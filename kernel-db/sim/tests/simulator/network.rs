@@ -278,6 +278,9 @@ impl World {
                 self.answer(question, heard);
                 return Ok(());
             }
+            What::Overlays(request) => {
+                return self.serve_overlays(self.loop_of(node, group), question, request, seen);
+            }
             What::SnapshotAt { ts, rows } => {
                 self.watch.asks(question, ts);
                 self.links.promised.insert(question, (ts, rows));

@@ -195,6 +195,7 @@ impl Plan {
                 | InjectedBug::ShippedRunKept
                 | InjectedBug::LocksNotLookedAt,
             ) => 800,
+            _ if self.seeks_in_place() => 800,
             _ if self.fault_seed % 4 == 2 => 200,
             _ => 0,
         }
@@ -215,6 +216,25 @@ impl Plan {
         matches!(
             self.sought,
             None | Some(InjectedBug::ShippedRunKept | InjectedBug::ForwardedWithoutWrites)
+        )
+    }
+
+    /// Gateways call the leaders of their loops in place, and read overlays. Some ordinary runs do
+    /// without, as a loaded node does.
+    pub fn runs_in_place(&self) -> bool {
+        self.sought
+            .map_or(self.fault_seed % 4 != 3, |_| self.seeks_in_place())
+    }
+
+    /// Many operations read and write the lists of two groups.
+    fn seeks_in_place(&self) -> bool {
+        matches!(
+            self.sought,
+            Some(
+                InjectedBug::OverlayReadPassesPrepared
+                    | InjectedBug::OverlayReadIgnoresChanges
+                    | InjectedBug::InPlaceUnconfirmed
+            )
         )
     }
 

@@ -16,8 +16,9 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 42] = [
+const EXPECTED: [&str; 45] = [
     "acknowledged",
+    "calls in place",
     "conflicts",
     "deadlocks broken",
     "decisions told again",
@@ -54,6 +55,8 @@ const EXPECTED: [&str; 42] = [
     "refused",
     "restarts",
     "retries",
+    "rounds of short reads",
+    "short reads",
     "snapshot reads",
     "snapshots installed",
     "statements forwarded",

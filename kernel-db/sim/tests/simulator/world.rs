@@ -385,6 +385,16 @@ impl World {
         EPOCH_US + self.now as i64 + self.nodes[node as usize - 1].skew_us
     }
 
+    /// What the node's clocks show.
+    pub fn time_of(&self, node: u64) -> Now {
+        let place = &self.nodes[node as usize - 1];
+        let drift = self.now as i64 / 1_000 * place.drift_ppm / 1_000;
+        Now {
+            mono_us: place.mono_offset + self.now.saturating_add_signed(drift),
+            wall_us: self.wall_us(node),
+        }
+    }
+
     fn tick(&mut self, node: u64) -> Result<(), Error> {
         if self.moves.is_gone(node) {
             return Ok(());
@@ -447,13 +457,8 @@ impl World {
             Input::SnapshotTs { id, .. } => Some(*id),
             _ => None,
         };
-        let (time, wall_us) = (self.now, self.wall_us(node));
+        let now = self.time_of(node);
         let place = self.node(node);
-        let drift = time as i64 / 1_000 * place.drift_ppm / 1_000;
-        let now = Now {
-            mono_us: place.mono_offset + time.saturating_add_signed(drift),
-            wall_us,
-        };
         let mut out = Vec::new();
         place.machine.member_mut(group).step(now, input, &mut out)?;
         if !is_flush && !std::mem::replace(&mut place.drain_due[group as usize - 1], true) {

@@ -5,28 +5,31 @@
 //!
 //! | Estimate | The next run |
 //! |---|---|
-//! | at most [`SHORT_STEPS_MAX`] | may stay on the event loop, even on a snapshot |
+//! | at most [`SHORT_STEPS_MAX`] | may stay on the event loop, also over several partitions |
 //! | more, in an aggregate of one range of keys | gets a snapshot and a batch plan |
 //! | more than the event loop's limit | starts on a thread |
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::plan::{Access, Plan, QueryBody, Source};
-use crate::prepare::Prepared;
-
-pub const SHORT_STEPS_MAX: u64 = 2048;
+use crate::prepare::{Kind, Prepared};
+use kernel_base::overlay_record::OverlayRecord;
+pub use kernel_base::transaction::SHORT_STEPS_MAX;
 /// A batch plan takes fewer steps than a row plan. An aggregate therefore counts as short again
 /// only below this number, and does not alternate between the two executors.
 const SHORT_BATCH_STEPS_MAX: u64 = 512;
 
 /// The estimate in steps. A short statement never writes it, because all event loops read it.
 #[derive(Debug, Default)]
-pub struct RunCost(AtomicU64);
+pub struct RunCost {
+    steps: AtomicU64,
+    overlays: OverlayRecord,
+}
 
 impl RunCost {
     #[inline]
     pub fn steps(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.steps.load(Ordering::Relaxed)
     }
 
     #[inline]
@@ -35,12 +38,22 @@ impl RunCost {
     }
 
     /// Records that a run costs at least `steps`.
-    pub fn raise(&self, steps: u64) {
-        self.0.fetch_max(steps, Ordering::Relaxed);
+    fn raise(&self, steps: u64) {
+        self.steps.fetch_max(steps, Ordering::Relaxed);
     }
 }
 
 impl Prepared {
+    /// Some for a query that writes nothing and will probably be short. It may try to read the
+    /// leaders' overlays, as far as its record allows.
+    #[inline]
+    pub fn overlay_record(&self) -> Option<&OverlayRecord> {
+        let suits = matches!(self.plan, Plan::Query(_))
+            && self.cost.is_short()
+            && !(self.writes() || self.is_dynamic() || self.is_timed() || self.is_large);
+        (suits && self.kind != Kind::Explain).then_some(&self.cost.overlays)
+    }
+
     /// True if a batch plan will probably be faster than the row executor.
     #[inline]
     pub fn aggregates_many_rows(&self) -> bool {
@@ -57,9 +70,9 @@ impl Prepared {
             self.cost.raise(steps);
         } else if steps >= SHORT_BATCH_STEPS_MAX && aggregates_a_range(self) {
             let steps = steps.max(SHORT_STEPS_MAX + 1);
-            self.cost.0.store(steps, Ordering::Relaxed);
+            self.cost.steps.store(steps, Ordering::Relaxed);
         } else {
-            self.cost.0.store(steps, Ordering::Relaxed);
+            self.cost.steps.store(steps, Ordering::Relaxed);
         }
     }
 }

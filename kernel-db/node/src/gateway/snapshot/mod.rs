@@ -5,7 +5,7 @@
 //! `dbos.as_of` name a timestamp themselves. Each leader then promises that everything up to that
 //! timestamp is applied, and that later commits are above it (I13).
 //!
-//! The statements run on the event loop if they are short, and otherwise on a thread (`reader.rs`).
+//! The statements run on a thread, unless they look up one earlier row (`reader.rs`).
 //! Afterwards the gateway checks their plans against the newest schema. A store refuses a timestamp
 //! that it no longer retains at every read (72000), so a long read is never wrong.
 //!

@@ -1,12 +1,11 @@
 //! Runs the statements of a read over an open snapshot.
 //!
-//! The hop to a thread and back takes longer than a short read. Two kinds of statement therefore
-//! try the event loop first, if this node has all their partitions: the lookup of one earlier row,
-//! and a search through GIN indexes. A run that exceeds its steps there, or that needs much of the
-//! history, starts again on a thread.
+//! The hop to a thread and back takes longer than the lookup of one earlier row. Such a statement
+//! therefore tries the event loop first, if this node has its partition. A run that exceeds its steps
+//! there, or that needs much of the history, starts again on a thread.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::open::Snapshot;
 use super::{ReadScope, SnapshotRead};
@@ -23,12 +22,8 @@ use kernel_host::resources::loop_share;
 use kernel_pg_server::Outcome;
 use kernel_sql::catalog::Catalog;
 use kernel_sql::exec::Stream;
-use kernel_sql::plan::{Plan, QueryBody, Source};
 use kernel_sql::run::{BoundPlan, Run, Time};
 use kernel_sql::run_cost::SHORT_STEPS_MAX;
-
-/// A search that takes longer is not short, however few its steps.
-const SHORT_TIME_MAX: Duration = Duration::from_millis(2);
 
 pub(super) struct Reader {
     pub snapshot: Snapshot,
@@ -106,14 +101,11 @@ impl Reader {
         let [plan] = &self.job.read.plans[..] else {
             return false;
         };
-        let suits = plan.prepared.cost.is_short()
+        self.snapshot.is_past
+            && plan.prepared.cost.is_short()
             && self.job.read.stream.is_none()
-            && !self.snapshot.store.has_remote_sources();
-        if self.snapshot.is_past {
-            suits && self.snapshot.has_row_as_planned(plan)
-        } else {
-            suits && is_search(plan)
-        }
+            && !self.snapshot.store.has_remote_sources()
+            && self.snapshot.has_row_as_planned(plan)
     }
 }
 
@@ -139,15 +131,7 @@ impl ReadJob {
             }),
             ..Run::new(store, env, &self.catalog)
         };
-        let began = Instant::now();
-        let outcomes = respond(&self.unsent, || run.transaction(statements));
-        if let [plan] = &self.read.plans[..]
-            && began.elapsed() >= SHORT_TIME_MAX
-            && is_search(plan)
-        {
-            plan.prepared.cost.raise(SHORT_STEPS_MAX + 1);
-        }
-        outcomes
+        respond(&self.unsent, || run.transaction(statements))
     }
 }
 
@@ -166,21 +150,6 @@ impl Snapshot {
         let versions = self.store.briefly(|store| store.schemas(&self.groups));
         versions.is_ok_and(|(oldest, _)| oldest >= plan.catalog.version)
     }
-}
-
-/// True if the plan searches one table of the trunk through GIN indexes.
-fn is_search(plan: &CachedPlan) -> bool {
-    let Plan::Query(query) = &plan.prepared.plan else {
-        return false;
-    };
-    let QueryBody::Select { steps, .. } = &query.body else {
-        return false;
-    };
-    let [step] = &steps[..] else { return false };
-    matches!(&step.source, Source::Table { access, .. } if access.has_search())
-        && plan.prepared.is_plain_read
-        && !(plan.prepared.is_large || plan.prepared.is_timed() || plan.reads_system())
-        && plan.catalog.branch.is_none()
 }
 
 /// After the last read: the rows that a TRUNCATE took are there until `until_us`.

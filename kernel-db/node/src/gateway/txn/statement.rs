@@ -18,6 +18,7 @@ use crate::gateway::SystemView;
 use crate::protocol::{self as peer, decode_values, encode_values};
 use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
+use kernel_base::overlay_record::OverlayRecord;
 use kernel_base::transaction::{Budget, Store, TxnEnv};
 use kernel_host::resources::statement::charged;
 use kernel_replication::partition::Task;
@@ -113,6 +114,11 @@ impl Body for Statement {
     fn group(&self) -> Option<u32> {
         self.group
             .filter(|_| self.stream.is_none() && self.encoded.is_none())
+    }
+
+    fn overlay_record(&self) -> Option<&OverlayRecord> {
+        let record = self.plan.overlay_record(&self.env);
+        record.filter(|_| self.stream.is_none())
     }
 
     fn run(&self, store: &mut dyn Store, budget: Budget) -> Result<Self::Output> {

@@ -18,15 +18,34 @@ use kernel_base::error::{Error, Result};
 use kernel_base::transaction::Scan;
 use kernel_storage::StateStore;
 
-struct Serving<'a, S: StateStore> {
+pub(super) struct Serving<'a, S: StateStore> {
     executor: &'a mut Executor<S>,
     config: &'a ReplicaConfig,
     now: Now,
     request: u64,
     /// What the last request would wait for.
     wait: Option<Wait>,
-    saw_uncommitted: bool,
+    pub saw_uncommitted: bool,
     searches: u32,
+}
+
+impl<'a, S: StateStore> Serving<'a, S> {
+    pub fn new(
+        executor: &'a mut Executor<S>,
+        config: &'a ReplicaConfig,
+        now: Now,
+        request: u64,
+    ) -> Self {
+        Self {
+            executor,
+            config,
+            now,
+            request,
+            wait: None,
+            saw_uncommitted: false,
+            searches: 0,
+        }
+    }
 }
 
 /// Returns true, as `execute_now` does for all work of a gateway's transactions.
@@ -49,15 +68,7 @@ fn run<S: StateStore>(
     request: u64,
     statement: &dyn ShippedStatement,
 ) -> Result<Step> {
-    let mut serving = Serving {
-        executor,
-        config,
-        now,
-        request,
-        wait: None,
-        saw_uncommitted: false,
-        searches: 0,
-    };
+    let mut serving = Serving::new(executor, config, now, request);
     let done = Answer::Done(Nothing {});
     match (statement.run(&mut serving)?, serving.wait) {
         (Progress::Ended, _) if serving.saw_uncommitted => Ok(Step::Answer(done)),

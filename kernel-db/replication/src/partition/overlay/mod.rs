@@ -368,6 +368,20 @@ impl<S: StateStore> Overlay<S> {
         table.filter(|table| table.residency != Residency::Untried)
     }
 
+    /// False if the next read of the table would load it.
+    #[inline]
+    pub(crate) fn has_tried(&mut self, id: u32) -> bool {
+        self.tried_table(id).is_some()
+    }
+
+    /// Loads a table, and returns how many rows that has read at most.
+    pub(crate) fn load_counted(&mut self, id: u32) -> Result<usize> {
+        let rows_max = self.limits.load_rows_max;
+        let table = self.table(id)?;
+        let is_whole = table.residency == Residency::Whole;
+        Ok(if is_whole { table.len() } else { rows_max })
+    }
+
     /// The table `id`, loaded if that has not been tried.
     pub(crate) fn table(&mut self, id: u32) -> Result<&mut Table> {
         let table = self.tables.get(&id);

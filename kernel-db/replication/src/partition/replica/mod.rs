@@ -35,10 +35,11 @@ use raft::StateRole;
 use raft::eraftpb::Message;
 
 use super::apply::{AppliedReport, ApplyJob};
-use super::executor::{Executor, Load};
+use super::executor::{Executor, InPlace, Load};
 use crate::raft::member_id::node_of;
 use crate::raft::{Driver, DriverConfig, Effect, Proposed, StateEnd};
 use crate::txn::busy::LargeCommits;
+use crate::txn::in_place::LocalLeader;
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::{LogStore, StateStore};
@@ -52,6 +53,8 @@ pub struct Replica<S: StateStore> {
     store: Arc<S>,
     driver: Driver,
     executor: Option<Executor<S>>,
+    /// How many executors it has opened.
+    openings: u64,
     now: Now,
     /// End of the silence after boot.
     silent_until_us: Option<u64>,
@@ -111,6 +114,7 @@ impl<S: StateStore> Replica<S> {
             store,
             driver,
             executor: None,
+            openings: 0,
             now: Now::default(),
             silent_until_us: None,
             next_tick_us: 0,
@@ -190,6 +194,15 @@ impl<S: StateStore> Replica<S> {
             Input::SnapshotAt { id, ts, large } => self.snapshot_at(id, ts, large, out),
         }
         self.pump(out)
+    }
+
+    /// The leader for a gateway of the same event loop. None unless the executor is open.
+    pub fn in_place(&mut self) -> Option<impl LocalLeader> {
+        Some(InPlace {
+            executor: self.executor.as_mut()?,
+            config: &self.config,
+            opening: self.openings,
+        })
     }
 
     /// False if `Input::Flush` would do nothing now, so that the I/O layer may leave it out.
@@ -444,6 +457,7 @@ impl<S: StateStore> Replica<S> {
         // I2: the last entry of a new leader's log is the empty one of its own term; it and all before it are applied.
         let begun = self.applied >= view.last || self.config.injected.is(InjectedBug::OpenedEarly);
         if leads && self.executor.is_none() && begun {
+            self.openings += 1;
             self.executor = Some(Executor::open(
                 &self.config,
                 &self.store,

@@ -119,7 +119,33 @@ impl Known {
         Ok(())
     }
 
-    pub(super) fn is_validated(&self) -> bool {
+    /// Adds what a short read has read without a lock.
+    pub fn learn_short_read(&mut self, has_unlocked_reads: bool, validated: Vec<(u32, Span)>) {
+        self.at_leader = Some(Summary {
+            has_unlocked_reads,
+            has_row_ids: false,
+        });
+        for (group, span) in validated {
+            self.look_at(group, span);
+        }
+    }
+
+    /// At READ COMMITTED, the row of a key that the transaction's lock keeps from changing.
+    pub fn row_under_lock(
+        &self,
+        group: u32,
+        key: &[u8],
+        accepts_heads: bool,
+    ) -> Option<Option<Bytes>> {
+        if self.held.is_empty() || !matches!(self.view, View::Latest) {
+            return None;
+        }
+        let held = self.held.get(&(group, kernel_base::shared::copy(key)))?;
+        let serves = accepts_heads || !held.value.as_deref().is_some_and(is_head);
+        (held.mode >= LockMode::Share && serves).then(|| held.value.clone())
+    }
+
+    pub fn is_validated(&self) -> bool {
         matches!(&self.view, View::Snapshot(at) if at.validated)
     }
 }

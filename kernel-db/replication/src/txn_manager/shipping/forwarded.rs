@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::{Ran, Shipped, State, accept, sender_of};
+use super::{Ran, Runner, Runs, Shipped, accept, sender_of};
 use crate::txn::messages::{BufferedWrite, ForwardedStatement, StatementRan};
 use crate::txn::shipping::ShippedStatement;
 use crate::txn_manager::buffer::Buffer;
@@ -151,7 +151,7 @@ impl<B: Body> Received<B> {
                 lock_wait: (!statement.may_wait).then_some(Duration::ZERO),
             },
         };
-        let shipped = Arc::new(Shipped {
+        let runner = Runner {
             job: Arc::new(job),
             sender: Sender {
                 txn: statement.txn,
@@ -162,7 +162,10 @@ impl<B: Body> Received<B> {
             partitions: statement.partitions,
             budget: config.inline_budget(),
             injected: config.injected,
-            state: Mutex::new(Some(State::new(work))),
+        };
+        let shipped = Arc::new(Shipped {
+            runner,
+            state: Mutex::new(Some((work, Runs::default()))),
         });
         Ok(Some(Self { shipped, mark }))
     }
@@ -175,16 +178,14 @@ impl<B: Body> Received<B> {
     /// The response to the gateway. It may be sent only after the leader's own response (I4).
     pub fn into_response(self) -> Result<Bytes> {
         let state = self.shipped.state().take();
-        let State {
-            work, runs, ended, ..
-        } = state.ok_or_else(super::not_run)?;
-        let (findings, result): Ran<B::Output> = ended.ok_or_else(super::not_run)?;
-        let body = &self.shipped.job.body;
+        let (work, runs) = state.ok_or_else(super::not_run)?;
+        let (findings, result): Ran<B::Output> = runs.ended.ok_or_else(super::not_run)?;
+        let body = &self.shipped.runner.job.body;
         let mut ran = StatementRan {
             findings,
             output: result.and_then(|result| body.encode_output(&result.ok()?)),
             writes: writes_since(&work.buffer, self.mark),
-            runs,
+            runs: runs.count,
         };
         if ran.output.is_none() || ran.encoded_len() > MESSAGE_BYTES_MAX {
             (ran.output, ran.writes) = (None, Vec::new());

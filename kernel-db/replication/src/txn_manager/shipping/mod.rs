@@ -15,8 +15,9 @@
 //! * The gateway takes its work back however the request ends. It keeps the run's writes only after
 //!   the leader's response (I4). A request that comes late finds nothing to run.
 //!
-//! A leader on this node gets the buffer and the cache themselves, and one on another node a copy
-//! (`forwarded`).
+//! A leader on the gateway's event loop is called in place, without a request. The statement becomes
+//! a request only if it must wait. A leader on another loop of this node gets the buffer and the cache
+//! themselves, and one on another node a copy (`forwarded`).
 
 mod forwarded;
 
@@ -27,9 +28,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::drive::{Work, is_too_long};
 use super::holds::Holds;
+use super::in_place::{Barrier, Visit};
 use super::known::{LeaderRows, Sender, Stop, View};
 use super::store::TxnStore;
-use super::{Body, Job, TxnManager, is_routing};
+use super::{Body, Bounds, Job, TxnManager, is_routing};
 use crate::txn::messages::{self, Findings, TxnId};
 use crate::txn::shipping::{Leader, Progress, ShippedStatement};
 pub use forwarded::{Received, declined};
@@ -41,70 +43,72 @@ use kernel_base::transaction::Budget;
 /// new ones for ever, while a snapshot waits only for those that it finds.
 const RUNS_MAX: u64 = 4;
 
-struct Shipped<B: Body> {
+/// What is the same in all runs of a statement.
+struct Runner<B> {
     job: Arc<Job<B>>,
     sender: Sender,
     partitions: u32,
     budget: Budget,
     injected: Injection,
-    /// None once the gateway has taken it back.
-    state: Mutex<Option<State<B::Output>>>,
 }
 
-struct State<T> {
-    work: Work,
+/// What the runs of a statement have come to.
+struct Runs<T> {
     /// The request that the statement waits with, or has waited with.
     queued: Option<Box<messages::Work>>,
-    runs: u64,
+    count: u64,
     /// Some run has asked for a lock or a row id.
     has_asked: bool,
     ended: Option<Ran<T>>,
 }
 
+/// A statement in a request.
+struct Shipped<B: Body> {
+    runner: Runner<B>,
+    /// None once the gateway has taken it back.
+    state: Mutex<Option<(Work, Runs<B::Output>)>>,
+}
+
 /// The findings of the last run, and its result unless the leader has declined.
 type Ran<T> = (Findings, Option<Result<T>>);
 
-impl<T> State<T> {
-    fn new(work: Work) -> Self {
+impl<T> Default for Runs<T> {
+    fn default() -> Self {
         Self {
-            work,
             queued: None,
-            runs: 0,
+            count: 0,
             has_asked: false,
             ended: None,
         }
     }
 }
 
-impl<B: Body> Shipped<B> {
-    fn state(&self) -> MutexGuard<'_, Option<State<B::Output>>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+impl<B: Body> Runner<B> {
     /// One attempt. Unless it has a successful result, the buffer is as before.
     fn attempt(
         &self,
-        state: &mut State<B::Output>,
+        Work { buffer, known, .. }: &mut Work,
+        runs: &mut Runs<B::Output>,
         leader: &mut dyn Leader,
     ) -> (Findings, Result<Result<B::Output>, Stop>) {
-        let (job, Work { buffer, known, .. }) = (&self.job, &mut state.work);
+        let job = &self.job;
         let mut rows = LeaderRows::new(known, leader, &self.sender);
-        if let Some(request) = &state.queued
+        if let Some(request) = &runs.queued
             && rows.acquire((**request).clone()).is_err()
         {
             return (rows.findings, Err(rows.stop.unwrap_or(Stop::Declined)));
         }
-        state.runs += 1;
+        runs.count += 1;
         let mark = buffer.mark();
         let (partitions, read_only) = (self.partitions, job.read_only);
         let mut store = TxnStore::new(buffer, &mut rows, partitions, &job.scope, read_only);
         let result = caught(|| job.body.run(&mut store, self.budget.clone()));
         let result = result.and_then(|output| rows.lock_written(buffer, mark).map(|()| output));
         // A statement with a lock timeout waits at the gateway, where its body can catch the error.
-        let may_wait = job.bounds.lock_wait.is_none() && state.queued.is_none();
+        let may_wait = job.bounds.lock_wait.is_none() && runs.queued.is_none();
         let ran = match rows.stop {
             Some(Stop::Queued(_)) if !may_wait => Err(Stop::Declined),
-            Some(Stop::Undecided) if !may_wait || state.runs >= RUNS_MAX => Err(Stop::Declined),
+            Some(Stop::Undecided) if !may_wait || runs.count >= RUNS_MAX => Err(Stop::Declined),
             Some(stop) => Err(stop),
             None if is_too_long(&result) => Err(Stop::Declined),
             None => Ok(result),
@@ -116,39 +120,79 @@ impl<B: Body> Shipped<B> {
         }
         (rows.findings, ran)
     }
-}
 
-impl<B: Body> ShippedStatement for Shipped<B> {
-    fn txn(&self) -> TxnId {
-        self.sender.txn
-    }
-
-    fn run(&self, leader: &mut dyn Leader) -> Result<Progress> {
-        let mut state = self.state();
-        let Some(state) = state.as_mut() else {
-            return Ok(Progress::Ended);
-        };
-        let (mut findings, ran) = self.attempt(state, leader);
-        state.has_asked |= findings.has_asked;
-        findings.has_asked = state.has_asked;
+    fn run(
+        &self,
+        work: &mut Work,
+        runs: &mut Runs<B::Output>,
+        leader: &mut dyn Leader,
+    ) -> Result<Progress> {
+        let (mut findings, ran) = self.attempt(work, runs, leader);
+        runs.has_asked |= findings.has_asked;
+        findings.has_asked = runs.has_asked;
         let result = match ran {
             Ok(result) => Some(result),
             Err(Stop::Declined) => None,
             Err(Stop::Failed(error)) => return Err(error),
             Err(Stop::Undecided) => return Ok(Progress::Waits),
             Err(Stop::Queued(request)) => {
-                state.queued = Some(request);
+                runs.queued = Some(request);
                 return Ok(Progress::Waits);
             }
         };
-        state.ended = Some((findings, result));
+        runs.ended = Some((findings, result));
         Ok(Progress::Ended)
+    }
+
+    /// Runs the statement by a function call, if its leader is on this event loop and is free. Some
+    /// if the run has ended, with the barrier that its result must pass.
+    fn run_in_place(
+        &self,
+        manager: &TxnManager,
+        work: &mut Work,
+        runs: &mut Runs<B::Output>,
+    ) -> Option<Option<Barrier>> {
+        let group = self.sender.group;
+        if !manager.env.may_lock_in_place(group) {
+            return None;
+        }
+        let now = manager.env.leader_time();
+        let saw_uncommitted = manager.at_leader(group, |leader| {
+            manager.env.observe(leader.newest_ts());
+            // A request meets the same error again, and its response is held as I4 demands.
+            leader.run(now, &mut |leader| drop(self.run(work, runs, leader)))
+        })??;
+        runs.ended.as_ref()?;
+        let visit = Visit {
+            group,
+            saw_uncommitted,
+        };
+        Some(manager.confirm(visit, now, manager.env.seen()))
+    }
+}
+
+impl<B: Body> Shipped<B> {
+    fn state(&self) -> MutexGuard<'_, Option<(Work, Runs<B::Output>)>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<B: Body> ShippedStatement for Shipped<B> {
+    fn txn(&self) -> TxnId {
+        self.runner.sender.txn
+    }
+
+    fn run(&self, leader: &mut dyn Leader) -> Result<Progress> {
+        match &mut *self.state() {
+            Some((work, runs)) => self.runner.run(work, runs, leader),
+            None => Ok(Progress::Ended),
+        }
     }
 }
 
 impl<B: Body> fmt::Debug for Shipped<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "statement of {:?}", self.sender.txn)
+        write!(f, "statement of {:?}", self.txn())
     }
 }
 
@@ -185,21 +229,60 @@ pub(super) async fn ship<B: Body>(
     }
     let mark = work.buffer.mark();
     let was_asked = holds.has_asked(group);
-    let shipped = pack(manager, holds, work, job, group);
-    let response = {
-        let (holds, requester) = (&*holds, shipped.sender.requester);
-        let asked = pin!(async {
-            holds.ask(group);
-            manager.env.ship(group, Arc::clone(&shipped) as _).await
-        });
-        let queued = pin!(manager.await_in_queue(holds, group, requester, None, asked));
-        manager.within(&job.bounds, queued).await
+    let runner = Runner {
+        job: Arc::clone(job),
+        sender: sender_of(manager, holds, group),
+        partitions: manager.partitions(),
+        budget: manager.config.inline_budget(),
+        injected: manager.config.injected,
     };
-    let state = shipped.state().take()?;
-    *work = state.work;
-    manager.env.count_runs(state.runs);
-    let ran = response.and_then(|_| state.ended.ok_or_else(not_run));
+    let mut runs = Runs::default();
+    holds.ask(group);
+    let response = match runner.run_in_place(manager, work, &mut runs) {
+        Some(None) => Ok(()),
+        Some(Some(barrier)) => Box::pin(pass(manager, barrier, &job.bounds)).await,
+        None => Box::pin(request(manager, holds, runner, work, &mut runs)).await,
+    };
+    manager.env.count_runs(runs.count);
+    let ran = response.and_then(|()| runs.ended.ok_or_else(not_run));
     accept(holds, work, (group, was_asked), mark, ran)
+}
+
+async fn pass(manager: &TxnManager, barrier: Barrier, bounds: &Bounds) -> Result<()> {
+    let passed = async {
+        let deposed = || Error::retry(sqlstate::NOT_LEADER, "not leader");
+        let has_passed = manager.pass(vec![barrier]).await;
+        has_passed.then_some(()).ok_or_else(deposed)
+    };
+    manager.within(bounds, passed).await
+}
+
+/// Lends `work` and `runs` to a request, and waits for the leader's response.
+async fn request<B: Body>(
+    manager: &Rc<TxnManager>,
+    holds: &Holds,
+    runner: Runner<B>,
+    work: &mut Work,
+    runs: &mut Runs<B::Output>,
+) -> Result<()> {
+    let placeholder = Work {
+        lost: true,
+        ..manager.new_work()
+    };
+    let lent = (std::mem::replace(work, placeholder), std::mem::take(runs));
+    let shipped = Arc::new(Shipped {
+        runner,
+        state: Mutex::new(Some(lent)),
+    });
+    let Runner { job, sender, .. } = &shipped.runner;
+    let response = {
+        let statement = Arc::clone(&shipped);
+        let asked = pin!(async { manager.env.ship(sender.group, statement).await });
+        let queued = manager.await_in_queue(holds, sender.group, sender.requester, None, asked);
+        manager.within(&job.bounds, pin!(queued)).await
+    };
+    (*work, *runs) = shipped.state().take().ok_or_else(not_run)?;
+    response.map(drop)
 }
 
 fn not_run() -> Error {
@@ -237,28 +320,6 @@ fn accept<T>(
             Some(Err(error))
         }
     }
-}
-
-/// Moves `work` into a statement for the leader, and leaves a placeholder.
-fn pack<B: Body>(
-    manager: &TxnManager,
-    holds: &Holds,
-    work: &mut Work,
-    job: &Arc<Job<B>>,
-    group: u32,
-) -> Arc<Shipped<B>> {
-    let placeholder = Work {
-        lost: true,
-        ..manager.new_work()
-    };
-    Arc::new(Shipped {
-        job: Arc::clone(job),
-        sender: sender_of(manager, holds, group),
-        partitions: manager.partitions(),
-        budget: manager.config.inline_budget(),
-        injected: manager.config.injected,
-        state: Mutex::new(Some(State::new(std::mem::replace(work, placeholder)))),
-    })
 }
 
 fn sender_of(manager: &TxnManager, holds: &Holds, group: u32) -> Sender {

@@ -13,17 +13,21 @@ use futures::channel::oneshot;
 use futures::executor::LocalSpawner;
 use futures::future::LocalBoxFuture;
 use futures::task::LocalSpawnExt;
+use prost::Message as _;
 
 use crate::clients::{Ask, Heard, What};
 use crate::plan::Plan;
 use crate::rng::Rng;
 use kernel_base::error::{Error, Result};
+use kernel_replication::partition::{Now, Replica};
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
-use kernel_replication::txn::messages::{Answer, LockMode, Work};
+use kernel_replication::txn::in_place::LocalLeader;
+use kernel_replication::txn::messages::{Answer, LockMode, OverlayRequest, OverlayResponse, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
-    Config, Env, Far, Page, PageRequest, Received, Source, Task, is_routing,
+    Config, Env, Far, Host, Page, PageRequest, Received, Source, Task, is_routing,
 };
+use kernel_storage::memory::MemState;
 
 /// Between two attempts to reach a leader, in microseconds.
 const RETRY_PAUSE_US: u64 = 30_000;
@@ -36,6 +40,8 @@ pub enum Effect {
     /// Until this simulated time.
     Sleep(u64, oneshot::Sender<()>),
     Count(&'static str),
+    /// The response to another gateway's question.
+    Answer(u64, Heard),
     /// A lane's operation has ended, and the node has seen this timestamp.
     Ended(usize, Result<Bytes>, u64),
 }
@@ -59,6 +65,11 @@ pub struct State {
     slow: bool,
     /// As in `Plan`.
     pub ships_statements: bool,
+    pub runs_in_place: bool,
+    loops: u8,
+    /// The replicas of the gateway's loop while its tasks run, and the time of their node.
+    pub replicas: RefCell<Vec<(u32, Replica<MemState>)>>,
+    pub leader_time: Cell<Now>,
     config: Config,
     pub relocks: bool,
     pub has_savepoints: bool,
@@ -89,7 +100,11 @@ impl SimEnv {
             rng: RefCell::new(Rng::new(seed)),
             leaders: RefCell::new(vec![node; plan.all_groups() as usize]),
             slow: plan.slow_readers() && node == 1,
-            ships_statements: plan.ships_statements(),
+            ships_statements: plan.ships_statements() || plan.runs_in_place(),
+            runs_in_place: plan.runs_in_place(),
+            loops: plan.loops,
+            replicas: RefCell::default(),
+            leader_time: Cell::default(),
             config,
             relocks: plan.relocks(),
             has_savepoints: plan.has_savepoints(),
@@ -218,6 +233,44 @@ impl Env for SimEnv {
         Box::pin(async move {
             match response.await.map_err(retry_if_lost)? {
                 Heard::Reply(..) => received.into_response(),
+                heard => Err(unexpected(&heard)),
+            }
+        })
+    }
+
+    fn with_leader(&self, group: u32, visit: &mut dyn FnMut(&mut dyn LocalLeader)) {
+        let mut replicas = self.replicas.borrow_mut();
+        let replica = replicas.iter_mut().find(|(number, _)| *number == group);
+        if let Some(mut leader) = replica.and_then(|(_, replica)| replica.in_place()) {
+            // A node sends its requests to its own replica while that leads.
+            self.leaders.borrow_mut()[group as usize - 1] = self.node;
+            self.emit(Effect::Count("calls in place"));
+            visit(&mut leader);
+        }
+    }
+
+    fn leader_time(&self) -> Now {
+        self.leader_time.get()
+    }
+
+    fn may_lock_in_place(&self, _group: u32) -> bool {
+        self.runs_in_place
+    }
+
+    fn host_of(&self, group: u32) -> Option<Host> {
+        Some(Host {
+            node: self.leader(group),
+            event_loop: (group % u32::from(self.loops)) as usize,
+        })
+    }
+
+    fn read_overlays(&self, host: Host, request: OverlayRequest) -> Task<Result<OverlayResponse>> {
+        self.emit(Effect::Count("rounds of short reads"));
+        let group = request.reads[0].group;
+        let response = self.ask(host.node, group, What::Overlays(request), true);
+        Box::pin(async move {
+            match response.await? {
+                Heard::Reply(reply, _) => Ok(OverlayResponse::decode(reply?).unwrap()),
                 heard => Err(unexpected(&heard)),
             }
         })

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::executor::LocalPool;
+use prost::Message as _;
 
 use super::clients::{Heard, What};
 use super::load::{ORDERED, row_of};
@@ -22,7 +23,7 @@ use env::{Effect, SimEnv};
 use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::Injection;
 use kernel_replication::partition::Output;
-use kernel_replication::txn::messages::Work;
+use kernel_replication::txn::messages::{OverlayRequest, Work};
 use kernel_replication::txn_manager::{Config, Env, Limits, RecoveryTask, TxnManager};
 pub use operations::{Mode, Operation};
 
@@ -80,9 +81,19 @@ impl World {
 
     /// Runs the gateway's tasks until all wait, and carries out what they have asked for.
     pub fn run_gateway(&mut self, id: LoopId) -> Result<()> {
-        let gateway = self.gateway(id);
-        gateway.pool.run_until_stalled();
-        for effect in gateway.env.effects.take() {
+        let env = Rc::clone(&self.gateway(id).env);
+        env.leader_time.set(self.time_of(id.0));
+        let mut groups = Vec::from_iter(1..=self.plan.all_groups());
+        groups.retain(|group| env.runs_in_place && self.loop_of(id.0, *group) == id);
+        let machine = &mut self.node(id.0).machine;
+        let lend = |group| Some((group, machine.member_mut(group).lend()?));
+        env.replicas
+            .replace(groups.into_iter().filter_map(lend).collect());
+        self.gateway(id).pool.run_until_stalled();
+        for (group, replica) in env.replicas.take() {
+            self.node(id.0).machine.member_mut(group).put_back(replica);
+        }
+        for effect in env.effects.take() {
             match effect {
                 Effect::Ask(ask, repeatable, reply) => {
                     let ordered = |key: &Bytes| row_of(key).0 == ORDERED;
@@ -93,6 +104,7 @@ impl World {
                         .insert(question, (reply, is_ordered));
                 }
                 Effect::Sleep(until, wake) => self.at(until.max(self.now), Event::Timer(id, wake)),
+                Effect::Answer(question, heard) => self.answer(question, heard),
                 Effect::Count(name) => self.totals.add(name, 1),
                 Effect::Ended(lane, result, seen) => {
                     self.lane_hears(lane, Heard::Reply(result, seen))?;
@@ -116,6 +128,26 @@ impl World {
             env.observe(operation.seen);
             let result = operation.run(&env, &manager).await;
             env.emit(Effect::Ended(lane, result, env.seen()));
+        }));
+        self.run_gateway(id)
+    }
+
+    /// A round of another gateway's short read arrives.
+    pub fn serve_overlays(
+        &mut self,
+        id: LoopId,
+        question: u64,
+        request: OverlayRequest,
+        seen: u64,
+    ) -> Result<()> {
+        let gateway = self.gateway(id);
+        let env = Rc::clone(&gateway.env);
+        let manager = Rc::clone(&gateway.manager);
+        gateway.env.spawn(Box::pin(async move {
+            env.observe(seen);
+            let response = manager.serve_overlays(request).await;
+            let heard = Heard::Reply(Ok(response.encode_to_vec().into()), env.seen());
+            env.emit(Effect::Answer(question, heard));
         }));
         self.run_gateway(id)
     }

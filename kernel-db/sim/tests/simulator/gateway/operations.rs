@@ -11,10 +11,12 @@ use super::env::{Effect, SimEnv};
 use crate::load::{BACK, Job, Serial, encode, group_of};
 use crate::{notify, schema};
 use kernel_base::error::{Error, Result};
+use kernel_base::overlay_record::OverlayRecord;
 use kernel_replication::partition::{Budget, Store, Transaction, TxnEnv, decode_outcome};
 use kernel_replication::txn::messages::Span;
 use kernel_replication::txn_manager::{
-    self, Body, Bounds, Env, Explicit, Finished, Implicit, Isolation, Respond, Rollback, TxnManager,
+    self, Body, Bounds, Env, Explicit, Finished, Implicit, Isolation, Respond, Rollback, ShortRead,
+    TxnManager,
 };
 
 /// Longer than any run, so that a wait without end is noticed.
@@ -49,6 +51,8 @@ pub struct Statement {
     locks_first: bool,
     /// The group whose leader may run it. The leader declines if it touches another one.
     group: Option<u32>,
+    /// Present if it may be a short read.
+    record: Option<Arc<OverlayRecord>>,
 }
 
 thread_local! {
@@ -65,6 +69,10 @@ impl Body for Statement {
 
     fn group(&self) -> Option<u32> {
         self.group
+    }
+
+    fn overlay_record(&self) -> Option<&OverlayRecord> {
+        self.record.as_deref()
     }
 
     fn encode_body(&self) -> Option<Bytes> {
@@ -163,6 +171,9 @@ impl Operation {
         };
         let group = first_row.map(|row| group_of(row, self.groups));
         let group = group.filter(|_| env.ships_statements);
+        let is_read = matches!(job, Job::Lists(_) | Job::Audit(_)) && !job.writes();
+        let record = (is_read && env.runs_in_place).then(Arc::<OverlayRecord>::default);
+        record.iter().for_each(|record| record.allow_loads());
         let task = Serial {
             job,
             ..self.task.clone()
@@ -173,6 +184,7 @@ impl Operation {
                 counts,
                 locks_first: false,
                 group,
+                record,
             },
             scope: (1..=self.groups).collect(),
             read_only: false,
@@ -191,6 +203,17 @@ impl Operation {
             guards: Vec::new(),
             harmless: Rc::default(),
         };
+        if let Some(record) = txn.job.body.overlay_record() {
+            let read = ShortRead {
+                scope: &txn.job.scope,
+                record,
+            };
+            let run = |store: &mut dyn Store| txn.job.body.run(store, Budget::new(1_000));
+            if let Some(short) = manager.read_short(read, run).await {
+                env.emit(Effect::Count("short reads"));
+                return short.result;
+            }
+        }
         match manager.run_implicit(&txn).await? {
             Finished::Ran(reply) => Ok(reply),
             Finished::Repeated(stored) if stored.is_empty() => {

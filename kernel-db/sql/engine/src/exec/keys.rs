@@ -153,11 +153,7 @@ fn begins_at(begins: u32) -> Bytes {
 /// Where the primary key begins in the key of an index entry.
 #[inline]
 pub(super) fn primary_offset(key: &[u8], value: &[u8]) -> Result<usize> {
-    let begins = value
-        .first_chunk()
-        .map(|own| u32::from_le_bytes(*own) as usize);
-    begins
-        .filter(|begins| *begins <= key.len())
+    kernel_base::index_entry::primary_offset(key, value)
         .ok_or_else(|| Error::new(sqlstate::DATA_CORRUPTED, "an index entry is damaged"))
 }
 

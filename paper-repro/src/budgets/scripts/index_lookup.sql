@@ -1,0 +1,2 @@
+\set k random(1, 1000)
+SELECT body FROM items WHERE k = :k;
