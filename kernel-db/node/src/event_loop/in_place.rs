@@ -17,7 +17,8 @@ impl EventLoop {
     }
 
     /// False if a statement must go behind the requests that wait. A client may have heard of a
-    /// release that is still in the inbox, and SKIP LOCKED must not meet those locks.
+    /// release that is still in the inbox, and SKIP LOCKED must not meet those locks. A run that
+    /// overtakes a resolution would often meet its locks, and be wasted.
     pub fn may_lock_in_place(&self, group: u32) -> bool {
         if self.loops().count() > 1 {
             self.collect_inputs();
@@ -28,7 +29,7 @@ impl EventLoop {
             };
             *number == group
                 && matches!(&request.task, Task::Txn(work)
-                    if matches!(**work, Work::Release(_) | Work::Withdraw(_)))
+                    if matches!(**work, Work::Release(_) | Work::Withdraw(_) | Work::Settle(_)))
         };
         let inbox = self.inbox.borrow();
         !self.has_backlog() && inbox.len() <= INBOX_MAX && !inbox.iter().any(releases)
