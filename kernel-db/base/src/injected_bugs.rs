@@ -114,6 +114,8 @@ pub enum InjectedBug {
     OverlayReadIgnoresChanges,
     /// A call in place responds without the leader's lease, and before what it saw has committed (I4).
     InPlaceUnconfirmed,
+    /// The response to a quiet heartbeat renews the lease from its arrival, not from the heartbeat.
+    LeaseFromLateEcho,
 }
 
 /// The bug injected in a replica, if any.
@@ -145,7 +147,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 53] = [
+    pub const ALL: [(&'static str, InjectedBug); 54] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -211,6 +213,7 @@ impl InjectedBug {
             Self::OverlayReadIgnoresChanges,
         ),
         ("in-place-unconfirmed", Self::InPlaceUnconfirmed),
+        ("lease-from-late-echo", Self::LeaseFromLateEcho),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

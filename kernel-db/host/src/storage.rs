@@ -15,7 +15,7 @@ use crate::{Durability, NodeConfig, State};
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::{self, Input, Now, Output, Replica, ReplicaConfig};
-use kernel_replication::raft::member_id;
+use kernel_replication::raft::{heartbeat, member_id};
 use kernel_sql::relation_cache;
 use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
@@ -353,6 +353,7 @@ fn replica_config(
         tick_ms: config.tick_ms,
         election_ticks: config.election_ticks as usize,
         heartbeat_ticks: config.heartbeat_ticks as usize,
+        shares_heartbeats: heartbeat::can_be_shared(config.heartbeat_ticks, config.election_ticks),
         run_limit_steps: config.run_limit_steps,
         result_bytes_max: config.result_bytes_max,
         write_set_bytes_max: config.write_set_bytes_max as usize,

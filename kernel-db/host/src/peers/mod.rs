@@ -45,6 +45,7 @@ use crate::protocol::{
 use crate::tasks::spawn_local;
 use kernel_base::error::{Error, Result};
 use kernel_replication::partition::Unsent;
+use kernel_replication::raft::heartbeat;
 use outbox::Outbox;
 use pg_wire::tls::Certificates;
 use pg_wire::{ReadHalf, Socket, WriteHalf};
@@ -273,8 +274,17 @@ impl Peers {
         #[cfg(feature = "next-version")]
         let pushed = next_version::push(&mut outbox, group, message, self.versions.get().active);
         match pushed {
+            Some(_) if heartbeat::may_wait(message) => {}
             Some(_) => link.is_due.set(true),
             None => tracing::debug!(node, "queue full, message dropped"),
+        }
+    }
+
+    /// Has the next [`Self::flush`] send the heartbeats of quiet groups, which wait for any other
+    /// message to their node until then.
+    pub fn release_heartbeats(&self) {
+        for link in self.links.borrow().values() {
+            link.is_due.set(true);
         }
     }
 
@@ -391,7 +401,9 @@ impl Link {
 
     fn flush(&self) {
         let mut outbox = self.outbox.borrow_mut();
-        if let Some(tcp) = &*self.tcp.borrow() {
+        if let Some(tcp) = &*self.tcp.borrow()
+            && outbox.bytes() > 0
+        {
             outbox.try_write(tcp);
         }
         if outbox.bytes() > 0 {

@@ -238,7 +238,8 @@ impl Snapshots {
             return Ok(None);
         };
         let now = self.newest_of(groups, deadline).await?;
-        let Source::Here(state) = self.cluster.promise(*group, now, deadline).await? else {
+        let sources = self.promised(groups, now, deadline).await?;
+        let Some(Source::Here(state)) = sources.get(group) else {
             return Ok(None);
         };
         let pins = state.get(PINS_KEY)?.map(|row| Pins::from_bytes(&row.value));

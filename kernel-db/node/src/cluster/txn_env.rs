@@ -97,6 +97,10 @@ impl Env for NodeEnv {
         self.cluster.event_loop.with_leader(group, visit);
     }
 
+    fn keep_for_reads(&self, group: u32) {
+        self.cluster.replicas.keep_for_reads(group);
+    }
+
     fn leader_time(&self) -> partition::Now {
         self.cluster.event_loop.now()
     }

@@ -81,7 +81,12 @@ impl Maintenance {
     async fn send_ticks(&self) -> std::io::Result<std::convert::Infallible> {
         let metronome = Metronome::start(Duration::from_millis(self.config.tick_ms))?;
         let mut previous = thread_cpu_time();
+        let mut ticks = 0;
         loop {
+            ticks += 1;
+            if ticks % self.config.heartbeat_ticks == 0 {
+                self.peers.release_heartbeats();
+            }
             let now = thread_cpu_time();
             let longest = &self.event_loop.counters().tick_cpu_max;
             longest.set(longest.get().max(now.saturating_sub(previous)));

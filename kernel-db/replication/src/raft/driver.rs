@@ -15,6 +15,7 @@ use raft::eraftpb::{ConfChangeV2, ConfState, Entry, EntryType, Message, MessageT
 use raft::{Config, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::heartbeat::Echoes;
 use super::io::{DriverConfig, Effect, Proposed};
 use super::log_view::{LogView, StateEnd};
 use super::promise::Promise;
@@ -74,6 +75,9 @@ pub struct Driver {
     /// The monotonic time of the current input.
     now_us: u64,
     promise: Promise,
+    echoes: Echoes,
+    /// See [`Self::take_echoed_time`].
+    echoed_us: Option<u64>,
     paced: Vec<pacing::Paced>,
     /// See [`Self::stand_aside`].
     is_aside: bool,
@@ -137,6 +141,8 @@ impl Driver {
             timeout: config.election_ticks,
             now_us: 0,
             promise: Promise::new(config.tick_us, config.election_ticks),
+            echoes: Echoes::default(),
+            echoed_us: None,
             paced: Vec::new(),
             is_aside: false,
             config,
@@ -564,6 +570,7 @@ fn encode_members(conf: &ConfState) -> bytes::Bytes {
 mod answers;
 mod inputs;
 mod pacing;
+mod quiet;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -15,6 +15,8 @@ pub struct DriverConfig {
     pub tick_us: u64,
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
+    /// See `ReplicaConfig::shares_heartbeats`.
+    pub shares_heartbeats: bool,
     /// See `ReplicaConfig::in_flight_bytes_max`.
     pub in_flight_bytes_max: u64,
     /// Bytes of written entries that stay in memory for followers that lag a little.

@@ -28,7 +28,8 @@ impl Lease {
         }
     }
 
-    /// A quorum confirmed something that left at `started_us`: a committed entry of the own term, or a read-index round.
+    /// A quorum confirmed something that left at `started_us`: a committed entry of the own term, a
+    /// read-index round, or the heartbeat of a quiet group.
     pub fn renew(&mut self, started_us: u64) {
         self.until_us = self.until_us.max(started_us + self.length_us);
     }

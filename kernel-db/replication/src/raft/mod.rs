@@ -5,6 +5,7 @@
 //! * [`log_view`]: the log as raft-rs reads it, with a cache of entries that are not synced yet.
 //! * [`member_id`]: who a member is, when its node leaves the group and comes back.
 //! * [`lease`]: how long the leader may answer reads without asking.
+//! * [`heartbeat`]: how quiet groups share their heartbeats, and keep their leases.
 //! * `promise`: how long a follower refuses to vote, so that the lease holds.
 //!
 //! A member that the log no longer reaches gets a checkpoint of the state. Raft's own messages carry only what it is called
@@ -12,6 +13,7 @@
 //! joint consensus; who they are is part of the state (I8).
 
 mod driver;
+pub mod heartbeat;
 mod io;
 mod lease;
 mod log_index;

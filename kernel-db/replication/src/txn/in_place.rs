@@ -6,12 +6,16 @@
 //! gateway sends an empty request, the *barrier*. The result counts if the leader answers that
 //! within the same [`Tenure`].
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
+use super::busy::{BusyTables, LargeCommits};
 use super::messages::Refusal;
 use super::shipping::Leader;
 use crate::partition::Now;
 use kernel_base::transaction::Scan;
+use kernel_storage::StateSnapshot;
 
 /// One opening of a leader's executor. Its overlay and its locks last exactly that long (I6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +65,16 @@ pub trait LocalLeader {
     /// Serves the reads and locks of `statement`, and returns whether they rest on an uncommitted
     /// entry. None if earlier requests wait: `statement` was not called then.
     fn run(&mut self, now: Now, statement: &mut dyn FnMut(&mut dyn Leader)) -> Option<bool>;
+
+    /// The response to `Input::SnapshotTs`, unless that would wait.
+    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<(u64, BusyTables)>;
+
+    /// The response to `Input::SnapshotAt` with the state to read, unless that would wait.
+    fn promise(
+        &mut self,
+        ts: u64,
+        large: LargeCommits,
+    ) -> Option<(Arc<dyn StateSnapshot>, BusyTables)>;
 
     /// Promises that later commits are above `ts`.
     fn confirm(&mut self, now: Now, ts: u64) -> Confirmation;

@@ -48,6 +48,9 @@ pub trait Env {
     /// Calls `visit` if the open leader of `group` is on the gateway's own event loop.
     fn with_leader(&self, group: u32, visit: &mut dyn FnMut(&mut dyn LocalLeader));
 
+    /// A read of the local replica of `group` begins without a request.
+    fn keep_for_reads(&self, _group: u32) {}
+
     /// The time as the leaders of this event loop count it.
     fn leader_time(&self) -> Now;
 

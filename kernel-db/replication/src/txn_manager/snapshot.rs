@@ -1,12 +1,13 @@
 //! Snapshots over several partitions: their timestamp, and where their rows are read.
+//!
+//! A leader on this event loop gives its timestamp and its promise in place, unless it must wait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::future::LocalBoxFuture;
-use futures::future::try_join_all;
+use futures::future::{Either, LocalBoxFuture, ready, try_join_all};
 
 use super::known::{Range, Snapshot, View};
 use super::store::Row;
@@ -119,10 +120,18 @@ impl TxnManager {
         large: LargeCommits,
         deadline: Instant,
     ) -> Result<(u64, Vec<u32>)> {
-        let asked = groups
-            .iter()
-            .map(|g| self.env.latest_ts(*g, large, deadline));
-        let all = try_join_all(asked).await?;
+        let now = self.env.leader_time();
+        let latest = |group: &u32| {
+            let latest = self.at_leader(*group, |leader| leader.latest_ts(now, large));
+            match latest.flatten() {
+                Some(latest) => {
+                    self.env.keep_for_reads(*group);
+                    Either::Left(ready(Ok(latest)))
+                }
+                None => Either::Right(self.env.latest_ts(*group, large, deadline)),
+            }
+        };
+        let all = try_join_all(groups.iter().map(latest)).await?;
         // Causality: the read follows what this node has seen, and precedes what it does next.
         let ts = all
             .iter()
@@ -139,10 +148,18 @@ impl TxnManager {
         large: LargeCommits,
         deadline: Instant,
     ) -> Result<(BTreeMap<u32, Source>, Vec<u32>)> {
-        let asked = groups
-            .iter()
-            .map(|g| self.env.promise(*g, ts, large, deadline));
-        let all = try_join_all(asked).await?;
+        let promise = |group: &u32| {
+            let state = self.at_leader(*group, |leader| leader.promise(ts, large));
+            match state.flatten() {
+                Some((state, busy)) => {
+                    self.env.observe(ts);
+                    self.env.keep_for_reads(*group);
+                    Either::Left(ready(Ok((Source::Here(state), busy))))
+                }
+                None => Either::Right(self.env.promise(*group, ts, large, deadline)),
+            }
+        };
+        let all = try_join_all(groups.iter().map(promise)).await?;
         let busy = busy_ids(&all);
         let sources = all.into_iter().map(|(source, _)| source);
         Ok((groups.iter().copied().zip(sources).collect(), busy))

@@ -8,10 +8,12 @@ use raft::eraftpb::{Message, MessageType};
 use super::clients::{Ask, Heard, Promise, Want, What};
 use super::load::{Row, rows_at};
 use super::loops::LoopId;
+use super::plan::HEARTBEAT_TICKS;
 use super::stalls::Stall;
-use super::world::{Event, World};
+use super::world::{Event, TICK_US, World};
 use kernel_base::error::Error;
 use kernel_replication::partition::{Input, Request, Task, Waited};
+use kernel_replication::raft::heartbeat;
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::busy::{BusyTables, LargeCommits};
 use kernel_replication::txn::messages::Work;
@@ -160,7 +162,11 @@ impl World {
         }
         let extra = self.links.slow.get(&link);
         let extra = extra.filter(|(_, until)| *until > self.now);
-        let extra = extra.map_or(0, |(extra, _)| *extra);
+        let mut extra = extra.map_or(0, |(extra, _)| *extra);
+        if heartbeat::may_wait(&message) {
+            self.totals.add("quiet heartbeats", 1);
+            extra += self.rng.range(0, HEARTBEAT_TICKS * TICK_US);
+        }
         self.after(
             50 + extra,
             high + extra,

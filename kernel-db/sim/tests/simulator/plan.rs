@@ -3,9 +3,11 @@
 use super::rng::Rng;
 use kernel_base::injected_bugs::{InjectedBug, Injection};
 use kernel_replication::partition::{Durability, ReplicaConfig};
+use kernel_replication::raft::heartbeat;
 
 /// Simulated time of clients and faults, in microseconds.
 pub const LENGTH_US: u64 = 60_000_000;
+pub const HEARTBEAT_TICKS: u64 = 2;
 
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -226,6 +228,12 @@ impl Plan {
             .map_or(self.fault_seed % 4 != 3, |_| self.seeks_in_place())
     }
 
+    /// Quiet groups renew their leases by heartbeats, which the links hold for a while.
+    fn shares_heartbeats(&self) -> bool {
+        matches!(self.sought, None | Some(InjectedBug::LeaseFromLateEcho))
+            && heartbeat::can_be_shared(HEARTBEAT_TICKS, self.election_ticks as u64)
+    }
+
     /// Many operations read and write the lists of two groups.
     fn seeks_in_place(&self) -> bool {
         matches!(
@@ -412,6 +420,8 @@ impl Plan {
             },
             snapshot_patience_ticks: 60,
             election_ticks: self.election_ticks,
+            heartbeat_ticks: HEARTBEAT_TICKS as usize,
+            shares_heartbeats: self.shares_heartbeats(),
             batch_bytes_max: 4_000,
             in_flight_bytes_max: self.in_flight_bytes_max(),
             durability: self.durability,

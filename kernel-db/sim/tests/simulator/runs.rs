@@ -16,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 45] = [
+const EXPECTED: [&str; 46] = [
     "acknowledged",
     "calls in place",
     "conflicts",
@@ -52,6 +52,7 @@ const EXPECTED: [&str; 45] = [
     "notifications and locks",
     "orphaned prepares asked for",
     "outcome unknown",
+    "quiet heartbeats",
     "refused",
     "restarts",
     "retries",

@@ -434,12 +434,13 @@ impl Prepared {
             true => &self.taped_code,
             false => &self.code,
         };
-        let done = match ctx.is_overlay.then(|| code.get_or_init(compile)) {
-            Some(Some(code)) if code.can_run(ctx) => {
-                code.run(&self.plan, ctx, params, rows_max).map(T::from)
-            }
-            _ => exec::run_plan(&self.plan, ctx, params, rows_max).map(T::from),
-        };
+        let done =
+            match compiled::Statement::suits(&self.plan, ctx).then(|| code.get_or_init(compile)) {
+                Some(Some(code)) if code.can_run(ctx) => {
+                    code.run(&self.plan, ctx, params, rows_max).map(T::from)
+                }
+                _ => exec::run_plan(&self.plan, ctx, params, rows_max).map(T::from),
+            };
         done.map_err(|error| self.shown(error))
     }
 

@@ -3,6 +3,8 @@
 //! A read returns the overlay's newest rows, if they are also those of its timestamp. So it is fresh
 //! and part of a snapshot at once, and it waits neither for apply nor for writes to other rows.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::Executor;
@@ -11,6 +13,7 @@ use crate::partition::changes::{Changed, Open};
 use crate::partition::overlay::table_of;
 use crate::partition::overlay::view::{TxnView, span_read};
 use crate::partition::replica::{Now, ReplicaConfig};
+use crate::txn::busy::{BusyTables, LargeCommits};
 use crate::txn::in_place::{Confirmation, LocalLeader, OverlayReading, Tenure};
 use crate::txn::messages::{Refusal, Span, user_table_of};
 use crate::txn::shipping::Leader;
@@ -18,7 +21,7 @@ use kernel_base::error::Error;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_base::shared;
 use kernel_base::transaction::{Scan, Store, StoreMode};
-use kernel_storage::StateStore;
+use kernel_storage::{StateSnapshot, StateStore};
 
 /// No request has this id, so a call in place has no turn in a lock queue.
 const NO_REQUEST: u64 = 0;
@@ -27,6 +30,9 @@ pub struct InPlace<'a, S: StateStore> {
     pub executor: &'a mut Executor<S>,
     pub config: &'a ReplicaConfig,
     pub opening: u64,
+    pub store: &'a Arc<S>,
+    /// The index of the last entry, if that is applied.
+    pub all_applied: Option<u64>,
 }
 
 impl<S: StateStore> InPlace<'_, S> {
@@ -129,6 +135,26 @@ impl<S: StateStore> LocalLeader for InPlace<'_, S> {
         let saw_uncommitted = serving.saw_uncommitted;
         self.executor.wake(self.config, now);
         Some(saw_uncommitted)
+    }
+
+    fn latest_ts(&mut self, now: Now, large: LargeCommits) -> Option<(u64, BusyTables)> {
+        let executor = &mut *self.executor;
+        let doubt = &executor.doubt;
+        let busy = doubt.settled_up_to(doubt.newest(), executor.committed_index, large)?;
+        let is_certain =
+            executor.leases.newest_claim() == 0 && executor.reads.lease().valid(now.mono_us);
+        is_certain.then_some((executor.committed_ts, busy))
+    }
+
+    fn promise(
+        &mut self,
+        ts: u64,
+        large: LargeCommits,
+    ) -> Option<(Arc<dyn StateSnapshot>, BusyTables)> {
+        let applied = (self.all_applied).filter(|_| ts <= self.executor.ceiling_committed)?;
+        let busy = (self.executor.doubt).settled_at(ts, applied, large)?;
+        self.executor.clock.follow(ts);
+        Some((Arc::clone(self.store) as _, busy))
     }
 
     fn confirm(&mut self, now: Now, ts: u64) -> Confirmation {

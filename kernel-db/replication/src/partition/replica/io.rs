@@ -49,6 +49,8 @@ pub struct ReplicaConfig {
     /// A follower that hears nothing for this many ticks (to twice as many) campaigns.
     pub election_ticks: usize,
     pub heartbeat_ticks: usize,
+    /// A quiet leader sends heartbeats that the I/O layer may hold (`raft::heartbeat`).
+    pub shares_heartbeats: bool,
     /// Steps of one transaction on the event loop (57014 past it).
     pub run_limit_steps: u64,
     /// Bytes that one statement's result may have.
@@ -122,6 +124,7 @@ impl ReplicaConfig {
             tick_ms: 50,
             election_ticks: 10,
             heartbeat_ticks: 2,
+            shares_heartbeats: false,
             run_limit_steps: 100_000,
             result_bytes_max: 256 << 20,
             unsent: Unsent::new(256 << 20),

@@ -94,6 +94,7 @@ impl<S: StateStore> Replica<S> {
                 tick_us: config.tick_ms * 1000,
                 election_ticks: config.election_ticks,
                 heartbeat_ticks: config.heartbeat_ticks,
+                shares_heartbeats: config.shares_heartbeats,
                 in_flight_bytes_max: config.in_flight_bytes_max,
                 cache_bytes_max: config.log_cache_bytes_max,
                 uncommitted_bytes_max: config.uncommitted_bytes_max,
@@ -166,6 +167,11 @@ impl<S: StateStore> Replica<S> {
             Input::Message(message) => {
                 let silent = self.is_silent();
                 self.driver.receive(message, silent)?;
+                if let Some(echoed_us) = self.driver.take_echoed_time()
+                    && let Some(executor) = &mut self.executor
+                {
+                    executor.reads().lease().renew(echoed_us);
+                }
             }
             Input::Persisted { token } => self.driver.persisted(token, &mut self.effects),
             Input::Applied(report) => self.note_applied(report),
@@ -202,6 +208,8 @@ impl<S: StateStore> Replica<S> {
             executor: self.executor.as_mut()?,
             config: &self.config,
             opening: self.openings,
+            store: &self.store,
+            all_applied: Some(self.applied).filter(|applied| *applied >= self.driver.view().last),
         })
     }
 

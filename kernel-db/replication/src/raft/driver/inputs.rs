@@ -24,7 +24,11 @@ impl Driver {
         }
         // A follower that must not vote must not ask for votes either.
         if self.may_vote() || self.is_leader() {
+            let first = self.node.raft.msgs.len();
             self.node.tick();
+            if self.config.shares_heartbeats {
+                self.stamp_heartbeats(first);
+            }
             self.draw_timeout();
         }
     }
@@ -163,6 +167,7 @@ impl Driver {
 
     fn step(&mut self, message: Message) {
         if message.get_msg_type() == MessageType::MsgHeartbeatResponse {
+            self.note_echo(&message);
             return self.step_heartbeat_response(message);
         }
         // An error means a message that raft-rs does not want; the sender repeats what matters.

@@ -38,7 +38,7 @@ pub fn rows(
     match access {
         Access::Nothing => Ok(ControlFlow::Continue(())),
         Access::Point { key } => match point((table, fields), key, frame, ctx)? {
-            Some((_, row)) => f(ctx, &*table.arranged(&row)?),
+            Some(PointRow { row, .. }) => f(ctx, &*table.arranged(&row)?),
             None => Ok(ControlFlow::Continue(())),
         },
         Access::Range(range) => range_rows((table, fields), range, frame, ctx, f),
@@ -52,7 +52,7 @@ pub(super) fn point(
     parts: &[KeyPart],
     frame: &Frame<'_>,
     ctx: &mut ExecCtx<'_>,
-) -> Result<Option<(Pooled<u8>, Bytes)>> {
+) -> Result<Option<PointRow>> {
     let Some((key, slot)) = point_key(table, parts, frame, ctx)? else {
         return Ok(None);
     };
@@ -61,7 +61,13 @@ pub(super) fn point(
         return Ok(None);
     };
     ctx.steps(cost::of_row(row.len()))?;
-    Ok(Some((key, row)))
+    Ok(Some(PointRow { key, slot, row }))
+}
+
+pub(super) struct PointRow {
+    pub key: Pooled<u8>,
+    pub slot: Option<Slot>,
+    pub row: Bytes,
 }
 
 /// The row's key and slot; none if no row can have these values.

@@ -9,6 +9,7 @@ mod bad_messages;
 mod log_reads;
 mod pacing;
 mod promise;
+mod quiet;
 
 const TICK_US: u64 = 50_000;
 const IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
@@ -25,6 +26,7 @@ fn config(node: u64, voters: &[u64]) -> DriverConfig {
         tick_us: TICK_US,
         election_ticks: 10,
         heartbeat_ticks: 2,
+        shares_heartbeats: false,
         in_flight_bytes_max: IN_FLIGHT_BYTES_MAX,
         cache_bytes_max: 16 << 20,
         uncommitted_bytes_max: 64 << 20,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::rewrite::Rewrite;
+use super::rewrite::{Rewrite, StoredRow};
 use super::scalar::{self, Scalar, all_hold};
 use super::select::{Select, general_rows};
 use super::{Compiler, Rows};
@@ -181,7 +181,13 @@ impl Upsert {
             return Ok(false);
         }
         let key = keys::pooled_row_key(&rules.table, &both);
-        (self.rewrite).apply(rules, (&key, &stored), &mut both, frame, ctx)?;
+        (self.rewrite).apply(
+            rules,
+            StoredRow::of_overlay(&key, &stored),
+            &mut both,
+            frame,
+            ctx,
+        )?;
         *row = both;
         Ok(true)
     }

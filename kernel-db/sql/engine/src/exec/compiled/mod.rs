@@ -6,10 +6,10 @@
 //! fields of the stored row.
 //!
 //! Statements over at most one source are compiled. The general executor runs the others: joins,
-//! grouping, sorting without a small LIMIT, WITH, and writes with triggers or subqueries. It also
-//! runs every statement of a gateway transaction, whose cost is in its round trips. Both executors
-//! share the access paths, the index maintenance and the step budget, and give the same results and
-//! errors.
+//! grouping, sorting without a small LIMIT, WITH, and writes with triggers or subqueries. In a
+//! gateway's transaction only a SELECT or an UPDATE by primary key is compiled, because the general
+//! executor batches the requests of the others. Both executors share the access paths, the index
+//! maintenance and the step budget, and give the same results and errors.
 
 mod first_rows;
 mod insert;
@@ -25,7 +25,7 @@ use std::fmt;
 
 use super::{ExecCtx, Frame, as_statement, with_events};
 use crate::Value;
-use crate::plan::{Expr, Plan};
+use crate::plan::{Access, Expr, Plan, QueryBody};
 use kernel_base::error::{Error, Result};
 pub use rows::{Rows, take};
 pub(crate) use scalar::push_copy;
@@ -65,10 +65,17 @@ impl Statement {
         })
     }
 
-    /// False if this run on an overlay needs the general executor.
+    /// True if this run may use a compiled form of `plan`, should it have one.
+    #[inline]
+    pub fn suits(plan: &Plan, ctx: &ExecCtx<'_>) -> bool {
+        ctx.is_overlay || is_point_statement_of_transaction(plan, ctx)
+    }
+
+    /// False if this run needs the general executor after all.
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
         match &self.shape {
+            _ if !ctx.is_overlay => true,
             Shape::Select(select) => select.can_run(ctx),
             Shape::Update(update) => update.search.can_run(ctx),
             Shape::Delete(delete) => delete.search.can_run(ctx),
@@ -99,7 +106,15 @@ impl Statement {
         rows_max: usize,
     ) -> Result<Rows> {
         match (&self.shape, plan) {
-            (Shape::Select(code), Plan::Query(plan)) => code.run(plan, frame, ctx, rows_max),
+            (Shape::Select(code), Plan::Query(plan)) => {
+                // A function that a locking statement calls only reads.
+                let outer = (!ctx.is_overlay).then(|| ctx.store.will_lock(None));
+                let rows = code.run(plan, frame, ctx, rows_max);
+                if let Some(outer) = outer {
+                    ctx.store.will_lock(outer);
+                }
+                rows
+            }
             (Shape::Insert(code), Plan::Insert(plan)) => code.run(plan, frame, ctx),
             (Shape::Update(code), Plan::Update(plan)) => code.run(plan, frame, ctx),
             (Shape::Delete(code), Plan::Delete(plan)) => code.run(plan, frame, ctx),
@@ -108,6 +123,23 @@ impl Statement {
             )),
         }
     }
+}
+
+/// The order of a recorded call's reads is a stored format, so such a call stays as it is.
+#[inline(never)]
+fn is_point_statement_of_transaction(plan: &Plan, ctx: &ExecCtx<'_>) -> bool {
+    let steps = match plan {
+        Plan::Update(update) => &update.steps,
+        Plan::Query(query) => match &query.body {
+            QueryBody::Select { steps, .. } if query.locks.is_empty() => steps,
+            _ => return false,
+        },
+        _ => return false,
+    };
+    let [step] = &steps[..] else { return false };
+    matches!(select::direct(step), Some((_, Access::Point { .. }, _)))
+        && !ctx.is_taped
+        && ctx.store.kind().takes_locks()
 }
 
 /// The compiled form of an expression of a procedure.

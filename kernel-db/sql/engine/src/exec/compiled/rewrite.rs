@@ -17,6 +17,7 @@ use crate::plan::{Assignment, Expr, RowRules};
 use crate::{DataType, Value, codec};
 
 use kernel_base::error::{Error, Result};
+use kernel_base::transaction::Slot;
 
 /// The columns of a table that a statement has to decode.
 pub(super) struct Wanted<'r> {
@@ -137,12 +138,26 @@ fn still_holds(rules: &RowRules, name: &str, check: &Expr, changed: &[usize]) ->
     holds
 }
 
+pub(super) struct StoredRow<'a> {
+    pub key: &'a [u8],
+    pub slot: Option<Slot>,
+    pub stored: &'a Bytes,
+}
+
+impl<'a> StoredRow<'a> {
+    #[inline]
+    pub fn of_overlay(key: &'a [u8], stored: &'a Bytes) -> Self {
+        let slot = None;
+        Self { key, slot, stored }
+    }
+}
+
 impl Rewrite {
-    /// Updates the row `stored`, which has `key`. `row` begins with its wanted columns, which become the new row's.
+    /// Updates a row. `row` begins with its wanted columns, which become the new row's.
     pub fn apply(
         &self,
         rules: &RowRules,
-        (key, stored): (&[u8], &Bytes),
+        StoredRow { key, slot, stored }: StoredRow<'_>,
         row: &mut [Value],
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
@@ -170,6 +185,7 @@ impl Rewrite {
         };
         let patch = Patch {
             key,
+            slot,
             old: old.as_ref().map(|old| &old[..]),
             new: row,
             indexes: &self.indexes,

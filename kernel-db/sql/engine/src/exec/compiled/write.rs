@@ -5,12 +5,13 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::first_rows::{FirstRows, Window};
-use super::rewrite::{Rewrite, Wanted};
+use super::rewrite::{Rewrite, StoredRow, Wanted};
 use super::scalar::{Scalar, all_hold};
 use super::select::direct;
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
 use crate::exec::heads::{self, Fields};
+use crate::exec::scan::PointRow;
 use crate::exec::write::{WRITE_LOCK, lock_row, update_lock};
 use crate::exec::writer::RowWriter;
 use crate::exec::{ExecCtx, Frame, capture, keys, limit, scan};
@@ -248,7 +249,8 @@ impl Update {
         let values = found.values.chunks_exact_mut(search.wanted.len());
         for (stored, row) in found.stored.iter().zip(values) {
             let key = keys::pooled_row_key(&rules.table, row);
-            self.rewrite.apply(rules, (&key, stored), row, frame, ctx)?;
+            self.rewrite
+                .apply(rules, StoredRow::of_overlay(&key, stored), row, frame, ctx)?;
             search.written(&mut rows, &frame.with_row(row), ctx)?;
         }
         Ok(rows)
@@ -269,7 +271,19 @@ impl Update {
         if !all_hold(&search.filter, frame, ctx)? {
             return Ok(());
         }
-        let Some((key, stored)) = scan::point((table, search.fields), parts, frame, ctx)? else {
+        let lock = update_lock(rules);
+        // In a gateway's transaction the row and its lock come in one request.
+        let outer = (!ctx.is_overlay).then(|| ctx.store.will_lock(Some(lock)));
+        let found = scan::point((table, search.fields), parts, frame, ctx);
+        if let Some(outer) = outer {
+            ctx.store.will_lock(outer);
+        }
+        let Some(PointRow {
+            key,
+            slot,
+            row: stored,
+        }) = found?
+        else {
             return Ok(());
         };
         let stored = table.arranged(&stored)?;
@@ -278,9 +292,18 @@ impl Update {
         if !all_hold(&search.conditions, &frame.with_row(&row), ctx)? {
             return Ok(());
         }
-        lock_row(table, &row, update_lock(rules), ctx)?;
+        if ctx.is_overlay {
+            lock_row(table, &row, lock, ctx)?;
+        } else {
+            (ctx.store).lock_rows(&[(Bytes::copy_from_slice(&key), slot)], lock)?;
+        }
         capture::read(table, &row, false, ctx)?;
-        (self.rewrite).apply(rules, (&key, &stored), &mut row, frame, ctx)?;
+        let stored = StoredRow {
+            key: &key,
+            slot,
+            stored: &stored,
+        };
+        (self.rewrite).apply(rules, stored, &mut row, frame, ctx)?;
         search.written(rows, &frame.with_row(&row), ctx)
     }
 }

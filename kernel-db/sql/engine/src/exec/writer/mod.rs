@@ -68,6 +68,8 @@ pub(super) enum KeyState {
 /// An update that leaves the primary key alone, and has passed its constraints.
 pub(super) struct Patch<'a> {
     pub key: &'a [u8],
+    /// An overlay needs none.
+    pub slot: Option<Slot>,
     /// None unless the rules need whole rows, or an index may change.
     pub old: Option<&'a [Value]>,
     /// Columns that nothing reads may be missing.
@@ -193,7 +195,7 @@ impl<'r> RowWriter<'r> {
             old_size: patch.old_size as u64,
             new_size: patch.value.len() as u64,
         };
-        self.store_row(patch.key, None, patch.value, state, ctx)?;
+        self.store_row(patch.key, patch.slot, patch.value, state, ctx)?;
         match patch.old {
             Some(old) => self.report(Some(old), Some(patch.new), ctx),
             None => Ok(()),
