@@ -217,12 +217,12 @@ pub fn all() -> Vec<Row> {
         },
         Row {
             durability: Fsync,
-            instructions_max: 100_000,
+            instructions_max: 40_000,
             ..Row::new("index-lookup", "query", Work::Script(INDEX_LOOKUP), 4000)
         },
         Row {
             durability: Fsync,
-            instructions_max: 3_000_000,
+            instructions_max: 2_780_000,
             ..Row::new("mixed", "transaction", Work::Script(MIXED), 100)
         },
         replicated("leader-1", Side::Leader, 1, 95_000),

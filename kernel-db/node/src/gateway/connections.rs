@@ -38,7 +38,7 @@ pub(super) struct Connection {
     pub info: Rc<ConnInfo>,
     pub order: Rc<Order>,
     /// Its explicit transaction, which may have a catalogue of its own.
-    pub explicit: RefCell<Weak<RefCell<Option<OpenTxn>>>>,
+    pub explicit: RefCell<Weak<RefCell<Option<Box<OpenTxn>>>>>,
     pub locks: SessionLocks,
     pub calls: Rc<Calls>,
     /// Read it through `flags`.

@@ -16,6 +16,9 @@ use kernel_base::transaction::Scan;
 pub trait Leader {
     /// Serves a `Lock`, a `Read` or a `Counter`. None: the request would have to wait.
     fn serve(&mut self, work: &Work) -> Result<Option<Answer>>;
+    /// The newest row of a key, and the schema version. None: only a `Read` can tell.
+    fn row(&mut self, key: &Span, accepts_heads: bool) -> Option<(Option<Bytes>, u64)>;
+
     /// True if the newest rows of `span` are known to be those of a snapshot at `ts`.
     fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool;
     /// Reads the base of a branch, which has the stamp `ts`. An empty `scan.to` means one key.

@@ -33,6 +33,7 @@ mod overtime;
 mod owned;
 mod recovery;
 mod rollback;
+mod runs;
 mod schema;
 mod shipping;
 mod short_read;

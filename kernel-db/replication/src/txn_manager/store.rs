@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::buffer::{Buffer, Written};
+use super::runs::merge_runs;
 use crate::txn::messages::{KeptLeases, LockMode, Span, WaitPolicy};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Restart, Result};
@@ -184,9 +185,11 @@ impl<'a> TxnStore<'a> {
                 (Some(edge), true) => (edge.to_vec(), to.clone()),
                 (Some(edge), false) => (from.clone(), after(edge)),
             };
-            let in_part = |(key, _): &Row| part_from[..] <= key[..] && key[..] < part_to[..];
-            let mut stored: Vec<Row> = parts.into_iter().flatten().filter(in_part).collect();
-            stored.sort_by(|a, b| in_order(&a.0, &b.0, scan.reverse));
+            let mut stored = merge_runs(parts, scan.reverse);
+            if let Some(edge) = &edge {
+                let is_known = |(key, _): &Row| in_order(key, edge, scan.reverse).is_le();
+                stored.truncate(stored.partition_point(is_known));
+            }
             let own = self.buffer.range(&part_from, &part_to, scan.reverse);
             // A row without a primary key is written in the transaction's home partition, which
             // need not be in the statement's scope.

@@ -132,6 +132,7 @@ fn of_groups() -> Vec<Kept> {
         kept("overlay-read-passes-prepared", 0, true, true, 6000, &[]),
         kept("overlay-read-ignores-changes", 0, true, true, 6000, &[]),
         kept("in-place-unconfirmed", 1, true, true, 12000, FIRST),
+        kept("lease-from-late-echo", 1, true, false, 30000, FIRST),
         kept("busy-table-read", 0, true, true, 3000, &[]),
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),

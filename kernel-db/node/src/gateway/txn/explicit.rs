@@ -40,7 +40,7 @@ pub(super) struct GatewayTxn {
     connection: Rc<Connection>,
     mode: Cell<TxnMode>,
     /// Taken while a statement runs: if that is given up, the transaction is over.
-    state: Rc<RefCell<Option<OpenTxn>>>,
+    state: Rc<RefCell<Option<Box<OpenTxn>>>>,
     /// The session and the request id to store with the commit (I11).
     request: Cell<Option<(u128, u64)>>,
     /// Of the statements so far, if the connection has a session.
@@ -62,9 +62,9 @@ struct Submitted {
 impl Gateway {
     pub fn begin_explicit(&self, info: &Rc<ConnInfo>, mode: TxnMode) -> Rc<dyn ExplicitTxn> {
         let home = self.cluster.any_group(info.session.map(|s| (s, 0)));
-        let state = Rc::new(RefCell::new(Some(
+        let state = Rc::new(RefCell::new(Some(Box::new(
             self.open_txn(Some(info.context()), home),
-        )));
+        ))));
         let connection = self.connection(info);
         connection.explicit.replace(Rc::downgrade(&state));
         Rc::new(GatewayTxn {
@@ -291,7 +291,7 @@ impl ExplicitTxn for GatewayTxn {
 
     fn savepoint(&self) -> usize {
         let mut state = self.state.borrow_mut();
-        state.as_mut().map_or(0, OpenTxn::client_savepoint)
+        state.as_deref_mut().map_or(0, OpenTxn::client_savepoint)
     }
 
     fn rollback_to(&self, mark: usize) {
@@ -313,7 +313,7 @@ impl ExplicitTxn for GatewayTxn {
 
     fn memory(&self) -> usize {
         let state = self.state.borrow();
-        state.as_ref().map_or(0, OpenTxn::memory)
+        state.as_deref().map_or(0, OpenTxn::memory)
     }
 
     fn give_up(&self) {
@@ -341,7 +341,7 @@ impl ExplicitTxn for GatewayTxn {
         async move {
             let state = cell.borrow_mut().take().ok_or_else(over)?;
             let bounds = gateway.bounds(&connection);
-            let ended = gateway.commit_open(state, record, &bounds).await;
+            let ended = gateway.commit_open(*state, record, &bounds).await;
             match ended.inspect_err(|_| gateway.counter.count_failure(&connection.info)) {
                 // The first execution's rows were not stored, and those of this one are undone.
                 Ok(Ended::Repeated(_)) if has_rows => Err(Error::unknown(

@@ -352,13 +352,13 @@ impl Gateway {
         if !result.as_ref().is_err_and(is_final) {
             let met = self.version_met(open, &scope)?;
             self.schema.catch_up(met, deadline).await?;
-            let outcome = result.as_ref().map(|(outcome, ..)| outcome);
+            let outcome = result.as_ref().map(|output| &output.0);
             is_stale |= request.is_outdated(&plan, outcome, (&committed, &self.schema.catalog()));
         }
         if is_stale {
             return Ok(None);
         }
-        let (outcome, progress) = result?;
+        let (outcome, progress) = *result?;
         request.calls.borrow_mut().finish(progress.answers);
         open.state = progress.state;
         Ok(Some(outcome))

@@ -75,7 +75,10 @@ impl Statement {
             Some(rows) => Input::Rows(rows),
             None => Input::Params(&self.params),
         };
-        let execute = || run.statement(&self.plan.prepared, input, self.progress.clone());
+        let execute = || {
+            run.statement(&self.plan.prepared, input, self.progress.clone())
+                .map(Box::new)
+        };
         let Some((_, report)) = &self.dynamic else {
             return execute();
         };
@@ -87,7 +90,8 @@ impl Statement {
 }
 
 impl Body for Statement {
-    type Output = (StatementResult, Progress);
+    /// It passes many layers, each of which would copy it.
+    type Output = Box<(StatementResult, Progress)>;
 
     fn writes(&self) -> bool {
         self.plan.prepared.writes()
@@ -152,7 +156,8 @@ impl Body for Statement {
         Some(encoded.encode_to_vec().into())
     }
 
-    fn encode_output(&self, (result, progress): &Self::Output) -> Option<Bytes> {
+    fn encode_output(&self, output: &Self::Output) -> Option<Bytes> {
+        let (result, progress) = &**output;
         let encoded = EncodedOutput {
             counters: progress.state.counters()?,
             result: Outcomes::encode(std::slice::from_ref(result)),
@@ -165,7 +170,7 @@ impl Body for Statement {
         let encoded = EncodedOutput::decode(bytes).map_err(|_| malformed())?;
         let result = Outcomes::decode(&encoded.result)?.pop();
         let result = result.ok_or_else(malformed)?;
-        Ok((result, progress_of(encoded.counters)))
+        Ok(Box::new((result, progress_of(encoded.counters))))
     }
 }
 

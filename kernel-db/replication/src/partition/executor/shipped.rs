@@ -15,7 +15,7 @@ use crate::partition::replica::{Now, ReplicaConfig, Request};
 use crate::txn::messages::{Answer, Nothing, Span, Work};
 use crate::txn::shipping::{Leader, Progress, ShippedStatement};
 use kernel_base::error::{Error, Result};
-use kernel_base::transaction::Scan;
+use kernel_base::transaction::{Scan, Store, StoreMode};
 use kernel_storage::StateStore;
 
 pub(super) struct Serving<'a, S: StateStore> {
@@ -100,6 +100,20 @@ impl<S: StateStore> Leader for Serving<'_, S> {
             }
             _ => None,
         })
+    }
+
+    fn row(&mut self, key: &Span, accepts_heads: bool) -> Option<(Option<Bytes>, u64)> {
+        let executor = &mut *self.executor;
+        if !executor.locks.undecided(None, key).is_empty() {
+            return None;
+        }
+        executor.steps += 1;
+        let mut view = executor.overlay.begin();
+        view.set(StoreMode::AcceptHeads(accepts_heads));
+        let row = view.get(&key.from, None).ok()?;
+        drop(view);
+        self.saw_uncommitted |= executor.shows_uncommitted(std::slice::from_ref(key));
+        Some((row, executor.schema_version().ok()?))
     }
 
     fn read_base(&mut self, scan: Scan<'_>, ts: u64, heads: bool) -> Result<Vec<(Bytes, Bytes)>> {

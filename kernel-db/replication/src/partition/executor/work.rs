@@ -442,7 +442,7 @@ impl<S: StateStore> Executor<S> {
         Ok((found, span, more))
     }
 
-    fn schema_version(&mut self) -> Result<u64> {
+    pub(super) fn schema_version(&mut self) -> Result<u64> {
         let row = self.overlay.begin().get(&schema_version_key(), None)?;
         let version = row.and_then(|row| row.first_chunk().copied());
         Ok(version.map_or(0, u64::from_be_bytes))
@@ -450,6 +450,17 @@ impl<S: StateStore> Executor<S> {
 
     /// I4: a response waits for the entries in flight only if they change what it shows.
     fn response_about(&mut self, spans: &[Span]) -> fn(Answer) -> Step {
+        if self.shows_uncommitted(spans) {
+            Step::Answer
+        } else {
+            Step::Leased
+        }
+    }
+
+    pub(super) fn shows_uncommitted(&mut self, spans: &[Span]) -> bool {
+        if self.in_flight.is_empty() && self.overlay.batch_is_empty() {
+            return false;
+        }
         let open = Open {
             records: &self.overlay.records,
             ranges: &self.overlay.ranges,
@@ -457,10 +468,7 @@ impl<S: StateStore> Executor<S> {
         };
         let schema = Span::key(schema_version_key());
         let mut shown = spans.iter().chain([&schema]);
-        match shown.any(|span| self.changes.is_uncommitted(span, self.committed_ts, &open)) {
-            true => Step::Answer,
-            false => Step::Leased,
-        }
+        shown.any(|span| self.changes.is_uncommitted(span, self.committed_ts, &open))
     }
 
     fn changed(&mut self, span: &Span, since: u64) -> Changed {

@@ -345,21 +345,40 @@ impl<'a> LeaderRows<'a> {
 
     /// Reads without a lock. `span_of` tells what the rows are all of.
     fn look(&mut self, read: Read, span_of: impl FnOnce(&[Row]) -> Span) -> Result<Vec<Row>> {
-        let weight = self.since.map_or(1, |_| SNAPSHOT_READ_WEIGHT);
-        self.admit(self.sender.group, weight)?;
+        self.admit_read()?;
         let rows = match self.leader.serve(&Work::Read(read)) {
             Ok(Some(answer)) => self.rows_of(answer)?,
             Ok(None) if self.since.is_none() => return self.end(Stop::Undecided),
             Ok(None) | Err(_) => return self.end(Stop::Declined),
         };
-        let span = span_of(&rows);
+        self.note_read(span_of(&rows)).map(|()| rows)
+    }
+
+    fn look_at_key(&mut self, key: Span) -> Result<Option<Bytes>> {
+        let found = (self.rows_left > 0).then(|| self.leader.row(&key, self.known.accepts_heads));
+        let Some((row, schema_version)) = found.flatten() else {
+            let read = self.read_request(key.from.clone(), Bytes::new(), false, 1);
+            return Ok(self.look(read, |_| key)?.pop().map(|(_, value)| value));
+        };
+        self.admit_read()?;
+        self.rows_left -= u64::from(row.is_some());
+        self.findings.schema_version = self.findings.schema_version.max(Some(schema_version));
+        self.note_read(key).map(|()| row)
+    }
+
+    fn admit_read(&mut self) -> Result<()> {
+        let weight = self.since.map_or(1, |_| SNAPSHOT_READ_WEIGHT);
+        self.admit(self.sender.group, weight)
+    }
+
+    fn note_read(&mut self, span: Span) -> Result<()> {
         if let Some(ts) = self.since
             && !self.leader.is_unchanged(&span, ts)
         {
             return self.end(Stop::Declined);
         }
         self.findings.reads.push(span);
-        Ok(rows)
+        Ok(())
     }
 
     /// The newest rows of a range that is about to be written into.
@@ -410,9 +429,7 @@ impl Rows for LeaderRows<'_> {
                 {
                     return Ok(held.value);
                 }
-                let read = self.read_request(key.clone(), Bytes::new(), false, 1);
-                let mut rows = self.look(read, |_| Span::key(key))?;
-                return Ok(rows.pop().map(|(_, value)| value));
+                return self.look_at_key(Span::key(key));
             }
         };
         self.lock_newest(&[(group, key.clone())], mode)?;

@@ -7,6 +7,7 @@ use crate::txn::in_place::{LocalLeader, OverlayReading};
 use crate::txn::messages::{OverlayRead, Refusal, Span, schema_version_key};
 use crate::txn_manager::TxnManager;
 use crate::txn_manager::in_place::{Barrier, Visit};
+use crate::txn_manager::runs::merge_runs;
 use crate::txn_manager::store::Row;
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::schema_version::version_of;
@@ -229,22 +230,18 @@ impl<'a> Overlays<'a> {
             let start = out.len();
             // A group that has filled its limit says nothing about the keys after its last one.
             let mut edge: Option<Bytes> = None;
+            let mut runs = Vec::new();
             for group in groups {
-                let before = out.len();
-                self.rows(*group, piece, out)?;
-                if let Some((last, _)) = out[before..].get(limit - 1)
+                let mut run = Vec::new();
+                self.rows(*group, piece, &mut run)?;
+                if let Some((last, _)) = run.get(limit - 1)
                     && edge.as_ref().is_none_or(|edge| is_before(last, edge))
                 {
                     edge = Some(last.clone());
                 }
+                runs.extend((!run.is_empty()).then_some(run));
             }
-            out[start..].sort_by(|a, b| {
-                if scan.reverse {
-                    b.0.cmp(&a.0)
-                } else {
-                    a.0.cmp(&b.0)
-                }
-            });
+            out.append(&mut merge_runs(runs, scan.reverse));
             let Some(edge) = edge.filter(|_| self.missing.is_empty()) else {
                 break;
             };

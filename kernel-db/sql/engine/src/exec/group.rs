@@ -3,8 +3,9 @@
 //! When memory is full, the rows of further groups are sorted by their keys and aggregated last.
 
 use std::cmp::Ordering;
-use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
+
+use foldhash::{HashMap, HashSet};
 
 use super::eval::{eval, eval_all};
 use super::kept::Kept;
@@ -36,7 +37,7 @@ impl Group {
         Self {
             keys,
             states: calls.iter().map(|c| c.aggregate.start()).collect(),
-            seen: vec![HashSet::new(); calls.len()],
+            seen: vec![HashSet::default(); calls.len()],
             kept: vec![Vec::new(); calls.len()],
         }
     }
@@ -114,7 +115,7 @@ impl<'p> Groups<'p> {
         if !set.has_key.contains(&true) {
             list.push(Group::new(vec![Value::Null; set.has_key.len()], calls));
         }
-        let indexes = HashMap::new();
+        let indexes = HashMap::default();
         Self { set, indexes, list }
     }
 

@@ -1,8 +1,9 @@
 //! Queries: rows of FROM or of its groups, projection, DISTINCT, ORDER BY, LIMIT.
 
 use std::cmp::Ordering;
-use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
+
+use foldhash::{HashMap, HashSet};
 
 use super::eval::{eval, eval_all};
 use super::group::Produce;
@@ -58,8 +59,8 @@ fn run_own(
         return Ok(());
     };
     let wanted = query.is_top().then(|| limit.rows());
-    let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::new);
-    let mut firsts: HashSet<GroupKey> = HashSet::new();
+    let mut seen: Option<HashSet<GroupKey>> = query.distinct.then(HashSet::default);
+    let mut firsts: HashSet<GroupKey> = HashSet::default();
     let (mut kept_firsts, mut kept_seen) = (Kept::new("DISTINCT ON"), Kept::new("DISTINCT"));
     let mut emit = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| limit.pass(row, ctx, sink);
     let mut last = |ctx: &mut ExecCtx<'_>, row: Vec<Value>| {
@@ -348,7 +349,7 @@ fn set_operation(
     sink: &mut Sink<'_>,
 ) -> Result<()> {
     if kind == SetKind::Union {
-        let (mut seen, mut kept) = (HashSet::new(), Kept::new("UNION"));
+        let (mut seen, mut kept) = (HashSet::default(), Kept::new("UNION"));
         let mut going = true;
         for side in [left, right] {
             if !going {
@@ -368,7 +369,7 @@ fn set_operation(
         return Ok(());
     }
     // How often each row is on the right side; EXCEPT takes those away, INTERSECT keeps as many.
-    let mut counts: HashMap<GroupKey, u64> = HashMap::new();
+    let mut counts: HashMap<GroupKey, u64> = HashMap::default();
     let mut kept = Kept::new("the set operation");
     run(right, frame, ctx, &mut |ctx, row| {
         let count = counts.entry(GroupKey::new(&row)).or_default();
@@ -378,7 +379,7 @@ fn set_operation(
         }
         Ok(true)
     })?;
-    let mut given: HashSet<GroupKey> = HashSet::new();
+    let mut given: HashSet<GroupKey> = HashSet::default();
     run(left, frame, ctx, &mut |ctx, row| {
         let key = GroupKey::new(&row);
         let there = match counts.get_mut(&key) {

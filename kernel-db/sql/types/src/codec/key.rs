@@ -159,7 +159,8 @@ fn ordered_bits(number: f64) -> u64 {
 
 fn encode_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     let mut rest = bytes;
-    while let Some(at) = rest.iter().position(|byte| *byte == ESCAPE) {
+    out.reserve(bytes.len() + 2);
+    while let Some(at) = memchr::memchr(ESCAPE, rest) {
         out.extend_from_slice(&rest[..at]);
         out.extend_from_slice(&[ESCAPE, ESCAPED_ZERO]);
         rest = &rest[at + 1..];
