@@ -25,6 +25,9 @@ const PATIENCE_US: u64 = 700_000;
 
 const PAGE_ROWS_MAX: usize = 8;
 
+/// In a run with lulls, clients begin operations only in the first third of each such period.
+const LULL_PERIOD_US: u64 = 4_500_000;
+
 /// Who asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
@@ -222,6 +225,11 @@ impl World {
         if let Some(replica) = replica.filter(|replica| replica.is_for(&message)) {
             let term = replica.status().term;
             self.watch.votes.receives(self.now, group, &message, term);
+        }
+        let is_echo = message.get_msg_type() == MessageType::MsgHeartbeatResponse;
+        if is_echo && heartbeat::may_wait(&message) && self.plan.has_lulls() {
+            // No client would notice a lease that the echo has wrongly renewed.
+            self.after(0, 100, Event::Probe(node, group));
         }
         self.input(node, group, Input::Message(message))
     }
@@ -473,7 +481,11 @@ impl World {
         self.links.asked[lane] = 0;
         self.links.sleeps[lane] += 1;
         let sleep = self.links.sleeps[lane];
-        self.at(self.now + us, Event::Wake(lane, sleep));
+        let mut wake_us = self.now + us;
+        if self.plan.has_lulls() && !self.calm && wake_us % LULL_PERIOD_US > LULL_PERIOD_US / 3 {
+            wake_us = wake_us.next_multiple_of(LULL_PERIOD_US);
+        }
+        self.at(wake_us, Event::Wake(lane, sleep));
     }
 
     /// Sends a question; a `repeatable` one may arrive twice.

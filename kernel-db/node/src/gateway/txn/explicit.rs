@@ -218,22 +218,24 @@ impl Gateway {
         statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
         env: &TxnEnv,
     ) -> Result<Arc<[u32]>> {
-        let mut groups = std::collections::BTreeSet::new();
+        let mut groups = Vec::new();
         for (prepared, params) in statements {
             if prepared.kind == Kind::Explain {
                 continue;
             }
             match prepared.route(params)? {
                 _ if prepared.may_leave_route() => groups.extend(self.placement.partition_groups()),
-                Route::Slot(slot) => drop(groups.insert(self.placement.group_of(slot))),
+                Route::Slot(slot) => groups.push(self.placement.group_of(slot)),
                 Route::Slots(slots) => {
                     groups.extend(slots.into_iter().map(|s| self.placement.group_of(s)));
                 }
-                Route::Anywhere => drop(groups.insert(env.partition + 1)),
+                Route::Anywhere => groups.push(env.partition + 1),
                 _ => groups.extend(self.placement.partition_groups()),
             }
         }
-        Ok(groups.into_iter().collect())
+        groups.sort_unstable();
+        groups.dedup();
+        Ok(groups.into())
     }
 }
 
