@@ -76,6 +76,13 @@ pub fn add_part(aggregate: &Aggregate, state: &mut State, part: (&Value, i64)) -
     Ok(())
 }
 
+/// Some if all rows belong to one group, as they often do in a table that is ordered by the key.
+fn only_group(groups: &[u32]) -> Option<u32> {
+    let first = *groups.first()?;
+    let is_same = |some: &[u32]| some.iter().fold(true, |all, group| all & (*group == first));
+    groups.chunks(64).all(is_same).then_some(first)
+}
+
 impl Lane {
     /// Adds totals, each with its group and the number of its rows.
     #[inline]
@@ -142,18 +149,26 @@ impl<'p> Accumulator<'p> {
         let has_nulls = values.may_have_nulls();
         let rows =
             (groups.iter().enumerate()).filter(|(at, _)| !(has_nulls && values.is_null(*at)));
+        let only_group = only_group(groups).filter(|_| !has_nulls);
         if self.counts() {
             let counts = &mut self.lane(Kind::Int8, count).counts;
-            match count {
-                1 if !has_nulls => counts[0] += groups.len() as i64,
+            match only_group {
+                Some(group) => counts[group as usize] += groups.len() as i64,
                 _ => rows.for_each(|(_, group)| counts[*group as usize] += 1),
             }
             return Ok(());
         }
         let values = &values.expanded(groups.len())?;
-        if let Some((own, ints)) = values.ints() {
-            let (ints, lane) = (ints.values(), self.lane(own, count));
-            if has_nulls {
+        let is_sum = !matches!(kind, AggregateKind::Min | AggregateKind::Max);
+        // A sum of intervals keeps their days apart.
+        let has_lane = |of_values: Kind| !is_sum || of_values != Kind::Elapsed;
+        if let Some((of_values, ints)) = values.ints().filter(|(kind, _)| has_lane(*kind)) {
+            let ints = ints.values();
+            let lane = self.lane(of_values, count);
+            if let Some(group) = only_group.filter(|_| is_sum) {
+                let total = ints.iter().map(|int| i128::from(*int)).sum();
+                lane.add(kind, [(group, total, ints.len() as i64)].into_iter());
+            } else if has_nulls {
                 lane.add(kind, rows.map(|(at, group)| (*group, ints[at].into(), 1)));
             } else {
                 let all = groups.iter().zip(ints);

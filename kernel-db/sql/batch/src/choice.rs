@@ -92,8 +92,9 @@ pub fn tables_of(
         ) if access.has_search() && !is_forced => false,
         (_, Some(grouping)) => !grouping.first_rows,
         ([step], None) if windows.is_empty() => match &step.source {
-            // The row plan computes all columns of a view or a subquery before it checks a condition.
-            Source::Query(inner) if step.on.is_some() && keeps_all_rows(inner) => true,
+            // The row plan computes all columns of a view or a subquery before it checks a condition,
+            // or takes the first rows of a sort.
+            Source::Query(inner) if drops_rows(query, step) && keeps_all_rows(inner) => true,
             Source::Table {
                 access: Access::Range(range),
                 ..
@@ -130,6 +131,11 @@ pub fn listed_keys(step: &Step, params: &[Value]) -> u64 {
         .as_ref()
         .and_then(|each| each.known_len(params))
         .unwrap_or(0) as u64
+}
+
+/// True if the query has a condition on its only step, or takes the first rows of a sort.
+fn drops_rows(query: &Query, step: &Step) -> bool {
+    step.on.is_some() || query.is_top() && !query.sort.is_empty()
 }
 
 /// True if the query neither groups nor limits the rows of its FROM. Otherwise its own plan is better,

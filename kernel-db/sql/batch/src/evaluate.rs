@@ -2,18 +2,21 @@
 //!
 //! An expression here reads only places of the batch and constants. AND, OR, CASE and COALESCE evaluate an
 //! operand only for the rows that reach it, so no row fails that would not fail alone. What has no kernel is
-//! evaluated by the row executor, once for each distinct input.
+//! evaluated by the row executor, once for each distinct input. If all its inputs are constants, so is
+//! an expression's value.
 
 use kernel_base::error::{Error, Result};
 use kernel_sql_columns::{
-    Batch, BooleanArray, BooleanBuffer, BooleanBufferBuilder, Builder, KeyTable, Kind, NullBuffer,
-    Places, Vector, kernels, selected,
+    Batch, BooleanArray, BooleanBuffer, BooleanBufferBuilder, Builder, Inserted, KeyTable, Kind,
+    NullBuffer, Places, Vector, kernels, selected,
 };
 use kernel_sql_engine::exec::eval::eval;
 use kernel_sql_engine::exec::truth::holds;
 use kernel_sql_engine::exec::{ExecCtx, Frame};
 use kernel_sql_engine::plan::{CompareOp, Expr};
 use kernel_sql_types::{Value, array};
+
+use super::patterns;
 
 /// The bound of one computed vector. A larger one fails with 54000, and its batch is then halved.
 const VECTOR_BYTES_MAX: usize = 64 << 20;
@@ -23,6 +26,8 @@ const COMPARED_MAX: usize = 8;
 const COALESCED_MAX: usize = 8;
 /// A simple condition is evaluated for all rows if more than one of so many needs it.
 const SPARSE: usize = 8;
+/// So many pairs of adjacent rows show whether inputs repeat, in a batch of many more rows.
+const SAMPLED_PAIRS: usize = 256;
 
 /// A vector for some rows of a batch, or for all.
 pub type Part = (Option<Vec<u32>>, Vector);
@@ -41,9 +46,28 @@ pub fn is_too_large(error: &Error, batch: &Batch) -> bool {
 }
 
 pub fn values(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
+    match expr {
+        Expr::Const(value) => Ok(Vector::Constant(value.clone())),
+        Expr::Column(place) => Ok(batch.column(*place)?.clone()),
+        _ if batch.rows > 1 && reads_only_constants(expr, batch) => {
+            let one = each_row(expr, &batch.only(&places_of([expr])).slice(0, 1), ctx)?;
+            Ok(Vector::Constant(one.get(0)))
+        }
+        // The kernels of the enclosing expression may need an array.
+        _ => computed(expr, batch, ctx)?.expanded(batch.rows),
+    }
+}
+
+fn reads_only_constants(expr: &Expr, batch: &Batch) -> bool {
+    let mut is_constant = true;
+    expr.columns(&mut |place| {
+        is_constant = is_constant && matches!(batch.find(place), Some(Vector::Constant(_)));
+    });
+    is_constant
+}
+
+fn computed(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
     let computed = match expr {
-        Expr::Const(value) => Some(Vector::Constant(value.clone())),
-        Expr::Column(place) => Some(batch.column(*place)?.clone()),
         Expr::Function { function, args } => match (function.name, &args[..]) {
             (symbol @ ("+" | "-" | "*" | "/" | "%"), [left, right]) => {
                 let (left, right) = (values(left, batch, ctx)?, values(right, batch, ctx)?);
@@ -81,8 +105,11 @@ pub fn parts(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<Pa
     };
     let (mut open, mut parts) = (BooleanBuffer::new_set(batch.rows), Vec::new());
     let mut add = |expr: &Expr, rows: &BooleanBuffer, ctx: &mut ExecCtx<'_>| -> Result<()> {
-        let rows = selected(rows);
-        if !rows.is_empty() {
+        let count = rows.count_set_bits();
+        if count > 0 && count == batch.rows {
+            parts.push((None, values(expr, batch, ctx)?));
+        } else if count > 0 {
+            let rows = selected(rows);
             let vector = values(expr, &narrowed(expr, batch, &rows)?, ctx)?;
             parts.push((Some(rows), vector));
         }
@@ -101,7 +128,9 @@ pub fn parts(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<Pa
 fn in_row_order(parts: Vec<Part>, rows: usize) -> Result<Vector> {
     let (mut order, mut next, mut vectors) = (vec![0; rows], 0, Vec::new());
     for (own, vector) in parts {
-        let own = own.unwrap_or_default();
+        let Some(own) = own else {
+            return Ok(vector);
+        };
         for row in &own {
             order[*row as usize] = next;
             next += 1;
@@ -119,8 +148,14 @@ fn coalesce(list: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
     if rest.is_empty() || !own.may_have_nulls() {
         return Ok(own);
     }
+    if matches!(own, Vector::Constant(Value::Null)) {
+        return coalesce(rest, batch, ctx);
+    }
     let rows = 0..batch.rows as u32;
-    let missing = Vec::from_iter(rows.clone().filter(|row| own.is_null(*row as usize)));
+    let missing = match kernels::not_null(&own, batch.rows) {
+        Some(has_value) => selected(&!&has_value),
+        None => Vec::from_iter(rows.clone().filter(|row| own.is_null(*row as usize))),
+    };
     if missing.is_empty() {
         return Ok(own);
     }
@@ -199,6 +234,7 @@ fn is_simple(condition: &Expr) -> bool {
             Expr::Const(_)
                 | Expr::Column(_)
                 | Expr::Compare { .. }
+                | Expr::Distinct { .. }
                 | Expr::IsNull { .. }
                 | Expr::And(_)
                 | Expr::Or(_)
@@ -215,6 +251,15 @@ fn by_kernel(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Option
         Expr::Compare { op, left, right } => {
             let (left, right) = (values(left, batch, ctx)?, values(right, batch, ctx)?);
             kernels::compare(|order| holds(*op, order), (&left, &right), rows)
+        }
+        Expr::Distinct {
+            left,
+            right,
+            negated: not,
+        } => {
+            let left = values(left, batch, ctx)?;
+            let right = values(right, batch, ctx)?;
+            kernels::distinct(&left, &right, rows).map(|found| negated(found, *not))
         }
         Expr::And(list) => Some(connective(list, false, batch, ctx)?),
         Expr::Or(list) => Some(connective(list, true, batch, ctx)?),
@@ -334,15 +379,37 @@ fn row_by_row(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
         Vector::Constant(_) => true,
         Vector::Values(_) => false,
     };
-    if !inputs.columns.iter().all(is_exact) {
+    if !inputs.columns.iter().all(is_exact) || !may_repeat(&inputs)? {
         return each_row(expr, &inputs, ctx);
     }
-    let vectors = Vec::from_iter(inputs.columns.iter().map(|(_, vector)| vector.clone()));
-    let distinct = KeyTable::for_groups(vectors.len()).insert(&vectors, inputs.rows);
+    let distinct = distinct_rows(&inputs);
     each_row(expr, &inputs.take(&distinct.new)?, ctx)?.take(&distinct.keys)
 }
 
+fn distinct_rows(batch: &Batch) -> Inserted {
+    let vectors = Vec::from_iter(batch.columns.iter().map(|(_, vector)| vector.clone()));
+    KeyTable::for_groups(vectors.len()).insert(&vectors, batch.rows)
+}
+
+/// False if a sample has no equal rows. It very likely has some if most rows occur twice or more.
+fn may_repeat(batch: &Batch) -> Result<bool> {
+    let stride = batch.rows / SAMPLED_PAIRS;
+    if stride < SPARSE {
+        return Ok(true);
+    }
+    // Irregular distances keep the sample from missing values that repeat with a period.
+    let first = |pair: usize| (pair * stride + pair * pair % 251 % (stride - 1)) as u32;
+    let rows = (0..SAMPLED_PAIRS).flat_map(|pair| [first(pair), first(pair) + 1]);
+    let sample = batch.take(&Vec::from_iter(rows))?;
+    Ok(distinct_rows(&sample).new.len() < sample.rows)
+}
+
 fn each_row(expr: &Expr, inputs: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
+    if inputs.rows > 1
+        && let Some(found) = patterns::search(expr, inputs, ctx)?
+    {
+        return Ok(found);
+    }
     let mut row = vec![Value::Null; expr.max_column().map_or(0, |last| last + 1)];
     let mut results = Builder::default();
     for at in 0..inputs.rows {

@@ -19,6 +19,7 @@ use super::plan::{Group, Join, Node, Operator, Scan};
 use super::sort::sorted;
 use super::sources::{self, Collected};
 use super::threads::{self, Sink, Source, Surroundings};
+use super::top::{FirstRows, OrderKey};
 use super::window;
 
 /// The probing side is read first if the other one has this many times its rows.
@@ -60,9 +61,16 @@ impl Memory {
     }
 }
 
-/// A row takes memory in a hash table or a sort even if it has no column.
+/// A row takes memory in a hash table or a sort even if it has no column. A constant becomes an
+/// array when batches are concatenated.
 fn held_bytes(batch: &Batch) -> usize {
-    batch.bytes() + batch.rows * size_of::<u32>()
+    let is_constant =
+        |vector: &Vector| matches!(vector, Vector::Constant(value) if !value.is_null());
+    let constants = batch
+        .columns
+        .iter()
+        .filter(|(_, vector)| is_constant(vector));
+    batch.bytes() + batch.rows * (size_of::<u32>() + constants.count() * size_of::<i64>())
 }
 
 struct Pipeline<'p> {
@@ -136,6 +144,23 @@ impl Executor<'_, '_> {
             let batches = Vec::from_iter(sinks.into_iter().flat_map(|sink| sink.batches));
             Batch::concat(&batches, needed)
         })
+    }
+
+    /// As `collect`, but it may leave out all rows that are not among the first `count` of a sort.
+    pub fn collect_first(
+        &mut self,
+        node: &Node<'_>,
+        needed: &Places,
+        keys: &[OrderKey],
+        count: usize,
+    ) -> Result<Batch> {
+        let needed = &needed.intersection(&node.places).copied().collect();
+        let memory = self.memory;
+        let new_sink = || FirstRows::new(keys, count, needed, memory);
+        let Pipeline { source, stages } = self.pipeline(node, needed, Vec::new())?;
+        let sinks = threads::run(source, &stages, &new_sink, self.ctx)?;
+        let batches = Vec::from_iter(sinks.into_iter().flat_map(|sink| sink.batches));
+        Batch::concat(&batches, needed)
     }
 
     /// The rows that `keys` do not pass may be left out.

@@ -81,11 +81,17 @@ fn add(node: &Node<'_>, depth: usize, has_run: bool, lines: &mut Vec<BatchLine>)
             (kind.into(), vec![&join.probe, &join.build])
         }
     };
+    let skipped = match &node.operator {
+        // The count would show the bounds of rows that a policy hides.
+        Operator::Scan(scan) if scan.step.guard().is_none() => scan.skipped.load(Ordering::Relaxed),
+        _ => 0,
+    };
     lines.push(BatchLine {
         depth,
         title,
         estimate: node.rows.round() as u64,
         rows: has_run.then(|| node.actual.load(Ordering::Relaxed)),
+        skipped,
         has_windows: false,
     });
     for input in inputs {

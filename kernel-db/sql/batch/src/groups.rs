@@ -9,7 +9,7 @@ use kernel_sql_types::Value;
 
 use super::accumulator::{Accumulator, is_mergeable};
 use super::evaluate::{self, Part, all_values, is_too_large, places_of};
-use super::ordered_set::{SortedValues, Within};
+use super::ordered_set::{KeptValues, Within};
 use super::sort::SORT_ROW_BYTES;
 
 /// A call of a mergeable aggregate, a sum or an average of floating-point numbers, or an aggregate
@@ -236,8 +236,10 @@ impl<'p> Groups<'p> {
         let mut sorted = Vec::with_capacity(self.calls.len());
         for (at, (call, kept)) in self.calls.iter().zip(&mut self.kept).enumerate() {
             let keeps = call.within.as_ref().is_some_and(|own| own.keeper == at);
-            let own = keeps.then(|| SortedValues::new(std::mem::take(kept), batch.rows, ctx));
-            sorted.push(own.transpose()?);
+            let all = self.calls.iter().filter_map(|call| call.within.as_ref());
+            let sharing = all.filter(|within| within.keeper == at);
+            let values = || KeptValues::new(std::mem::take(kept), batch.rows, sharing, ctx);
+            sorted.push(keeps.then(values).transpose()?);
             let within = call.within.as_ref();
             let results = match within.and_then(|own| Some((own, sorted[own.keeper].as_ref()?))) {
                 Some((within, values)) => values.results(within, ctx)?,

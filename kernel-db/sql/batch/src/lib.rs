@@ -13,6 +13,7 @@
 //! partitions of other nodes.
 
 mod accumulator;
+mod bounds;
 mod choice;
 mod evaluate;
 mod execute;
@@ -21,13 +22,17 @@ mod groups;
 mod hash_join;
 mod ordered_set;
 mod output;
+mod patterns;
 mod pipeline;
 mod plan;
 pub mod pushdown;
+mod ranks;
+mod selection;
 mod sort;
 mod sources;
 mod statistics;
 mod threads;
+mod top;
 mod window;
 
 use std::ops::ControlFlow;

@@ -1,7 +1,7 @@
 //! `mode` and the percentiles over batches.
 //!
-//! Each thread keeps the values that it meets, with their groups. One sort at the end serves all groups,
-//! and all calls that have the same argument.
+//! Each thread keeps the values that it meets, with their groups. They serve all calls that have the same
+//! argument. The percentiles of numbers are found by selection, and all else by one sort of all groups.
 
 use kernel_base::error::Result;
 use kernel_sql_columns::{Builder, Kind, Vector};
@@ -11,6 +11,7 @@ use kernel_sql_engine::plan::Expr;
 use kernel_sql_types::Value;
 
 use super::groups::Call;
+use super::ranks::Ranks;
 use super::sort::sorted;
 
 /// What an aggregate with WITHIN GROUP has beyond its argument.
@@ -43,6 +44,50 @@ impl Within {
             keeper: earlier.iter().position(is_same).unwrap_or(earlier.len()),
         })
     }
+
+    /// The result for `count` values other than NULL, which `ascending` gives by their positions.
+    fn result(&self, count: usize, ascending: &dyn Fn(usize) -> Value) -> Result<Value> {
+        if self.is_descending {
+            return (self.set).result(&self.fraction, count, &|at| ascending(count - 1 - at));
+        }
+        self.set.result(&self.fraction, count, ascending)
+    }
+}
+
+/// The values that the calls with one keeper share.
+pub enum KeptValues {
+    Ranked(Kind, Vec<Ranks>),
+    Sorted(SortedValues),
+}
+
+impl KeptValues {
+    /// Each part has some values and their groups, of which there are `count`.
+    pub fn new<'c>(
+        parts: Vec<(Vec<u32>, Vector)>,
+        count: usize,
+        mut calls: impl Iterator<Item = &'c Within>,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Self> {
+        let reads_all = calls.any(|call| matches!(call.set, OrderedSet::Mode));
+        if !reads_all && let Some((kind, ranks)) = Ranks::of_groups(&parts, count) {
+            return Ok(Self::Ranked(kind, ranks));
+        }
+        SortedValues::new(parts, count, ctx).map(Self::Sorted)
+    }
+
+    /// The result of a call for each group.
+    pub fn results(&self, call: &Within, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
+        let (kind, groups) = match self {
+            Self::Sorted(values) => return values.results(call, ctx),
+            Self::Ranked(kind, groups) => (*kind, groups),
+        };
+        let mut results = Builder::default();
+        for ranks in groups {
+            ctx.steps(1 + ranks.count() as u64)?;
+            results.push(call.result(ranks.count(), &|at| ranks.get(kind, at))?);
+        }
+        Ok(results.finish())
+    }
 }
 
 /// The values of all groups in ascending order, with each group's NULLs last.
@@ -54,12 +99,7 @@ pub struct SortedValues {
 }
 
 impl SortedValues {
-    /// Each part has some values and their groups, of which there are `count`.
-    pub fn new(
-        parts: Vec<(Vec<u32>, Vector)>,
-        count: usize,
-        ctx: &mut ExecCtx<'_>,
-    ) -> Result<Self> {
+    fn new(parts: Vec<(Vec<u32>, Vector)>, count: usize, ctx: &mut ExecCtx<'_>) -> Result<Self> {
         let groups = parts.iter().flat_map(|(groups, _)| groups);
         let groups = Vec::from_iter(groups.map(|group| i64::from(*group)));
         let mut sizes = vec![0; count];
@@ -76,25 +116,16 @@ impl SortedValues {
         })
     }
 
-    /// The result of a call for each group.
-    pub fn results(&self, call: &Within, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
+    fn results(&self, call: &Within, ctx: &mut ExecCtx<'_>) -> Result<Vector> {
         let (mut results, mut rest) = (Builder::default(), &self.rows[..]);
         for size in &self.sizes {
             ctx.step()?;
             let rows;
             (rows, rest) = rest.split_at(*size);
             let count = rows.partition_point(|row| !self.values.is_null(*row as usize));
-            let value = |at: usize| {
-                let at = if call.is_descending {
-                    count - 1 - at
-                } else {
-                    at
-                };
-                self.values.get(rows[at] as usize)
-            };
             results.push(match rows {
                 [] => Value::Null,
-                _ => call.set.result(&call.fraction, count, &value)?,
+                _ => call.result(count, &|at| self.values.get(rows[at] as usize))?,
             });
         }
         Ok(results.finish())

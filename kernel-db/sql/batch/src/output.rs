@@ -20,8 +20,10 @@ use kernel_sql_types::Value;
 use super::evaluate::places_of;
 use super::execute::{Executor, Memory};
 use super::explain::describe;
-use super::plan::{BatchPlan, Planner};
+use super::plan::Planner;
 use super::sort::sorted;
+use super::threads::Surroundings;
+use super::top::{TOP_ROWS_MAX, key_values};
 
 pub struct Output<'q> {
     /// Its places are those of the row, from `base` on.
@@ -49,8 +51,19 @@ impl<'q> Output<'q> {
         let mut executor = Executor { frame, ctx, memory };
         let mut needed = places_of(plan.sort.iter().map(|(key, ..)| key));
         needed.extend(plan.needed.iter().chain(&plan.order));
-        let batch = executor.collect(&plan.root, &needed, Vec::new())?;
-        let order = order(&plan, &batch, limit.map(|own| own.rows()), &mut executor)?;
+        let mut keys = plan.sort.clone();
+        keys.extend((plan.order.iter()).map(|place| (Expr::Column(*place), false, false)));
+        let wanted = limit
+            .filter(|_| !plan.sort.is_empty())
+            .map(|limit| limit.rows());
+        let batch = match wanted {
+            Some(count @ 1..=TOP_ROWS_MAX) => {
+                executor.collect_first(&plan.root, &needed, &keys, count)?
+            }
+            _ => executor.collect(&plan.root, &needed, Vec::new())?,
+        };
+        let values = Surroundings::of(ctx).enter(|ctx| key_values(&keys, &batch, ctx))?;
+        let order = sorted(&values, batch.rows, wanted, ctx)?;
         if let Some(actuals) = ctx.statement.as_mut().and_then(|own| own.actuals.as_mut()) {
             actuals.set_batch_plan(query, describe(&plan, true));
         }
@@ -112,24 +125,4 @@ impl<'q> Output<'q> {
         }
         Ok(())
     }
-}
-
-/// The rows in the order of their output. With `wanted`, only so many of the first ones are needed.
-fn order(
-    plan: &BatchPlan<'_>,
-    batch: &Batch,
-    wanted: Option<usize>,
-    executor: &mut Executor<'_, '_>,
-) -> Result<Vec<u32>> {
-    let exprs = Vec::from_iter(plan.sort.iter().map(|(key, ..)| key.clone()));
-    let values = executor
-        .evaluate(&exprs, batch)?
-        .into_iter()
-        .zip(&plan.sort);
-    let mut keys = Vec::from_iter(values.map(|(own, (_, desc, first))| (own, *desc, *first)));
-    for place in &plan.order {
-        keys.push((batch.column(*place)?.clone(), false, false));
-    }
-    let wanted = wanted.filter(|_| !exprs.is_empty());
-    sorted(&keys, batch.rows, wanted, executor.ctx)
 }

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kernel_base::error::Result;
-use kernel_sql_columns::{Batch, BooleanBuffer, KeyFilter, Places, Vector};
+use kernel_sql_columns::{Batch, BooleanBuffer, KeyFilter, PackedBatch, Places, Vector};
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::exec::spill::put_key;
 use kernel_sql_engine::plan::Expr;
 
+use super::bounds::Known;
 use super::evaluate::{all_values, is_too_large, passing, values};
 use super::hash_join::{Emit, HashJoin};
+use super::selection::Selection;
 
 /// Each with the place whose values it tests.
 pub type KeyFilters = Vec<(usize, Arc<KeyFilter>)>;
@@ -32,6 +34,56 @@ pub enum Stage<'p> {
     },
     /// For EXPLAIN ANALYZE.
     Count(&'p AtomicU64),
+}
+
+/// The bounds of what the stages make of a row group. None if they pass none of its rows.
+pub fn known_after<'g>(stages: &[Stage<'_>], group: &'g PackedBatch) -> Option<Known<'g>> {
+    let mut known = Known::of(group);
+    for stage in stages {
+        match stage {
+            Stage::Filter {
+                keys, conditions, ..
+            } => {
+                let mut keys = keys.iter();
+                let may_pass = keys.all(|(place, filter)| filter.may_pass(known.place(*place)))
+                    && conditions.iter().all(|condition| known.may_hold(condition));
+                may_pass.then_some(())?;
+            }
+            Stage::Project { exprs, .. } => {
+                for (place, expr) in exprs {
+                    known.compute(*place, expr);
+                }
+            }
+            // A join adds places, and leaves those of the probing rows as they are.
+            Stage::Join { .. } | Stage::Count(_) => {}
+        }
+    }
+    Some(known)
+}
+
+/// As [`push`], for a row group.
+pub fn push_packed(
+    stages: &[Stage<'_>],
+    group: &PackedBatch,
+    ctx: &mut ExecCtx<'_>,
+    sink: &mut Emit<'_>,
+) -> Result<()> {
+    if let [
+        Stage::Filter {
+            keys,
+            conditions,
+            needed,
+        },
+        later @ ..,
+    ] = stages
+    {
+        match Selection::new(group, keys, conditions, ctx) {
+            // `push` tries again with halves.
+            Err(error) if error.sqlstate() == sqlstate::PROGRAM_LIMIT_EXCEEDED => {}
+            selection => return push(later, selection?.rows(needed)?, ctx, sink),
+        }
+    }
+    push(stages, group.unpack(&group.places())?, ctx, sink)
 }
 
 /// Passes what the stages make of `batch` to `sink`.

@@ -1,6 +1,7 @@
 //! The sources of batches: a table's replicas and partitions, and the rows of the row executor.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kernel_base::error::{Error, Result};
@@ -44,6 +45,7 @@ pub fn scan(
         to: to.clone(),
         columns: columns.clone(),
         quota: Some(pushdown.quota()),
+        skipped: Arc::clone(&scan.skipped),
     };
     let request = Request {
         fragment: Bytes::new(),

@@ -194,6 +194,7 @@ impl Survey {
             to: Bytes::copy_from_slice(&to),
             columns: columns.clone(),
             quota: None,
+            skipped: Arc::default(),
         };
         let new_sample = || Sample::new(columns.iter().map(|own| own.place).collect());
         let source = Source {

@@ -4,7 +4,7 @@
 //! thread never waits for a helper to start, so no query can hold up another one.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::thread::{Scope, ScopedJoinHandle};
 
 use bytes::Bytes;
@@ -12,11 +12,13 @@ use kernel_base::context::Context;
 use kernel_base::error::{Error, Result};
 use kernel_base::pushdown::{Quota, Replica};
 use kernel_base::transaction::Budget;
-use kernel_sql_columns::{Batch, Column, ROW_GROUP_ROWS, TableReader};
+use kernel_sql_columns::{Batch, Column, PackedBatch, ROW_GROUP_ROWS, TableReader};
 use kernel_sql_engine::catalog::Catalog;
 use kernel_sql_engine::exec::{ExecCtx, NoStore, detached_env};
 
-use super::pipeline::{Stage, push};
+use super::bounds::Known;
+use super::pipeline::{Stage, known_after, push, push_packed};
+use super::top::Postponed;
 use crate::pushdown::RemoteRows;
 
 /// Helpers start when the statement's thread has taken so many rows.
@@ -86,10 +88,21 @@ pub struct LocalScan {
     pub columns: Vec<Column>,
     /// None if the rows count towards no limit.
     pub quota: Option<Arc<Quota>>,
+    /// Counts the rows of the row groups that are not unpacked.
+    pub skipped: Arc<AtomicU64>,
 }
 
 pub trait Sink: Send {
     fn add(&mut self, batch: Batch, ctx: &mut ExecCtx<'_>) -> Result<()>;
+    /// The [rank](crate::top) of a row group, whose rows reach the sink with these bounds. Empty if the
+    /// row group should not wait.
+    fn rank(&self, _known: &Known<'_>) -> Vec<u8> {
+        Vec::new()
+    }
+    /// False if it needs no row of a row group with this rank.
+    fn wants(&self, _rank: &[u8]) -> bool {
+        true
+    }
 }
 
 /// What the threads of a pipeline share.
@@ -99,6 +112,8 @@ struct Work<'w> {
     scan: Option<&'w LocalScan>,
     /// For each replica, the key of its next rows.
     cursors: Vec<Mutex<Option<Bytes>>>,
+    postponed: Mutex<Postponed>,
+    /// Those that the stages have got.
     rows: AtomicU64,
     has_failed: AtomicBool,
 }
@@ -117,6 +132,7 @@ pub fn run<S: Sink>(
         batches: Mutex::new(source.batches.iter().flat_map(pieces).rev().collect()),
         scan,
         cursors: starts.map(|from| Mutex::new(Some(from.clone()))).collect(),
+        postponed: Mutex::default(),
         rows: AtomicU64::new(0),
         has_failed: AtomicBool::new(false),
     };
@@ -148,7 +164,9 @@ pub fn run<S: Sink>(
         sinks.extend(ended.map(|sink| sink.unwrap_or_else(panicked)));
         sinks.into_iter().collect::<Result<Vec<S>>>()
     })?;
-    ctx.steps(work.rows.into_inner()).map(|()| sinks)
+    // The steps say how many rows the row executor would read, so the skipped ones count.
+    let skipped = scan.map_or(0, |scan| scan.skipped.load(Ordering::Relaxed));
+    ctx.steps(work.rows.into_inner() + skipped).map(|()| sinks)
 }
 
 fn start_helpers<'s, T: Send + 's>(
@@ -182,12 +200,84 @@ impl Work<'_> {
         ctx: &mut ExecCtx<'_>,
         before: &mut dyn FnMut(),
     ) -> Result<()> {
-        self.rows.fetch_add(batch.rows as u64, Ordering::Relaxed);
-        ctx.steps(batch.rows as u64 + 1)?;
+        self.count(batch.rows, ctx)?;
         before();
         push(self.stages, batch, ctx, &mut |made, ctx| {
             sink.add(made, ctx)
         })
+    }
+
+    fn count(&self, rows: usize, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        self.rows.fetch_add(rows as u64, Ordering::Relaxed);
+        ctx.steps(rows as u64 + 1)
+    }
+
+    fn skip(&self, group: &PackedBatch, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        if let Some(scan) = self.scan {
+            let rows = group.rows() as u64;
+            scan.skipped.fetch_add(rows, Ordering::Relaxed);
+        }
+        ctx.step()
+    }
+
+    fn take_packed(
+        &self,
+        group: &PackedBatch,
+        sink: &mut dyn Sink,
+        ctx: &mut ExecCtx<'_>,
+        before: &mut dyn FnMut(),
+    ) -> Result<()> {
+        self.count(group.rows(), ctx)?;
+        before();
+        push_packed(self.stages, group, ctx, &mut |made, ctx| {
+            sink.add(made, ctx)
+        })
+    }
+
+    /// Skips, postpones or takes a row group.
+    fn offer(
+        &self,
+        group: PackedBatch,
+        sink: &mut dyn Sink,
+        ctx: &mut ExecCtx<'_>,
+        before: &mut dyn FnMut(),
+    ) -> Result<()> {
+        let rank = known_after(self.stages, &group).map(|known| sink.rank(&known));
+        let Some(rank) = rank.filter(|rank| sink.wants(rank)) else {
+            return self.skip(&group, ctx);
+        };
+        if rank.is_empty() {
+            return self.take_packed(&group, sink, ctx, before);
+        }
+        if !self.postponed().push(rank, group) {
+            self.take_postponed(sink, ctx, before)?;
+        }
+        ctx.step()
+    }
+
+    fn postponed(&self) -> MutexGuard<'_, Postponed> {
+        self.postponed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn take_postponed(
+        &self,
+        sink: &mut dyn Sink,
+        ctx: &mut ExecCtx<'_>,
+        before: &mut dyn FnMut(),
+    ) -> Result<()> {
+        while !self.has_failed.load(Ordering::Relaxed) {
+            let Some((rank, group)) = self.postponed().pop() else {
+                break;
+            };
+            if sink.wants(&rank) {
+                self.take_packed(&group, sink, ctx, before)?;
+            } else {
+                self.skip(&group, ctx)?;
+            }
+        }
+        Ok(())
     }
 
     /// Takes batches until there are none. Each thread begins with another replica, so that they seldom
@@ -222,15 +312,17 @@ impl Work<'_> {
                 let Some(from) = cursor.take().filter(|_| goes_on()) else {
                     break;
                 };
-                let batch;
-                (batch, *cursor) = reader.read(&from, &scan.to, ROW_GROUP_ROWS)?;
+                let group;
+                (group, *cursor) = reader.read(&from, &scan.to, ROW_GROUP_ROWS)?;
                 drop(cursor);
                 if let Some(quota) = &scan.quota {
-                    quota.charge(batch.rows as u64)?;
+                    quota.charge(group.rows() as u64)?;
                 }
-                self.take(batch, sink, ctx, before)?;
+                if group.rows() > 0 {
+                    self.offer(group, sink, ctx, before)?;
+                }
             }
         }
-        Ok(())
+        self.take_postponed(sink, ctx, before)
     }
 }

@@ -102,7 +102,7 @@ impl Builder {
         Ok(())
     }
 
-    fn push_null(&mut self) {
+    pub fn push_null(&mut self) {
         self.rows += 1;
         match &mut self.state {
             State::Nulls => {}
@@ -142,7 +142,7 @@ impl Builder {
 
     /// False if the vector is of another kind.
     #[inline]
-    pub(crate) fn push_string(&mut self, kind: Kind, bytes: &[u8]) -> bool {
+    pub fn push_string(&mut self, kind: Kind, bytes: &[u8]) -> bool {
         match &mut self.state {
             State::Strings(own, strings) if *own == kind => {
                 strings.append_value(bytes);

@@ -14,12 +14,12 @@ use arrow_buffer::{BooleanBuffer, NullBuffer};
 use arrow_ord::cmp;
 use memchr::memmem::Finder;
 
+use crate::vector::DAY_US;
 use crate::{Kind, Vector};
 use kernel_sql_types::compare::compare_floats;
 use kernel_sql_types::numeric::small::SCALE_MAX;
-use kernel_sql_types::{DataType, Value, time};
+use kernel_sql_types::{DataType, Value, interval, time};
 
-const DAY_US: i64 = 86_400_000_000;
 /// Dates within so many days of 1970 are valid timestamps.
 const DAYS_MAX: i64 = 2_000_000;
 
@@ -39,7 +39,19 @@ impl Datum for Operand {
 impl Operand {
     fn of(vector: &Vector) -> Option<Self> {
         let is_scalar = matches!(vector, Vector::Constant(_));
-        match vector.expanded(1).ok()? {
+        let elements = match *vector {
+            // Only comparisons take this kind, and they look at an interval's length alone.
+            Vector::Constant(Value::Interval {
+                months,
+                days,
+                micros,
+            }) => {
+                let length = i64::try_from(interval::length(months, days, micros)).ok()?;
+                Vector::of_ints(Kind::Elapsed, vec![length])
+            }
+            _ => vector.expanded(1).ok()?,
+        };
+        match elements {
             Vector::Array(kind, array) => Some(Self {
                 kind,
                 array,
@@ -62,12 +74,6 @@ impl Operand {
             self.array = numeric::mul(&self.array, &factor).ok()?;
         }
         Some(self)
-    }
-
-    fn int(&self) -> impl Fn(usize) -> i64 {
-        let values = self.array.as_primitive::<Int64Type>().values();
-        let stride = usize::from(!self.is_scalar);
-        move |row| values[row * stride]
     }
 
     fn float(&self) -> impl Fn(usize) -> f64 {
@@ -125,6 +131,17 @@ pub fn compare(
     kernel(&left, &right).ok()
 }
 
+/// IS DISTINCT FROM.
+pub fn distinct(left: &Vector, right: &Vector, rows: usize) -> Option<BooleanArray> {
+    let is_equal = rows_where(&compare(Ordering::is_eq, (left, right), rows)?, true);
+    let has_value = |vector: &Vector| match vector {
+        Vector::Constant(value) if !value.is_null() => Some(BooleanBuffer::new_set(rows)),
+        _ => not_null(vector, rows),
+    };
+    let has_any = &has_value(left)? | &has_value(right)?;
+    Some(BooleanArray::new(&has_any & &!&is_equal, None))
+}
+
 /// The operator `symbol` of two numbers or timestamps, whose result has the type `result`.
 pub fn arithmetic(
     (symbol, result): (&str, DataType),
@@ -136,7 +153,7 @@ pub fn arithmetic(
         return float_arithmetic(symbol, &left, &right, rows);
     }
     if (symbol, result) == ("-", DataType::Interval) {
-        return elapsed(&left, &right, rows);
+        return elapsed(&left, &right);
     }
     let is_numeric = result == DataType::Numeric;
     let scales = (left.kind.scale()?, right.kind.scale()?);
@@ -162,18 +179,16 @@ pub fn arithmetic(
 }
 
 /// The intervals between timestamps. None if one of them is infinite.
-fn elapsed(left: &Operand, right: &Operand, rows: usize) -> Option<Vector> {
+fn elapsed(left: &Operand, right: &Operand) -> Option<Vector> {
     let is_timestamp = matches!(left.kind, Kind::Timestamp | Kind::Timestamptz);
     (is_timestamp && left.kind == right.kind).then_some(())?;
-    let (a, b, nulls) = (left.int(), right.int(), nulls_of(left, right));
-    let one = |row: usize| match &nulls {
-        Some(nulls) if nulls.is_null(row) => Some(Value::Null),
-        _ => time::difference(a(row), b(row)).ok(),
+    let is_finite = |operand: &Operand| {
+        let all = operand.array.as_primitive::<Int64Type>().values().iter();
+        all.fold(true, |all, micros| all & time::is_finite(*micros))
     };
-    (0..rows)
-        .map(one)
-        .collect::<Option<_>>()
-        .map(Vector::Values)
+    (is_finite(left) && is_finite(right)).then_some(())?;
+    let micros = numeric::sub(left, right).ok()?;
+    Some(Vector::Array(Kind::Elapsed, micros))
 }
 
 /// None unless every element fits the integer type.
@@ -216,23 +231,35 @@ fn float_arithmetic(symbol: &str, left: &Operand, right: &Operand, rows: usize) 
 
 /// GREATEST or LEAST of vectors of one kind of integers. They ignore NULLs.
 pub fn extreme(is_greatest: bool, operands: &[Vector], rows: usize) -> Option<Vector> {
-    let (mut kind, mut best) = (None, vec![None; rows]);
+    let mut best: Option<(Kind, Int64Array)> = None;
     for operand in operands {
         if matches!(operand, Vector::Constant(Value::Null)) {
             continue;
         }
         let operand = operand.expanded(rows).ok()?;
-        let (own, ints) = operand.ints()?;
-        (*kind.get_or_insert(own) == own).then_some(())?;
-        for (best, int) in best.iter_mut().zip(ints) {
-            *best = match (*best, int) {
-                (Some(a), Some(b)) if is_greatest => Some(i64::max(a, b)),
-                (Some(a), Some(b)) => Some(i64::min(a, b)),
-                (a, b) => a.or(b),
-            };
-        }
+        let (kind, ints) = operand.ints()?;
+        let ints = match &best {
+            None => ints.clone(),
+            Some((earlier, _)) if *earlier != kind => return None,
+            Some((_, best)) if is_greatest => pick(best, ints, i64::max),
+            Some((_, best)) => pick(best, ints, i64::min),
+        };
+        best = Some((kind, ints));
     }
-    Some(Vector::of_ints(kind?, best))
+    best.map(|(kind, ints)| Vector::of_ints(kind, ints))
+}
+
+/// For each row, the better of its two values, or the one that is not NULL.
+fn pick(a: &Int64Array, b: &Int64Array, better: impl Fn(i64, i64) -> i64) -> Int64Array {
+    if a.null_count() == 0 && b.null_count() == 0 {
+        let pairs = a.values().iter().zip(b.values());
+        return Vec::from_iter(pairs.map(|(a, b)| better(*a, *b))).into();
+    }
+    let of_row = |pair| match pair {
+        (Some(a), Some(b)) => Some(better(a, b)),
+        (a, b) => a.or(b),
+    };
+    a.iter().zip(b).map(of_row).collect()
 }
 
 /// A cast to a type without a modifier.
@@ -323,8 +350,10 @@ pub fn rows_where(truths: &BooleanArray, truth: bool) -> BooleanBuffer {
 
 /// A vector of booleans as the values of a condition.
 pub fn truths(vector: &Vector, rows: usize) -> Option<BooleanArray> {
-    match vector.expanded(rows).ok()? {
+    match vector {
         Vector::Array(_, array) => array.as_boolean_opt().cloned(),
+        Vector::Constant(Value::Bool(true)) => Some(BooleanBuffer::new_set(rows).into()),
+        Vector::Constant(Value::Bool(false)) => Some(BooleanBuffer::new_unset(rows).into()),
         Vector::Constant(Value::Null) => Some(BooleanArray::new_null(rows)),
         _ => None,
     }

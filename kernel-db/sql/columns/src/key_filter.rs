@@ -3,7 +3,7 @@
 use arrow_buffer::BooleanBuffer;
 
 use crate::key_table::hashes;
-use crate::{Kind, Vector};
+use crate::{Bounds, Extent, Kind, Vector};
 
 /// The bits of a filter of hashes for each key, and the bounds of all its bits.
 const BITS_PER_KEY: u64 = 16;
@@ -19,10 +19,10 @@ pub struct KeyFilter {
     bits: Vec<u64>,
 }
 
-/// Numerics are left out, because equal ones may have different digits.
+/// Numerics and intervals are left out, because equal ones may have different forms.
 fn integers(vector: &Vector) -> Option<&[i64]> {
     match vector.ints()? {
-        (Kind::Decimal(_), _) => None,
+        (Kind::Decimal(_) | Kind::Elapsed, _) => None,
         (_, ints) => Some(ints.values()),
     }
 }
@@ -54,7 +54,30 @@ impl KeyFilter {
         word.is_some_and(|word| word >> (bit % 64) & 1 == 1)
     }
 
+    /// False if no value within the bounds passes.
+    pub fn may_pass(&self, bounds: &Bounds) -> bool {
+        let (Some(least), Extent::Between(low, high)) = (self.least, &bounds.extent) else {
+            return true;
+        };
+        let ends = Vector::from_iter([low.clone(), high.clone()]);
+        let Some(&[low, high]) = integers(&ends) else {
+            return true;
+        };
+        let word_of = |int: i64| (int.max(least).abs_diff(least) / 64) as usize;
+        let words = self.bits.iter().take(word_of(high).saturating_add(1));
+        high >= least && words.skip(word_of(low)).any(|word| *word != 0)
+    }
+
     pub fn passes(&self, values: &Vector, rows: usize) -> BooleanBuffer {
+        if let Vector::Constant(value) = values
+            && rows > 1
+        {
+            let one = Vector::from_iter([value.clone()]);
+            if self.passes(&one, 1).value(0) {
+                return BooleanBuffer::new_set(rows);
+            }
+            return BooleanBuffer::new_unset(rows);
+        }
         match (self.least, integers(values)) {
             (Some(least), Some(ints)) => BooleanBuffer::collect_bool(rows, |at| {
                 self.has(ints[at].wrapping_sub(least) as u64)

@@ -6,9 +6,9 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use arrow_array::Array;
+use arrow_buffer::BooleanBuffer;
 
-use crate::{KeyIndex, Kind, Vector, mix};
+use crate::{KeyIndex, Kind, Vector, kernels, mix};
 use kernel_sql_types::Value;
 use kernel_sql_types::compare::{GroupKey, unpadded};
 use kernel_sql_types::numeric::small::Small;
@@ -17,6 +17,7 @@ use kernel_sql_types::numeric::small::Small;
 pub const NO_KEY: u32 = u32::MAX;
 
 const SLOTS_MIN: usize = 16;
+const ANY_WIDTH: usize = usize::MAX;
 const NUMBERED: u64 = 1 << 63;
 /// The word of a value that the dictionary lacks.
 const UNKNOWN: u64 = u64::MAX;
@@ -84,21 +85,47 @@ impl KeyTable {
     }
 
     pub fn insert(&mut self, columns: &[Vector], rows: usize) -> Inserted {
+        if rows > 1 && are_constant(columns) {
+            let Inserted { keys, new } = self.insert(columns, 1);
+            let keys = vec![keys[0]; rows];
+            return Inserted { keys, new };
+        }
         let (shape, dictionary) = ((self.width, self.nulls_are_equal), &mut self.dictionary);
         let words = Words::of(columns, rows, shape, &mut |bytes| {
             let known = dictionary.get(bytes);
             NUMBERED | known.unwrap_or_else(|| dictionary.insert(bytes)) as u64
         });
         let mut new = Vec::new();
-        let keys = words.map(rows, self.width, |row, key| {
+        let keys = match self.width {
+            1 => self.insert_words::<1>(&words, rows, &mut new),
+            2 => self.insert_words::<2>(&words, rows, &mut new),
+            3 => self.insert_words::<3>(&words, rows, &mut new),
+            4 => self.insert_words::<4>(&words, rows, &mut new),
+            _ => self.insert_words::<ANY_WIDTH>(&words, rows, &mut new),
+        };
+        Inserted { keys, new }
+    }
+
+    /// With a constant width, the compiler unrolls the loops over a key's words.
+    fn insert_words<const WIDTH: usize>(
+        &mut self,
+        words: &Words,
+        rows: usize,
+        new: &mut Vec<u32>,
+    ) -> Vec<u32> {
+        let width = if WIDTH == ANY_WIDTH {
+            self.width
+        } else {
+            WIDTH
+        };
+        words.map(rows, width, |row, key| {
             let (slot, number) = self.locate(key);
             if number != NO_KEY {
                 return number;
             }
             new.push(row as u32);
             self.add(slot, key)
-        });
-        Inserted { keys, new }
+        })
     }
 
     /// The number of each row's key.
@@ -111,20 +138,21 @@ impl KeyTable {
         words.map(rows, self.width, |_, key| self.locate(key).1)
     }
 
+    /// `width` is that of the table. The caller may know it as a constant.
     #[inline]
-    fn key(&self, number: u32) -> &[u64] {
-        &self.words[number as usize * self.width..][..self.width]
+    fn key(&self, number: u32, width: usize) -> &[u64] {
+        &self.words[number as usize * width..][..width]
     }
 
     /// The key's slot and number, or a free slot and `NO_KEY`.
-    #[inline]
+    #[inline(always)]
     fn locate(&self, key: &[u64]) -> (usize, u32) {
         let mask = self.slots.len() - 1;
         let hash = key.iter().fold(self.seed, |hash, word| mix(hash ^ word));
         let mut slot = mix(hash) as usize & mask;
         loop {
             let number = self.slots[slot];
-            if number == NO_KEY || is_same(self.key(number), key) {
+            if number == NO_KEY || is_same(self.key(number, key.len()), key) {
                 return (slot, number);
             }
             slot = (slot + 1) & mask;
@@ -138,12 +166,17 @@ impl KeyTable {
         if 2 * self.count > self.slots.len() {
             self.slots = vec![NO_KEY; 4 * self.slots.len()];
             for number in 0..self.count as u32 {
-                let (slot, _) = self.locate(self.key(number));
+                let (slot, _) = self.locate(self.key(number, self.width));
                 self.slots[slot] = number;
             }
         }
         number
     }
+}
+
+fn are_constant(columns: &[Vector]) -> bool {
+    let is_constant = |column| matches!(column, &Vector::Constant(_));
+    columns.iter().all(is_constant)
 }
 
 /// Keys have few words, for which this is faster than a call of `memcmp`.
@@ -162,10 +195,14 @@ impl Words {
         let (mut words, mut has_null) = (vec![0; rows * width], Vec::new());
         for (at, column) in columns.iter().enumerate().filter(|_| rows > 0) {
             fill(words[at..].iter_mut().step_by(width), column, dictionary);
-            if matches!(column, Vector::Array(_, array) if array.null_count() == 0) {
+            if !column.may_have_nulls() {
                 continue;
             }
-            for row in (0..rows).filter(|row| column.is_null(*row)) {
+            let nulls = match kernels::not_null(column, rows) {
+                Some(has_value) => !&has_value,
+                None => BooleanBuffer::collect_bool(rows, |row| column.is_null(row)),
+            };
+            for row in nulls.set_indices() {
                 words[row * width + at] = 0;
                 if nulls_are_equal {
                     words[row * width + columns.len() + at / 64] |= 1 << (at % 64);
@@ -179,25 +216,26 @@ impl Words {
     }
 
     /// Calls `number` for each row whose key differs from that of the row before.
-    #[inline]
+    #[inline(always)]
     fn map(
         &self,
         rows: usize,
         width: usize,
         mut number: impl FnMut(usize, &[u64]) -> u32,
     ) -> Vec<u32> {
+        let mut numbers = vec![NO_KEY; rows];
         let mut last: Option<(&[u64], u32)> = None;
-        let of_row = |row: usize| {
+        for (row, found) in numbers.iter_mut().enumerate() {
             if self.has_null.get(row) == Some(&true) {
-                return NO_KEY;
+                continue;
             }
             let key = &self.words[row * width..][..width];
-            match last {
-                Some((before, number)) if is_same(before, key) => number,
+            *found = match last {
+                Some((before, number)) if is_same(key, before) => number,
                 _ => last.insert((key, number(row, key))).1,
-            }
-        };
-        (0..rows).map(of_row).collect()
+            };
+        }
+        numbers
     }
 }
 
@@ -214,7 +252,8 @@ fn fill<'w>(
                     .unwrap_or_else(|| word_of(&Value::numeric(small.into()), dictionary));
             }
         }
-        (Some((_, ints)), ..) => {
+        // An interval must get the same word as in a list of values.
+        (Some((kind, ints)), ..) if kind != Kind::Elapsed => {
             (words.zip(ints.values())).for_each(|(word, int)| *word = *int as u64);
         }
         (_, Some((_, strings)), _) => {

@@ -6,12 +6,14 @@
 //! This crate knows no plan and no catalogue.
 
 mod batch;
+mod bounds;
 mod builder;
 pub mod kernels;
 mod key_filter;
 mod key_index;
 mod key_table;
 mod packed;
+mod packed_batch;
 mod reader;
 mod sample;
 mod vector;
@@ -19,10 +21,12 @@ mod vector;
 pub use arrow_array::BooleanArray;
 pub use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, NullBuffer};
 pub use batch::{Batch, Places, selected};
+pub use bounds::{Bounds, Extent};
 pub use builder::Builder;
 pub use key_filter::KeyFilter;
 pub use key_index::KeyIndex;
 pub use key_table::{Inserted, KeyTable, NO_KEY};
+pub use packed_batch::PackedBatch;
 pub use reader::{Column, KEY, ROW_GROUP_ROWS, TableReader};
 pub use sample::Sample;
 pub use vector::{Kind, Vector};

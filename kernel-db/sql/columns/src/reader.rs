@@ -8,8 +8,8 @@ use std::sync::Arc;
 use arrow_array::{Array, BinaryViewArray};
 use bytes::Bytes;
 
-use crate::packed::Packed;
-use crate::{Batch, Builder, Kind, Vector};
+use crate::packed::PackedColumn;
+use crate::{Builder, Kind, PackedBatch, Vector};
 use kernel_base::column_cache::{Found, RowGroup, TableCache};
 use kernel_base::error::{Error, Result};
 use kernel_base::head;
@@ -56,7 +56,7 @@ type TakeRow<'t> = dyn FnMut(&[u8], &[u8]) -> Result<bool> + 't;
 struct Decoded {
     keys: BinaryViewArray,
     /// In the order of their fields.
-    columns: Vec<(Column, Arc<Packed>)>,
+    columns: Vec<(Column, Arc<PackedColumn>)>,
 }
 
 pub struct TableReader<'r> {
@@ -98,7 +98,12 @@ impl<'r> TableReader<'r> {
 
     /// The first rows of a range with their keys, and the key at which the next ones start. `limit`
     /// bounds only the rows that are not cached.
-    pub fn read(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<(Batch, Option<Bytes>)> {
+    pub fn read(
+        &mut self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+    ) -> Result<(PackedBatch, Option<Bytes>)> {
         self.has_stored = false;
         let found = self.cache.as_ref().map(|cache| cache.find(from));
         let (end, decoded) = match found.unwrap_or(Found::Gap { to: None }) {
@@ -109,16 +114,19 @@ impl<'r> TableReader<'r> {
             }
         };
         let [start, stop] = [from, to].map(|key| position(&decoded.keys, key));
-        let rows = stop - start;
-        let keys = Vector::Array(Kind::Bytea, Arc::new(decoded.keys.slice(start, rows)));
-        let mut columns = vec![(KEY, keys)];
+        let mut columns = Vec::with_capacity(self.columns.len());
         for column in self.columns {
             let missing = || Error::internal("a row group lacks a column");
             let packed = decoded.get(column).ok_or_else(missing)?;
-            columns.push((column.place, packed.unpack(start, rows)?));
+            columns.push((column.place, Arc::clone(packed)));
         }
+        let batch = PackedBatch {
+            keys: decoded.keys.slice(start, stop - start),
+            columns,
+            start,
+        };
         let resume = (end[..] < *to).then(|| Bytes::copy_from_slice(from.max(&end)));
-        Ok((Batch { rows, columns }, resume))
+        Ok((batch, resume))
     }
 
     /// The rows of a cached group at the reader's snapshot, and the end of their range.
@@ -164,10 +172,12 @@ impl<'r> TableReader<'r> {
         let cache = self.cache.as_ref().filter(|_| limit >= ROW_GROUP_ROWS);
         let is_kept = cache.is_some_and(|cache| cache.admits(from, &end));
         let (keys, vectors) = decode(&self.stored, &new)?;
-        let packed = vectors.iter().map(|vector| match is_kept {
-            true => Packed::new(vector),
-            false => Packed::Plain(vector.compact()),
-        });
+        let pack = if is_kept {
+            PackedColumn::new
+        } else {
+            PackedColumn::unpacked
+        };
+        let packed = vectors.iter().map(pack);
         let columns = new.iter().copied().cloned().zip(packed.map(Arc::new));
         let mut decoded = Decoded {
             keys: strings_of(&keys.compact()),
@@ -226,7 +236,7 @@ impl<'r> TableReader<'r> {
         };
         let mut columns = Vec::with_capacity(old.columns.len());
         for ((column, old), new) in old.columns.iter().zip(new) {
-            let packed = Packed::new(&merged(old.unpack(0, count)?, new)?);
+            let packed = PackedColumn::new(&merged(old.unpack(0, count)?, new)?);
             columns.push((column.clone(), Arc::new(packed)));
         }
         let old_keys = Vector::Array(Kind::Bytea, Arc::new(old.keys.clone()));
@@ -249,13 +259,18 @@ impl<'r> TableReader<'r> {
     }
 
     /// Calls `f` with the key and the stored row of each of `keys`, until it returns false. They ascend, and
-    /// are among the `scanned` rows of the last batch.
+    /// are among the last `scanned` rows that this reader has returned.
     pub fn stored_rows(
         &mut self,
         (keys, scanned): (&[&[u8]], usize),
         f: &mut TakeRow<'_>,
     ) -> Result<()> {
-        if !self.has_stored && keys.len() * LOOKUP_ROWS <= scanned {
+        let Some((first, last)) = keys.first().zip(keys.last()) else {
+            return Ok(());
+        };
+        let first_stored = self.stored.rows().next().map(|(key, _)| key);
+        let mut is_read = self.has_stored && first_stored.is_some_and(|key| key <= *first);
+        if !is_read && keys.len() * LOOKUP_ROWS <= scanned {
             for key in keys {
                 if !f(key, &self.lookup(key, self.fields)?.ok_or_else(vanished)?)? {
                     break;
@@ -263,11 +278,8 @@ impl<'r> TableReader<'r> {
             }
             return Ok(());
         }
-        let Some((first, last)) = keys.first().zip(keys.last()) else {
-            return Ok(());
-        };
         let (mut keys, end) = (keys.iter().peekable(), [last, &[0][..]].concat());
-        let (mut resume, mut is_read) = (Some(first.to_vec()), self.has_stored);
+        let mut resume = Some(first.to_vec());
         while let Some(from) = resume.take() {
             if !std::mem::take(&mut is_read) {
                 resume = (self.replica).read(&from, &end, ROW_GROUP_ROWS, &mut self.stored)?;
@@ -283,9 +295,9 @@ impl<'r> TableReader<'r> {
 }
 
 impl Decoded {
-    fn get(&self, column: &Column) -> Option<&Packed> {
+    fn get(&self, column: &Column) -> Option<&Arc<PackedColumn>> {
         let found = self.columns.iter().find(|(own, _)| own.is_same(column));
-        found.map(|(_, packed)| &**packed)
+        found.map(|(_, packed)| packed)
     }
 }
 
@@ -295,6 +307,13 @@ fn vanished() -> Error {
 
 /// The number of keys before `key`.
 fn position(keys: &BinaryViewArray, key: &[u8]) -> usize {
+    // Most row groups lie wholly inside the range of their scan.
+    if keys.is_empty() || key <= keys.value(0) {
+        return 0;
+    }
+    if keys.value(keys.len() - 1) < key {
+        return keys.len();
+    }
     let (mut low, mut high) = (0, keys.len());
     while low < high {
         let middle = low + (high - low) / 2;

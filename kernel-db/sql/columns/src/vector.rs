@@ -16,6 +16,7 @@ use kernel_sql_types::{DataType, Value};
 /// The memory of a byte string's view, and of any other value in an array.
 const VIEW_BYTES: usize = 16;
 const WORD_BYTES: usize = 8;
+pub(crate) const DAY_US: i64 = 86_400_000_000;
 
 /// What the elements of an array stand for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +33,8 @@ pub enum Kind {
     Time,
     Timestamp,
     Timestamptz,
+    /// The microseconds of intervals between timestamps, whose whole days are split off.
+    Elapsed,
     // These are all `BinaryViewArray`s.
     Text,
     /// Values of `char(n)` without their padding, which gives each this many characters.
@@ -78,6 +81,11 @@ impl Kind {
             Self::Time => Value::Time(int),
             Self::Timestamp => Value::Timestamp(int),
             Self::Timestamptz => Value::Timestamptz(int),
+            Self::Elapsed => Value::Interval {
+                months: 0,
+                days: (int / DAY_US) as i32,
+                micros: int % DAY_US,
+            },
             _ => Value::Int8(int),
         }
     }
@@ -212,7 +220,12 @@ impl Vector {
         };
         let mut one = Builder::default();
         one.push(value.clone());
-        one.finish().take(&vec![0; rows])
+        let one = one.finish();
+        match one.ints() {
+            _ if rows == 1 => Ok(one),
+            Some((kind, int)) => Ok(Self::of_ints(kind, vec![int.value(0); rows])),
+            None => one.take(&vec![0; rows]),
+        }
     }
 
     /// Each part comes with its number of rows.

@@ -24,6 +24,7 @@ use kernel_sql_engine::exec::{ExecCtx, Frame};
 use kernel_sql_engine::plan::{Expr, Grouping, Query, QueryBody, Step, WindowCall};
 
 use super::evaluate::places_of;
+use super::top::OrderKey;
 pub use node::{Group, Join, Node, Operator, RowSource, Scan};
 
 pub struct BatchPlan<'q> {
@@ -33,9 +34,8 @@ pub struct BatchPlan<'q> {
     pub width: usize,
     /// Those of its places that anything reads.
     pub needed: Places,
-    /// The keys of ORDER BY, if they can be computed here: each with whether it descends, and whether its
-    /// NULLs come first.
-    pub sort: Vec<(Expr, bool, bool)>,
+    /// The keys of ORDER BY, if they can be computed here.
+    pub sort: Vec<OrderKey>,
     /// The places that order the rows otherwise.
     pub order: Vec<usize>,
     /// What is left to the row executor: conditions on that row, a grouping, and then windows.

@@ -1,5 +1,6 @@
 //! The operators of a batch plan.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use kernel_sql_columns::Places;
@@ -64,6 +65,8 @@ pub struct Scan<'q> {
     pub is_by_rows: bool,
     /// The step's own access path is tried first, for up to so many rows.
     pub lookups_max: Option<u64>,
+    /// The rows of the row groups that it has skipped by their bounds.
+    pub skipped: Arc<AtomicU64>,
 }
 
 impl Scan<'_> {

@@ -1,6 +1,6 @@
 //! The sources of FROM as nodes, and the estimates of tables.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use kernel_sql_columns::{Batch, BooleanBuffer, Places};
 use kernel_sql_engine::catalog::Table;
@@ -151,6 +151,7 @@ impl Planner<'_, '_> {
             is_by_rows: matches!(guard, Some(None)) || !has_pushdown,
             conditions: guard.flatten().into_iter().collect(),
             lookups_max: None,
+            skipped: Arc::default(),
         };
         let order = table.primary_key.iter().map(|at| base + at);
         let (order, places) = (

@@ -19,6 +19,7 @@ use kernel_sql_types::codec::{row, value};
 use super::partial::{call_of, signature_of};
 use super::{expr, malformed};
 use crate::groups::Call;
+use crate::top::OrderKey;
 
 /// No query has a wider row.
 const WIDTH_MAX: usize = 1 << 20;
@@ -47,8 +48,7 @@ pub enum Output {
 
 pub struct Top {
     pub count: usize,
-    /// (key, descending, nulls first).
-    pub keys: Vec<(Expr, bool, bool)>,
+    pub keys: Vec<OrderKey>,
     /// The rest of the select list, which is evaluated only for its errors.
     pub checks: Vec<Expr>,
 }

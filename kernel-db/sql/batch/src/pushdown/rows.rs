@@ -20,9 +20,8 @@ use kernel_sql_types::codec::row;
 
 use super::fragment::{Fragment, Output, Reader, Top};
 use super::{expr, malformed, plan};
+use crate::top::TOP_ROWS_MAX;
 
-/// With a larger LIMIT, a slice would drop too few rows to pay for sorting them.
-const TOP_ROWS_MAX: usize = 10_000;
 /// Partitions read ahead until they have this much waiting.
 const WAITING_BYTES_MAX: usize = 64 << 10;
 /// After a slice of this many rows without a match, the other partitions read ahead.

@@ -11,7 +11,7 @@ use kernel_base::error::Result;
 use kernel_base::pushdown::{Replica, Slice};
 use kernel_base::transaction::Budget;
 use kernel_sql_columns::{
-    Batch, BooleanBuffer, Column, KEY, ROW_GROUP_ROWS, TableReader, selected,
+    Batch, BooleanBuffer, Column, KEY, PackedBatch, ROW_GROUP_ROWS, TableReader, selected,
 };
 use kernel_sql_engine::exec::ExecCtx;
 use kernel_sql_engine::plan::Expr;
@@ -21,6 +21,7 @@ use super::fragment::{Fragment, Output};
 use super::malformed;
 use super::partial::PartialGroups;
 use super::top::TopRows;
+use crate::bounds::Known;
 use crate::evaluate::{passing, places_of};
 use crate::threads::Surroundings;
 
@@ -48,11 +49,24 @@ pub struct Limits {
 
 /// What a slice does with its rows.
 pub(super) trait Operator {
+    /// Sees each row group that has rows before it is unpacked. Returns true if `add` need not get them.
+    fn postpone(&mut self, _group: &PackedBatch, _ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        Ok(false)
+    }
     /// Takes the next rows of the scan, which have not been filtered.
     fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()>;
     /// Called after the rows of each read, of which there were `scanned`. Returns the key to resume at, if
     /// the output has no room for all of them.
     fn flush(&mut self, _reader: &mut TableReader<'_>, _scanned: usize) -> Result<Option<Bytes>> {
+        Ok(None)
+    }
+    /// As `flush`, after the last read. `scanned` counts all rows of the slice.
+    fn complete(
+        &mut self,
+        _reader: &mut TableReader<'_>,
+        _scanned: usize,
+        _ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Bytes>> {
         Ok(None)
     }
     /// About the size of the output so far.
@@ -66,7 +80,7 @@ pub(super) fn key_of(batch: &Batch, row: usize) -> Result<&[u8]> {
 }
 
 /// The rows that meet the filter.
-pub(super) fn filtered(filter: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<u32>> {
+fn filtered(filter: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<u32>> {
     passing(filter, batch, BooleanBuffer::new_set(batch.rows), ctx).map(|mask| selected(&mask))
 }
 
@@ -175,6 +189,20 @@ pub fn run_slice(
     cancel: Arc<AtomicBool>,
 ) -> Result<Slice> {
     let fragment = &Fragment::decode(fragment)?;
+    let surroundings = Surroundings {
+        context: fragment.context.clone(),
+        wall_us: fragment.wall_us,
+        budget: Budget::until(cancel),
+    };
+    surroundings.enter(|ctx| run(fragment, input, limits, ctx))
+}
+
+pub(super) fn run(
+    fragment: &Fragment,
+    input: Input<'_>,
+    limits: Limits,
+    ctx: &mut ExecCtx<'_>,
+) -> Result<Slice> {
     let mut read = places_of(&fragment.filter);
     let mut operator: Box<dyn Operator> = match &fragment.output {
         Output::Rows => Box::new(AllRows {
@@ -202,16 +230,13 @@ pub fn run_slice(
     if limits.rows >= ROW_GROUP_ROWS && !sends_all {
         reader = reader.cached(input.range.0)?;
     }
-    let surroundings = Surroundings {
-        context: fragment.context.clone(),
-        wall_us: fragment.wall_us,
-        budget: Budget::until(cancel),
-    };
-    surroundings.enter(|ctx| scan(&mut reader, &mut *operator, (input, limits), ctx))
+    let filter = fragment.filter.as_ref();
+    scan(&mut reader, filter, &mut *operator, (input, limits), ctx)
 }
 
 fn scan(
     reader: &mut TableReader<'_>,
+    filter: Option<&Expr>,
     operator: &mut dyn Operator,
     (input, limits): (Input<'_>, Limits),
     ctx: &mut ExecCtx<'_>,
@@ -219,10 +244,19 @@ fn scan(
     let mut resume = Some(Bytes::copy_from_slice(input.range.0));
     let (mut scanned, mut piece, mut is_over) = (0, PIECE_ROWS_FIRST, false);
     while let Some(from) = resume.take_if(|_| !is_over) {
-        let (batch, mut done);
-        let limit = ROW_GROUP_ROWS.min(limits.rows);
-        ((batch, resume), done) = (reader.read(&from, input.range.1, limit)?, 0);
+        let group;
+        (group, resume) = reader.read(&from, input.range.1, ROW_GROUP_ROWS.min(limits.rows))?;
+        let may_pass = filter.is_none_or(|filter| Known::of(&group).may_hold(filter));
+        let is_done = group.rows() == 0 || !may_pass || operator.postpone(&group, ctx)?;
         is_over = (input.is_due)();
+        if is_done {
+            ctx.step()?;
+            scanned += group.rows();
+            is_over |= scanned >= limits.rows;
+            continue;
+        }
+        let batch = group.unpack(&group.places())?;
+        let mut done = 0;
         while done < batch.rows {
             let (rows, before) = (piece.min(batch.rows - done), ctx.env.budget.used());
             operator.add(&batch.slice(done, rows), ctx)?;
@@ -247,6 +281,7 @@ fn scan(
         scanned += done;
         is_over |= scanned >= limits.rows || operator.bytes() > limits.output_bytes;
     }
+    let resume = operator.complete(reader, scanned, ctx)?.or(resume);
     Ok(Slice {
         output: operator.finish()?.into(),
         scanned: scanned as u64,

@@ -1,37 +1,45 @@
 //! Top-N in a partition: only the rows of a slice that sort first are sent.
+//!
+//! The slice finds their keys in the columns that the sort reads, and fetches their stored rows last.
+//! It [skips a row group](crate::top) only if the bounds show that no expression fails on its rows.
 
 use bytes::Bytes;
-use kernel_base::error::{Error, Result};
-use kernel_sql_columns::{Batch, TableReader, Vector, kernels, selected};
+use kernel_base::error::Result;
+use kernel_sql_columns::{Batch, BooleanBuffer, KEY, PackedBatch, TableReader};
 use kernel_sql_engine::exec::ExecCtx;
-use kernel_sql_engine::exec::spill::put_sort_key;
-use kernel_sql_types::Value;
 
 use super::fragment::{Fragment, Top};
-use super::malformed;
-use super::slice::{Operator, filtered, isolating_errors, key_of, put_row};
-use crate::evaluate::{all_values, values};
-use crate::sort::sorted;
+use super::slice::{Operator, isolating_errors, key_of, put_row};
+use crate::bounds::Known;
+use crate::evaluate::{all_values, passing, places_of};
+use crate::selection::Selection;
+use crate::top::{Position, Postponed, key_values, promising, rank};
 
-/// A cached row group may stand for rows of any size.
-const COPIED_BYTES_MAX: usize = 256 << 20;
+/// A cached row group may stand for rows of any size. The slice ends before the row that follows so
+/// many bytes, and the next slice finds that row again.
+const COPIED_BYTES_MAX: usize = if cfg!(test) { 64 << 10 } else { 32 << 20 };
 
+#[derive(Clone)]
 struct Candidate {
-    sort_key: Vec<u8>,
-    /// Of rows with equal sort keys, the earlier ones win.
+    position: Position,
     key: Vec<u8>,
-    /// The value of the first sort key. It is NULL for a row that has failed.
-    first: Value,
-    /// Empty until the stored row has been copied.
-    output: Vec<u8>,
+}
+
+impl Candidate {
+    /// Of rows with equal sort keys, the earlier ones win.
+    fn order(&self) -> (&[u8], &[u8]) {
+        (&self.position.sort_key, &self.key)
+    }
 }
 
 pub struct TopRows<'f> {
     fragment: &'f Fragment,
     top: &'f Top,
     candidates: Vec<Candidate>,
-    /// Enough rows are known whose sort keys are at most this. With its first value.
-    cutoff: Option<(Vec<u8>, Value)>,
+    /// Enough rows are known that are not behind this one.
+    cutoff: Option<Candidate>,
+    postponed: Postponed,
+    out: Vec<u8>,
 }
 
 impl<'f> TopRows<'f> {
@@ -41,143 +49,128 @@ impl<'f> TopRows<'f> {
             top,
             candidates: Vec::new(),
             cutoff: None,
+            postponed: Postponed::default(),
+            out: Vec::new(),
         }
     }
 
+    fn wants(&self, sort_key: &[u8], key: &[u8]) -> bool {
+        let cutoff = self.cutoff.as_ref();
+        cutoff.is_none_or(|last| (sort_key, key) < last.order())
+    }
+
+    fn check_and_offer(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let all = BooleanBuffer::new_set(batch.rows);
+        let mask = passing(self.fragment.filter.as_slice(), batch, all, ctx)?;
+        let batch = batch.clone().filter(&mask)?;
+        all_values(&self.top.checks, &batch, ctx)?;
+        self.offer_all(&batch, ctx)
+    }
+
+    /// Takes rows that have passed the filter.
     fn offer_all(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
-        let batch = &batch.take(&filtered(self.fragment.filter.as_slice(), batch, ctx)?)?;
-        all_values(&self.top.checks, batch, ctx)?;
-        let keys = self
-            .top
-            .keys
-            .iter()
-            .map(|(key, ..)| values(key, batch, ctx));
-        let keys = keys.collect::<Result<Vec<_>>>()?;
-        let mut sort_key = Vec::new();
-        for row in self.first_of(self.promising(&keys, batch.rows), &keys, ctx)? {
-            sort_key.clear();
-            for (values, (_, desc, nulls_first)) in keys.iter().zip(&self.top.keys) {
-                put_sort_key(
-                    &mut sort_key,
-                    &values.get(row as usize),
-                    *desc,
-                    *nulls_first,
-                );
-            }
-            if self
-                .cutoff
-                .as_ref()
-                .is_none_or(|(last, _)| sort_key < *last)
-            {
-                let first = keys
-                    .first()
-                    .map_or(Value::Null, |own| own.get(row as usize));
-                self.offer(sort_key.clone(), key_of(batch, row as usize)?, first);
-            }
+        let keys = key_values(&self.top.keys, batch, ctx)?;
+        let cutoff = self.cutoff.as_ref().map(|last| &last.position);
+        for row in promising(&keys, batch.rows, self.top.count, cutoff, ctx)? {
+            let row = row as usize;
+            self.offer(Position::of(&keys, row), key_of(batch, row)?);
         }
         Ok(())
     }
 
-    /// Leaves out the rows whose first key sorts behind the cutoff's.
-    fn promising(&self, keys: &[Vector], rows: usize) -> Vec<u32> {
-        let behind = || {
-            let ((_, last), (_, desc, _)) = (self.cutoff.as_ref()?, self.top.keys.first()?);
-            let is_behind =
-                |order: std::cmp::Ordering| if *desc { order.is_lt() } else { order.is_gt() };
-            kernels::compare(
-                is_behind,
-                (keys.first()?, &Vector::Constant(last.clone())),
-                rows,
-            )
-        };
-        match behind() {
-            Some(behind) => selected(&!&kernels::rows_where(&behind, true)),
-            None => (0..rows as u32).collect(),
+    fn offer(&mut self, position: Position, key: &[u8]) {
+        if !self.wants(&position.sort_key, key) {
+            return;
         }
-    }
-
-    /// The rows that sort first, in their original order. Without this step, every row would become a
-    /// candidate if the rows come in the reverse of the wanted order, as when a query asks for the newest.
-    fn first_of(&self, rows: Vec<u32>, keys: &[Vector], ctx: &mut ExecCtx<'_>) -> Result<Vec<u32>> {
-        if rows.len() / 2 <= self.top.count {
-            return Ok(rows);
-        }
-        let keys = keys.iter().zip(&self.top.keys);
-        let keys = keys.map(|(own, (_, desc, first))| Ok((own.take(&rows)?, *desc, *first)));
-        let keys = keys.collect::<Result<Vec<_>>>()?;
-        let mut first = sorted(&keys, rows.len(), Some(self.top.count), ctx)?;
-        first.sort_unstable();
-        Ok(first.into_iter().map(|at| rows[at as usize]).collect())
-    }
-
-    fn offer(&mut self, sort_key: Vec<u8>, key: &[u8], first: Value) {
-        self.candidates.push(Candidate {
-            sort_key,
-            key: key.to_vec(),
-            first,
-            output: Vec::new(),
-        });
+        let key = key.to_vec();
+        self.candidates.push(Candidate { position, key });
         if self.candidates.len() / 2 >= self.top.count {
             self.prune();
         }
     }
 
     fn prune(&mut self) {
-        if self.candidates.len() > self.top.count {
-            let order =
-                |a: &Candidate, b: &Candidate| (&a.sort_key, &a.key).cmp(&(&b.sort_key, &b.key));
-            let (_, last, _) = (self.candidates).select_nth_unstable_by(self.top.count - 1, order);
-            self.cutoff = Some((last.sort_key.clone(), last.first.clone()));
-            self.candidates.truncate(self.top.count);
+        let count = self.top.count;
+        if self.candidates.len() >= count {
+            let order = |a: &Candidate, b: &Candidate| a.order().cmp(&b.order());
+            let (_, last, _) = self.candidates.select_nth_unstable_by(count - 1, order);
+            self.cutoff = Some(last.clone());
+            self.candidates.truncate(count);
         }
+    }
+
+    fn read_postponed(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let mut needed = places_of(self.top.keys.iter().map(|(key, ..)| key));
+        needed.insert(KEY);
+        self.prune();
+        while let Some((rank, group)) = self.postponed.pop() {
+            if !self.wants(&rank, group.key(0)) {
+                continue;
+            }
+            ctx.steps(group.rows() as u64)?;
+            let filter = self.fragment.filter.as_slice();
+            let batch = Selection::new(&group, &Vec::new(), filter, ctx)?.rows(&needed)?;
+            self.offer_all(&batch, ctx)?;
+            self.prune();
+        }
+        Ok(())
     }
 }
 
 impl Operator for TopRows<'_> {
+    fn postpone(&mut self, group: &PackedBatch, ctx: &mut ExecCtx<'_>) -> Result<bool> {
+        let known = Known::of(group);
+        let rank = rank(&self.top.keys, &known);
+        let keys = self.top.keys.iter().map(|(key, ..)| key);
+        let mut exprs = keys.chain(&self.top.checks).chain(&self.fragment.filter);
+        if rank.is_empty() || exprs.any(|expr| known.bounds(expr).is_none()) {
+            return Ok(false);
+        }
+        if self.wants(&rank, group.key(0)) && !self.postponed.push(rank, group.clone()) {
+            self.read_postponed(ctx)?;
+        }
+        Ok(true)
+    }
+
     /// The empty sort key comes first, so the gateway gets a row that has failed and meets the same error.
     fn add(&mut self, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<()> {
         isolating_errors(batch, &mut |batch, has_failed| {
             if !has_failed {
-                return self.offer_all(batch, ctx);
+                return self.check_and_offer(batch, ctx);
             }
-            self.offer(Vec::new(), key_of(batch, 0)?, Value::Null);
+            self.offer(Position::default(), key_of(batch, 0)?);
             Ok(())
         })
     }
 
-    /// Copies the stored rows of the new candidates.
-    fn flush(&mut self, reader: &mut TableReader<'_>, scanned: usize) -> Result<Option<Bytes>> {
-        self.prune();
-        let mut new = Vec::from_iter(
-            self.candidates
-                .iter_mut()
-                .filter(|own| own.output.is_empty()),
-        );
-        new.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-        let (keys, outputs): (Vec<&[u8]>, Vec<_>) =
-            (new.into_iter().map(|own| (&own.key[..], &mut own.output))).unzip();
-        let (mut outputs, mut bytes) = (outputs.into_iter(), 0);
+    /// Copies the stored rows of the candidates.
+    fn complete(
+        &mut self,
+        reader: &mut TableReader<'_>,
+        scanned: usize,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Bytes>> {
+        self.read_postponed(ctx)?;
+        let mut keys = Vec::from_iter(self.candidates.iter().map(|row| &row.key[..]));
+        keys.sort_unstable();
+        let mut resume = None;
         reader.stored_rows((&keys, scanned), &mut |key, stored| {
-            let out = outputs.next().ok_or_else(malformed)?;
-            put_row(out, &self.fragment.columns, key, stored)?;
-            bytes += out.len();
-            if bytes > COPIED_BYTES_MAX {
-                let message = format!("the first rows of a sort exceed {COPIED_BYTES_MAX} bytes");
-                return Err(Error::limit_exceeded(message).hint("lower the LIMIT"));
+            if self.out.len() > COPIED_BYTES_MAX {
+                resume = Some(Bytes::copy_from_slice(key));
+                return Ok(false);
             }
-            Ok(true)
+            ctx.step()?;
+            put_row(&mut self.out, &self.fragment.columns, key, stored).map(|()| true)
         })?;
-        Ok(None)
+        Ok(resume)
     }
 
     fn bytes(&self) -> usize {
-        let bytes = |own: &Candidate| own.sort_key.len() + own.output.len();
+        let bytes = |row: &Candidate| row.position.sort_key.len();
         self.candidates.iter().map(bytes).sum()
     }
 
     fn finish(&mut self) -> Result<Vec<u8>> {
-        self.candidates.sort_unstable_by(|a, b| a.key.cmp(&b.key));
-        let outputs = self.candidates.iter().flat_map(|own| &own.output);
-        Ok(outputs.copied().collect())
+        Ok(std::mem::take(&mut self.out))
     }
 }

@@ -83,7 +83,7 @@ pub(super) fn of_comparison(left: &Value, right: &Value) -> u64 {
 }
 
 /// To try a pattern at every place of a text.
-pub(super) fn of_search(text: &str, pattern: &str) -> u64 {
+pub fn of_search(text: &str, pattern: &str) -> u64 {
     ((text.len() + 1).saturating_mul(pattern.len() + 1) / TEXT_BYTES_PER_STEP) as u64
 }
 

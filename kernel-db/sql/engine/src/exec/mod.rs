@@ -13,7 +13,7 @@ pub mod branch;
 pub mod capture;
 mod checked_call;
 pub(super) mod compiled;
-mod cost;
+pub mod cost;
 mod counters;
 mod effects;
 pub mod encoded;

@@ -81,6 +81,8 @@ pub struct BatchLine {
     pub estimate: u64,
     /// None if the plan has not run.
     pub rows: Option<u64>,
+    /// Of a scan: the rows of the row groups that it has skipped by their bounds.
+    pub skipped: u64,
     /// Of the first line: the plan computes the window functions of its query.
     pub has_windows: bool,
 }

@@ -185,12 +185,18 @@ impl Writer<'_> {
         let actual = |line: &BatchLine| line.rows.map(|rows| Actual { loops: 1, rows });
         let Some(root) = lines.first() else { return };
         self.line(depth, "Batch Plan", actual(root));
-        self.lines.extend(lines.iter().map(|line| Line {
-            depth: depth + 1 + line.depth,
-            title: line.title.clone(),
-            details: vec![format!("Estimated Rows: {}", line.estimate)],
-            actual: actual(line),
-        }));
+        for line in lines {
+            let mut details = vec![format!("Estimated Rows: {}", line.estimate)];
+            if line.skipped > 0 {
+                details.push(format!("Rows Skipped by Bounds: {}", line.skipped));
+            }
+            self.lines.push(Line {
+                depth: depth + 1 + line.depth,
+                title: line.title.clone(),
+                details,
+                actual: actual(line),
+            });
+        }
     }
 
     fn subplans(&mut self, expr: &Expr, depth: usize) {

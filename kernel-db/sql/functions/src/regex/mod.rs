@@ -1,6 +1,7 @@
 //! Functions and operators of regular expressions. Positions count characters, from 1.
 
 pub mod letters;
+mod matcher;
 mod pattern;
 mod syntax;
 mod unicode;
@@ -14,6 +15,7 @@ use kernel_base::error::{Error, Result};
 use kernel_sql_types::DataType::{Bool, Int4, Text};
 use kernel_sql_types::letters::Mode;
 use kernel_sql_types::{Value, array};
+pub use matcher::Matcher;
 use pattern::{Match, Pattern};
 use syntax::{Options, similar_to_regex};
 
@@ -49,9 +51,7 @@ fn unmarked<'a>(text: &str, pattern: &'a str) -> (&'a str, Options) {
 
 /// Whether the first argument matches the second.
 pub(super) fn is_match(args: &[Value], ignore_case: bool) -> Result<bool> {
-    let (pattern, mut options) = unmarked(args.text(0)?, args.text(1)?);
-    options.ignore_case |= ignore_case;
-    Ok(Pattern::compile(pattern, options)?.is_match(args.text(0)?))
+    Matcher::new(args.text(1)?, ignore_case).is_match(args.text(0)?)
 }
 
 /// Compiles the second argument with the flags at `flags_index`, if the call has them. Also returns
@@ -244,14 +244,8 @@ fn split_to_array(args: &[Value], _: &mut FnCtx<'_>) -> Result<Value> {
     array::value(Text, split(args)?)
 }
 
-/// The first group of the first match, or the whole match if the pattern has no group.
 fn substring(text: &str, pattern: &str) -> Result<Value> {
-    let (pattern, options) = unmarked(text, pattern);
-    let found = Pattern::compile(pattern, options)?.find(text, 0)?;
-    Ok(found
-        .and_then(|found| found.part(1))
-        .map(|part| &text[part])
-        .into())
+    Ok(Matcher::new(pattern, false).substring(text)?.into())
 }
 
 /// The arguments are a SIMILAR TO pattern and an optional escape character.

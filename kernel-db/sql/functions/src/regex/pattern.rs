@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use lru::LruCache;
-use regex::{Regex, RegexBuilder};
+use regex::{CaptureLocations, Regex, RegexBuilder};
 use regex_automata::nfa::thompson::{self, pikevm};
 use regex_automata::{Anchored, Input, MatchKind};
 
@@ -73,6 +73,10 @@ fn build(pattern: &str) -> Result<Regex> {
     })
 }
 
+fn group(locations: &CaptureLocations, number: usize) -> Option<Range<usize>> {
+    locations.get(number).map(|(start, end)| start..end)
+}
+
 impl Pattern {
     pub fn compile(pattern: &str, options: Options) -> Result<Rc<Pattern>> {
         if pattern.len() > PATTERN_BYTES_MAX {
@@ -102,12 +106,45 @@ impl Pattern {
         self.first.is_match(text)
     }
 
+    /// Room for the groups of a match.
+    pub fn locations(&self) -> CaptureLocations {
+        self.first.capture_locations()
+    }
+
     /// The first match that starts at byte `from` or later.
     pub fn find(&self, text: &str, from: usize) -> Result<Option<Match>> {
-        let Some(mut captures) = self.first.captures_at(text, from) else {
+        let mut locations = self.locations();
+        let Some(whole) = self.locate(text, from, &mut locations)? else {
             return Ok(None);
         };
-        let found = captures.get_match().range();
+        let groups = (1..locations.len()).map(|number| group(&locations, number));
+        let groups = groups.collect();
+        Ok(Some(Match { whole, groups }))
+    }
+
+    /// [`Match::part`] 1 of the first match.
+    pub fn first_part(
+        &self,
+        text: &str,
+        locations: &mut CaptureLocations,
+    ) -> Result<Option<Range<usize>>> {
+        Ok(match self.locate(text, 0, locations)? {
+            Some(_) if locations.len() > 1 => group(locations, 1),
+            whole => whole,
+        })
+    }
+
+    /// Returns the first match from byte `from` on, and leaves its groups in `locations`.
+    fn locate(
+        &self,
+        text: &str,
+        from: usize,
+        locations: &mut CaptureLocations,
+    ) -> Result<Option<Range<usize>>> {
+        let Some(found) = self.first.captures_read_at(locations, text, from) else {
+            return Ok(None);
+        };
+        let found = found.range();
         let end = if found.end == text.len() && !self.source.prefers_shortest {
             // No match can be longer.
             found.end
@@ -122,18 +159,14 @@ impl Pattern {
                     self.to_end.get_or_init(|| built)
                 }
             };
-            captures = to_end
-                .captures_at(&text[..end], found.start)
-                .unwrap_or(captures);
+            let mut preferred = to_end.capture_locations();
+            let again = to_end.captures_read_at(&mut preferred, &text[..end], found.start);
+            if again.is_some() {
+                // Both expressions have the same groups.
+                *locations = preferred;
+            }
         }
-        let groups = captures
-            .iter()
-            .skip(1)
-            .map(|group| group.map(|group| group.range()));
-        Ok(Some(Match {
-            whole: found.start..end,
-            groups: groups.collect(),
-        }))
+        Ok(Some(found.start..end))
     }
 
     fn preferred_end(&self, text: &str, start: usize) -> Result<Option<usize>> {
