@@ -14,8 +14,9 @@ use kernel_sql_types::{DataType, Value};
 
 /// Functions that fail for no argument.
 #[rustfmt::skip]
-const TOTAL_FUNCTIONS: [&str; 10] = [
-    "->", "->>", "char_length", "left", "length", "lower", "md5", "right", "starts_with", "upper",
+const TOTAL_FUNCTIONS: [&str; 12] = [
+    "->", "->>", "char_length", "left", "length", "lower", "md5", "right", "starts_with",
+    "unicode lower", "unicode upper", "upper",
 ];
 
 /// The bounds of the places of a row group, and of places that are computed from them.

@@ -57,7 +57,8 @@ impl KeyFilter {
     /// False if no value within the bounds passes.
     pub fn may_pass(&self, bounds: &Bounds) -> bool {
         let (Some(least), Extent::Between(low, high)) = (self.least, &bounds.extent) else {
-            return true;
+            // NULL equals no key.
+            return bounds.extent != Extent::Empty;
         };
         let ends = Vector::from_iter([low.clone(), high.clone()]);
         let Some(&[low, high]) = integers(&ends) else {

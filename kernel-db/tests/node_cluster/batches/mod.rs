@@ -1,5 +1,6 @@
 //! Batch plans and the column cache on real nodes.
 
+mod bounds;
 mod cache;
 mod one_partition;
 mod planning;

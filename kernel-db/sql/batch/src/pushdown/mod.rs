@@ -19,6 +19,8 @@ mod plan;
 mod remote;
 mod rows;
 mod slice;
+#[cfg(test)]
+mod tests;
 mod top;
 
 pub(super) use fragment::columns_of;
