@@ -132,18 +132,26 @@ impl Executor<'_, '_> {
     /// All rows of a node, with those of the places `needed` that it has.
     pub fn collect(&mut self, node: &Node<'_>, needed: &Places, keys: KeyFilters) -> Result<Batch> {
         let needed = &needed.intersection(&node.places).copied().collect();
-        let (batches, memory) = (Vec::new, self.memory);
+        let memory = self.memory;
+        memory.scoped(|| Batch::concat(&self.batches(node, needed, keys)?, needed))
+    }
+
+    /// As `collect`, in the batches that the node has made. It has all places `needed`.
+    fn batches(
+        &mut self,
+        node: &Node<'_>,
+        needed: &Places,
+        keys: KeyFilters,
+    ) -> Result<Vec<Batch>> {
+        let memory = self.memory;
         let new_sink = || Collector {
             needed,
-            batches: batches(),
+            batches: Vec::new(),
             memory,
         };
-        memory.scoped(|| {
-            let Pipeline { source, stages } = self.pipeline(node, needed, keys)?;
-            let sinks = threads::run(source, &stages, &new_sink, self.ctx)?;
-            let batches = Vec::from_iter(sinks.into_iter().flat_map(|sink| sink.batches));
-            Batch::concat(&batches, needed)
-        })
+        let Pipeline { source, stages } = self.pipeline(node, needed, keys)?;
+        let sinks = threads::run(source, &stages, &new_sink, self.ctx)?;
+        Ok(sinks.into_iter().flat_map(|sink| sink.batches).collect())
     }
 
     /// As `collect`, but it may leave out all rows that are not among the first `count` of a sort.
@@ -362,7 +370,19 @@ impl Executor<'_, '_> {
         keys: KeyFilters,
         sink: &mut dyn Sink,
     ) -> Result<()> {
-        let batch = self.collect(node, &union(read, &order.iter().copied().collect()), keys)?;
+        let all = union(read, &order.iter().copied().collect());
+        let all = &all.intersection(&node.places).copied().collect();
+        let mut batches = self.batches(node, all, keys)?;
+        if order_by_keys(&mut batches) {
+            return Surroundings::of(self.ctx).enter(|ctx| {
+                batches.into_iter().try_for_each(|batch| {
+                    ctx.steps(batch.rows as u64)?;
+                    sink.add(batch, ctx)
+                })
+            });
+        }
+        let batch = Batch::concat(&batches, all)?;
+        drop(batches);
         let by = order
             .iter()
             .map(|at| Ok((batch.column(*at)?.clone(), false, false)));
@@ -375,6 +395,19 @@ impl Executor<'_, '_> {
             })
         })
     }
+}
+
+/// Sorts the batches of one table, each of which is in the order of its keys. True if all rows then are,
+/// as those of one partition key. False also for batches without keys.
+fn order_by_keys(batches: &mut [Batch]) -> bool {
+    fn ends(batch: &Batch) -> Option<(&[u8], &[u8])> {
+        let (_, keys) = batch.find(KEY)?.byte_strings()?;
+        let last = batch.rows.checked_sub(1)?;
+        Some((keys.value(0), keys.value(last)))
+    }
+    batches.sort_by(|a, b| ends(a).cmp(&ends(b)));
+    let all = batches.iter().map(ends).collect::<Option<Vec<_>>>();
+    all.is_some_and(|all| all.windows(2).all(|pair| pair[0].1 < pair[1].0))
 }
 
 /// The filters on those places that are plain copies of an input's places, as filters on these.

@@ -96,8 +96,9 @@ impl<'r> TableReader<'r> {
         Ok(self)
     }
 
-    /// The first rows of a range with their keys, and the key at which the next ones start. `limit`
-    /// bounds only the rows that are not cached.
+    /// The first rows of a range with their keys, and the key at which the next ones start. A `limit` of
+    /// [`ROW_GROUP_ROWS`] bounds only the rows that are not cached. A lower one bounds all, and leaves
+    /// the cache as it is.
     pub fn read(
         &mut self,
         from: &[u8],
@@ -106,14 +107,30 @@ impl<'r> TableReader<'r> {
     ) -> Result<(PackedBatch, Option<Bytes>)> {
         self.has_stored = false;
         let found = self.cache.as_ref().map(|cache| cache.find(from));
-        let (end, decoded) = match found.unwrap_or(Found::Gap { to: None }) {
-            Found::Group { group, changed } => self.refresh(&group, &changed, limit)?,
+        let is_short = limit < ROW_GROUP_ROWS;
+        let (mut end, decoded) = match found.unwrap_or(Found::Gap { to: None }) {
+            Found::Group { group, changed } => {
+                let cached = Arc::clone(&group.columns).downcast::<Decoded>();
+                let cached =
+                    cached.map_err(|_| Error::internal("a row group has another format"))?;
+                if changed.is_empty() && cached.has_all(self.columns) {
+                    (group.to.clone(), cached)
+                } else if is_short {
+                    self.load((from, to), limit, None)?
+                } else {
+                    self.refresh(&group, &cached, &changed)?
+                }
+            }
             Found::Gap { to: next } => {
                 let end = next.as_deref().map_or(to, |next| next.min(to));
                 self.load((from, end), limit, None)?
             }
         };
-        let [start, stop] = [from, to].map(|key| position(&decoded.keys, key));
+        let [start, mut stop] = [from, to].map(|key| position(&decoded.keys, key));
+        if is_short && !self.has_stored && stop - start > limit {
+            stop = start + limit;
+            end = Bytes::copy_from_slice(decoded.keys.value(stop));
+        }
         let mut columns = Vec::with_capacity(self.columns.len());
         for column in self.columns {
             let missing = || Error::internal("a row group lacks a column");
@@ -129,31 +146,21 @@ impl<'r> TableReader<'r> {
         Ok((batch, resume))
     }
 
-    /// The rows of a cached group at the reader's snapshot, and the end of their range.
+    /// The rows of a cached group that lacks columns or changes, and the end of their range.
     fn refresh(
         &mut self,
         group: &RowGroup,
+        cached: &Decoded,
         changed: &[Bytes],
-        limit: usize,
     ) -> Result<(Bytes, Arc<Decoded>)> {
-        let cached = Arc::clone(&group.columns).downcast::<Decoded>();
-        let cached = cached.map_err(|_| Error::internal("a row group has another format"))?;
-        let is_complete = self.columns.iter().all(|own| cached.get(own).is_some());
-        if is_complete && changed.is_empty() {
-            return Ok((group.to.clone(), cached));
-        }
         // Rows at the end of a table collect in its last group.
-        if is_complete && group.rows <= 2 * ROW_GROUP_ROWS {
-            let patched = Arc::new(self.patch(&cached, changed)?);
+        if cached.has_all(self.columns) && group.rows <= 2 * ROW_GROUP_ROWS {
+            let patched = Arc::new(self.patch(cached, changed)?);
             self.keep((&group.from, &group.to), &patched);
             return Ok((group.to.clone(), patched));
         }
-        let same_rows = changed.is_empty().then_some(&*cached);
-        self.load(
-            (&group.from, &group.to),
-            limit.max(ROW_GROUP_ROWS),
-            same_rows,
-        )
+        let same_rows = changed.is_empty().then_some(cached);
+        self.load((&group.from, &group.to), ROW_GROUP_ROWS, same_rows)
     }
 
     /// Decodes the first rows of a range. `cached` has other columns of all its rows.
@@ -295,6 +302,10 @@ impl<'r> TableReader<'r> {
 }
 
 impl Decoded {
+    fn has_all(&self, columns: &[Column]) -> bool {
+        columns.iter().all(|column| self.get(column).is_some())
+    }
+
     fn get(&self, column: &Column) -> Option<&Arc<PackedColumn>> {
         let found = self.columns.iter().find(|(own, _)| own.is_same(column));
         found.map(|(_, packed)| packed)

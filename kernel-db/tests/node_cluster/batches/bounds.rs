@@ -100,6 +100,12 @@ async fn conditions_joins_and_limits_read_only_the_row_groups_that_can_have_thei
         let read = 12_000 - skipped(&client, sql).await;
         assert!(read <= groups_max * 1400, "{sql}: {read}");
     }
+    // Batches of one partition key are added in their order, without a sort.
+    let floats = "SELECT word, sum(1e9 / id::float8) FROM log GROUP BY 1";
+    let in_batches = result(&client, floats).await.unwrap();
+    query(&client, "SET dbos.batches = off").await;
+    assert_eq!(result(&client, floats).await, Ok(in_batches));
+    query(&client, "SET dbos.batches = on").await;
     let policy = "CREATE ROLE clerk; GRANT SELECT ON log TO clerk; \
         ALTER TABLE log ENABLE ROW LEVEL SECURITY; CREATE POLICY early ON log USING (mixed < 9)";
     client.batch_execute(policy).await.unwrap();

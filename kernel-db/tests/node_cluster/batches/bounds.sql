@@ -52,6 +52,7 @@ SELECT id FROM log WHERE name COLLATE "C" > 'n11990' AND word IS NULL ORDER BY i
 SELECT same + 1, code, CASE WHEN flag THEN 'a' ELSE 'b' END = 'a', count(*), max(least(late, same, mixed)) FROM log GROUP BY 1, 2, 3
 SELECT substring(name FROM '\.([^.]+)$'), substring(name FROM '1|12'), count(*) FROM log GROUP BY 1, 2
 SELECT name ~ '7\.r', name !~* 'TAR', word ~* '^b', count(*) FROM log GROUP BY 1, 2, 3
+SELECT word, sum(rate), avg(rate) FROM log WHERE id > 5000 GROUP BY 1
 SELECT step, sum(ended - at), avg(ended - at), min(ended - at), max(ended - at) FROM log GROUP BY 1
 SELECT count(*), count(DISTINCT ended - at) FROM log WHERE ended - at > interval '1 day -3 hours'
 SELECT count(*) FROM log JOIN wanted w ON ended - at = w.id * interval '1 minute'

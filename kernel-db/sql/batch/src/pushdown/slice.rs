@@ -226,8 +226,10 @@ pub(super) fn run(
     let fields = fragment.columns.last().map_or(0, |last| last.field + 1);
     let mut reader = TableReader::new(input.replica, &columns, fields);
     let sends_all = matches!(fragment.output, Output::Rows) && fragment.filter.is_none();
-    // A reader that may stop early would not gain from decoding a whole row group.
-    if limits.rows >= ROW_GROUP_ROWS && !sends_all {
+    // A short slice decodes no row groups, and so must not make the store watch another table.
+    let table = input.range.0.first_chunk().copied().map(u32::from_be_bytes);
+    let is_cached = || table.is_some_and(|table| input.replica.cached_rows(table) > 0);
+    if !sends_all && (limits.rows >= ROW_GROUP_ROWS || is_cached()) {
         reader = reader.cached(input.range.0)?;
     }
     let filter = fragment.filter.as_ref();
@@ -244,8 +246,13 @@ fn scan(
     let mut resume = Some(Bytes::copy_from_slice(input.range.0));
     let (mut scanned, mut piece, mut is_over) = (0, PIECE_ROWS_FIRST, false);
     while let Some(from) = resume.take_if(|_| !is_over) {
+        let limit = if limits.rows < ROW_GROUP_ROWS {
+            limits.rows - scanned
+        } else {
+            ROW_GROUP_ROWS
+        };
         let group;
-        (group, resume) = reader.read(&from, input.range.1, ROW_GROUP_ROWS.min(limits.rows))?;
+        (group, resume) = reader.read(&from, input.range.1, limit)?;
         let may_pass = filter.is_none_or(|filter| Known::of(&group).may_hold(filter));
         let is_done = group.rows() == 0 || !may_pass || operator.postpone(&group, ctx)?;
         is_over = (input.is_due)();

@@ -101,7 +101,7 @@ impl Replica for Table {
     }
 
     fn cached_rows(&self, _: u32) -> u64 {
-        0
+        ROWS as u64
     }
 
     fn stored_bytes(&self, _: u32) -> u64 {
@@ -307,4 +307,31 @@ fn a_filter_unpacks_no_column_that_bounds_or_a_dictionary_decide() {
     let batch = selection.rows(&Places::from([MIXED])).unwrap();
     let values = Vec::from_iter((0..batch.rows).map(|row| batch.columns[0].1.get(row)));
     assert_eq!(values, [100, 103].map(|n| Value::Int8(n * 7919 % ROWS)));
+}
+
+#[test]
+fn a_short_slice_takes_its_rows_from_the_cache_and_keeps_its_limit() {
+    let table = Table::new();
+    let fragment = Fragment {
+        context: None,
+        wall_us: 0,
+        width: SAME + 1,
+        columns: columns(),
+        filter: Some(compare(RISING, CompareOp::Eq, 510_i64)),
+        output: Output::Rows,
+    };
+    let input = Input {
+        replica: &table,
+        range: (&key(400), &key(ROWS)),
+        is_due: &|| false,
+    };
+    let limits = Limits {
+        rows: 128,
+        output_bytes: 1 << 20,
+    };
+    table.fetched.store(0, Ordering::Relaxed);
+    let slice = enter(|ctx| run(&fragment, input, limits, ctx)).unwrap();
+    assert_eq!(slice.scanned, 128);
+    assert_eq!(slice.resume, Some(key(528).into()));
+    assert_eq!(table.fetched.load(Ordering::Relaxed), 1);
 }
