@@ -93,6 +93,8 @@ impl Ranks {
 
 #[cfg(test)]
 mod tests {
+    use kernel_sql_types::compare::compare;
+
     use super::*;
 
     #[test]
@@ -107,11 +109,11 @@ mod tests {
         let part = (vec![0; values.len()], values.iter().cloned().collect());
         let (kind, ranks) = Ranks::of_groups(&[part], 1).unwrap();
         values.retain(|value| !value.is_null());
-        values.sort_by(kernel_sql_types::compare::compare);
+        values.sort_by(compare);
         assert_eq!(ranks[0].count(), values.len());
         for position in (0..values.len()).map(|n| n * 37 % values.len()) {
             let found = ranks[0].get(kind, position);
-            assert_eq!(format!("{found:?}"), format!("{:?}", values[position]));
+            assert!(compare(&found, &values[position]).is_eq(), "{position}");
         }
     }
 }
