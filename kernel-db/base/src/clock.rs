@@ -121,13 +121,26 @@ impl Clock {
 
     /// [`Clock::now_us`] for a statement that may be recorded or replayed.
     pub fn read_us(&mut self, start_us: i64) -> i64 {
-        let now_us = self.now_us(start_us);
-        match self.readings.as_deref_mut() {
-            Some(Readings::Recorded(all)) if all.len() <= READINGS_MAX => all.push(now_us),
-            Some(Readings::Replayed(all)) => return all.pop_front().unwrap_or(now_us),
-            _ => {}
+        let time_us = self.replayed().unwrap_or_else(|| self.now_us(start_us));
+        self.note(time_us);
+        time_us
+    }
+
+    /// In a replay: the next time that the recorded call has read.
+    pub fn replayed(&mut self) -> Option<i64> {
+        match self.readings.as_deref_mut()? {
+            Readings::Replayed(all) => all.pop_front(),
+            Readings::Recorded(_) => None,
         }
-        now_us
+    }
+
+    /// Adds a time to the recording, if there is one.
+    pub fn note(&mut self, time_us: i64) {
+        if let Some(Readings::Recorded(all)) = self.readings.as_deref_mut()
+            && all.len() <= READINGS_MAX
+        {
+            all.push(time_us);
+        }
     }
 
     /// Sleeps. On an event loop it uses up the budget instead, which moves the statement to a

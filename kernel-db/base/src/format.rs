@@ -16,6 +16,8 @@ pub enum Format {
     ChangeFile,
     /// The name by which a cluster claims a backup store.
     StoreOwner,
+    /// The request for a heartbeat that a leader holds in memory.
+    Heartbeats,
 }
 
 impl Format {
@@ -26,6 +28,7 @@ impl Format {
             Self::CurrentIndexTypes => 15,
             Self::ChangeFile => 15,
             Self::StoreOwner => 15,
+            Self::Heartbeats => 15,
         }
     }
 

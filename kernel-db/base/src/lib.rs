@@ -9,6 +9,7 @@
 //! * [`fingerprint`]: the owner and the statements of a request with an id.
 //! * [`mod@format`]: the formats that wait for the end of an upgrade.
 //! * [`head`]: the first bytes of a large row.
+//! * [`heartbeats`]: the signs of life that a leader holds in memory.
 //! * [`injected_bugs`]: the bugs that the simulator can inject.
 //! * [`journal`]: each partition's log of provenance events.
 //! * [`locks`]: row lock modes.
@@ -31,6 +32,7 @@ pub mod error;
 pub mod fingerprint;
 pub mod format;
 pub mod head;
+pub mod heartbeats;
 pub mod index_entry;
 pub mod injected_bugs;
 pub mod journal;

@@ -5,10 +5,12 @@ mod range_leases;
 mod repeated;
 mod standing;
 mod waiting;
+mod writes;
 
 pub use range_leases::RangeLeases;
 pub use standing::{StandOptions, StandingCall};
 pub use waiting::Call;
+pub use writes::Writes;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -527,7 +529,7 @@ fn follow_leaders(inner: &Arc<Inner>) {
         loop {
             tokio::time::sleep(FOLLOW_INTERVAL).await;
             let Some(inner) = inner.upgrade() else { return };
-            if let Err(error) = inner.shared.cluster.refresh().await {
+            if let Err(error) = inner.shared.cluster.follow().await {
                 tracing::debug!(%error, "no node tells who leads");
             }
         }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::watch;
 use tokio_postgres::SimpleQueryMessage;
 
 use crate::connection::{Connection, lock};
@@ -20,6 +21,10 @@ use crate::target::Endpoint;
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// A node that does not tell in this time is passed over.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A client asks in full after this time, even if the node's marks show no change.
+const MARKS_TRUSTED: Duration = Duration::from_secs(60);
+const MARKS: &str = "SELECT dbos_change_mark('topology'), dbos_change_mark('log')";
 
 /// What answers at the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,11 +67,23 @@ pub struct Cluster {
     seeds: Vec<Endpoint>,
     topology: Mutex<Arc<Topology>>,
     control: tokio::sync::Mutex<Control>,
+    /// Counts the times when the cluster may have been written to.
+    writes: watch::Sender<u64>,
 }
 
 struct Control {
     connection: Option<Connection>,
     refreshed: Option<Instant>,
+    /// What the node returned at the last `follow`.
+    marks: Option<Marks>,
+    /// The node is of the previous release.
+    lacks_marks: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Marks {
+    topology: String,
+    log: String,
 }
 
 impl Cluster {
@@ -81,6 +98,8 @@ impl Cluster {
         let control = Control {
             connection: Some(connection),
             refreshed: None,
+            marks: None,
+            lacks_marks: false,
         };
         Ok(Self {
             kind: kind_of(&version),
@@ -91,6 +110,7 @@ impl Cluster {
             })),
             seeds,
             control: tokio::sync::Mutex::new(control),
+            writes: watch::Sender::new(0),
         })
     }
 
@@ -106,6 +126,53 @@ impl Cluster {
         lock(&self.topology).clone()
     }
 
+    /// Changes soon after each write, and whenever the node cannot rule one out.
+    pub fn writes(&self) -> watch::Receiver<u64> {
+        self.writes.subscribe()
+    }
+
+    /// As `refresh`, unless one node shows that nothing has changed. A refresh involves all nodes.
+    pub async fn follow(&self) -> Result<()> {
+        let (before, marks) = self.read_marks().await;
+        let both = before.zip(marks);
+        if both.as_ref().is_none_or(|(old, new)| old.log != new.log) {
+            self.writes.send_modify(|count| *count += 1);
+        }
+        let is_unchanged = both.is_some_and(|(old, new)| old.topology == new.topology);
+        if is_unchanged && self.topology().is_healthy() {
+            return Ok(());
+        }
+        // A refresh that has only just ended may be older than the marks.
+        let mut control = self.control.lock().await;
+        let refreshed = self.refresh_with(&mut control).await;
+        if refreshed.is_err() {
+            control.marks = None;
+        }
+        refreshed
+    }
+
+    /// Returns the previous marks, unless they are too old, and the present ones.
+    async fn read_marks(&self) -> (Option<Marks>, Option<Marks>) {
+        let mut control = self.control.lock().await;
+        let mut before = control.marks.take();
+        if control
+            .refreshed
+            .is_none_or(|at| at.elapsed() > MARKS_TRUSTED)
+        {
+            before.iter_mut().for_each(|marks| marks.topology.clear());
+        }
+        if let Some(connection) = &control.connection
+            && !control.lacks_marks
+        {
+            match tokio::time::timeout(ASK_TIMEOUT, ask_marks(connection)).await {
+                Ok(Ok(marks)) => control.marks = marks,
+                Ok(Err(Failure::Answered(_))) => control.lacks_marks = true,
+                _ => control.connection = None,
+            }
+        }
+        (before, control.marks.clone())
+    }
+
     /// Asks the cluster again, unless somebody just did. A node that may be cut off from the others counts only if none of them knows
     /// more. On a plain PostgreSQL there is nothing to learn.
     pub async fn refresh(&self) -> Result<()> {
@@ -119,9 +186,14 @@ impl Cluster {
         {
             return Ok(());
         }
+        self.refresh_with(&mut control).await
+    }
+
+    async fn refresh_with(&self, control: &mut Control) -> Result<()> {
         let kept = control
             .connection
             .take_if(|connection| connection.is_usable());
+        control.lacks_marks &= kept.is_some();
         let (topology, connection) = self.told(kept).await?;
         control.connection = Some(connection);
         control.refreshed = Some(Instant::now());
@@ -239,6 +311,10 @@ impl Topology {
         self.leaders.get(partition as usize).copied().flatten()
     }
 
+    fn is_healthy(&self) -> bool {
+        !self.leaders.contains(&None) && self.nodes.iter().all(|node| node.alive)
+    }
+
     /// Partitions that have a leader.
     fn led(&self) -> usize {
         self.leaders.iter().flatten().count()
@@ -274,6 +350,17 @@ async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {
     let connection = <Connection>::open(way, None).await;
     let connection = connection.map_err(Failure::into_error)?;
     Ok((ask(&connection).await?, connection))
+}
+
+async fn ask_marks(connection: &Connection) -> Result<Option<Marks>, Failure> {
+    let rows = rows_of(connection.simple_query(MARKS).await?);
+    let Some([Some(topology), Some(log)]) = rows.first().map(Vec::as_slice) else {
+        return Ok(None);
+    };
+    Ok(Some(Marks {
+        topology: topology.clone(),
+        log: log.clone(),
+    }))
 }
 
 async fn ask(connection: &Connection) -> Result<Topology> {

@@ -53,7 +53,7 @@ mod wire;
 pub use answer::Rows;
 pub use cache::{CacheStats, Kept, Lease, LeaseId, RecallHook};
 pub use client::{
-    Call, Client, Options, RangeLeases, StandOptions, StandingCall, Stats, WAIT_FOR_CHANGE,
+    Call, Client, Options, RangeLeases, StandOptions, StandingCall, Stats, WAIT_FOR_CHANGE, Writes,
 };
 pub use cluster::{Node, ServerKind, Topology};
 pub use connection::{OwnedParams, Params};

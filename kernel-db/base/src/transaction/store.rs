@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::Slot;
 use crate::branch::{Branch, Writer};
 use crate::error::{Error, Result};
+use crate::heartbeats::Heartbeats;
 use crate::journal::{self, Entry, PageBuilder};
 use crate::locks::{LockMode, WaitPolicy};
 use crate::scratch::ScratchFile;
@@ -382,6 +383,11 @@ pub trait Store {
     /// has no journal.
     fn journal_reads(&mut self, _entry: Entry<'_>) -> bool {
         false
+    }
+
+    /// Some at a partition's leader. A change to them stays, whatever becomes of the transaction.
+    fn heartbeats(&mut self) -> Option<&mut Heartbeats> {
+        None
     }
 }
 

@@ -34,7 +34,7 @@ pub async fn watch_storage(
 ) {
     let (event_loop, mut pause) = (&cluster.event_loop, INTERVAL);
     while event_loop.index() == FIRST {
-        tokio::time::sleep(pause).await;
+        kernel_host::metronome::pause(pause).await;
         let (catalog, began) = (schema.catalog(), Instant::now());
         let limited = catalog
             .roles()

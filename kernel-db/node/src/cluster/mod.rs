@@ -10,6 +10,7 @@
 //! * [`Schema`] is this loop's copy of the catalogue.
 
 mod branches;
+mod heartbeats;
 mod hold;
 mod kept;
 mod overlays;
@@ -38,6 +39,7 @@ use crate::NodeConfig;
 use crate::event_loop::EventLoop;
 use crate::protocol::{Maintain, SnapshotAt, SnapshotTs, Transact, answer, call, maintain};
 pub use branches::{Branches, Reach};
+pub use heartbeats::decode_heartbeat;
 pub use hold::SnapshotHold;
 pub use kept::{HOLD_TIME, HOLDS_MAX, Kept, KeptList, Schedule};
 use kernel_base::context::Context;

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Parts;
+use super::change_marks::ChangeMarks;
 use crate::admin::journals::ReadQueue;
 use crate::cluster::MAINTENANCE_TIMEOUT;
 use crate::gateway::{Gathered, SystemView};
@@ -24,6 +25,7 @@ use kernel_base::branch::Branch;
 use kernel_base::branch::reads::Unstored;
 use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::heartbeats;
 use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::Store;
 use kernel_host::monitor::History;
@@ -42,6 +44,7 @@ pub struct ClusterView {
     event_loop: ThreadId,
     history: Arc<History>,
     pub reads: Arc<ReadQueue>,
+    pub marks: Arc<ChangeMarks>,
     /// The relations that the statement names, gathered in one round before it runs.
     gathered: Gathered,
 }
@@ -55,6 +58,7 @@ impl ClusterView {
             event_loop: thread::current().id(),
             history,
             reads: Arc::default(),
+            marks: Arc::default(),
             gathered: HashMap::new(),
         };
         (Arc::new(view), receiver)
@@ -90,6 +94,7 @@ impl SystemView for ClusterView {
             event_loop: self.event_loop,
             history: Arc::clone(&self.history),
             reads: Arc::clone(&self.reads),
+            marks: Arc::clone(&self.marks),
             gathered,
         })
     }
@@ -157,6 +162,14 @@ impl SystemTables for ClusterView {
 
     fn change_journal(&self, partition: u32, action: Action) -> Result<()> {
         self.ask(async move |parts| parts.admin.journals.change(partition + 1, action).await)
+    }
+
+    fn heartbeat(&self, partition: u32, request: heartbeats::Request) -> Result<Option<i64>> {
+        self.ask(async move |parts| parts.cluster.heartbeat(partition + 1, request).await)
+    }
+
+    fn change_mark(&self, subject: &str) -> Result<Option<i64>> {
+        self.marks.get(subject)
     }
 
     fn journal_indexes(&self) -> Result<Arc<TermIndexes>> {

@@ -3,6 +3,7 @@
 //! A part holds only parts that were built before it, so the `Rc`s form no cycle. The background
 //! tasks hold their parts until the event loop drops its `LocalSet`.
 
+mod change_marks;
 mod client_calls;
 mod cluster_view;
 mod peer_calls;
@@ -58,6 +59,7 @@ impl Parts {
             view.clone(),
         );
         let reads = Arc::clone(&view.reads);
+        spawn_local(Arc::clone(&view.marks).follow(Rc::clone(&cluster)));
         let views = system_views(view, Rc::clone(&status));
         let gateway = Gateway::new(
             &cluster,

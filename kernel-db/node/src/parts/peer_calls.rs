@@ -14,7 +14,7 @@ use super::Parts;
 use crate::admin::membership::{ReadTopology, WriteTopology};
 use crate::admin::purge::PurgeWork;
 use crate::admin::scrub::digests;
-use crate::cluster::{CATCH_UP, failed, reply};
+use crate::cluster::{CATCH_UP, decode_heartbeat, failed, reply};
 use crate::peers::server::Calls;
 use crate::protocol::Scrub;
 use crate::protocol::call::Body;
@@ -148,6 +148,7 @@ impl Parts {
             maintain::Work::Journal(bytes) => {
                 kernel_base::journal::Command::from_bytes(bytes).map(|own| Arc::new(own) as _)
             }
+            maintain::Work::Heartbeat(wire) => Ok(Arc::new(decode_heartbeat(wire))),
             maintain::Work::TopologyRead(_) => Ok(Arc::new(ReadTopology)),
             maintain::Work::TopologyWrite(bytes) => {
                 Topology::from_bytes(&bytes).map(|next| Arc::new(WriteTopology(next)) as _)

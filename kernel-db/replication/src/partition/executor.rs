@@ -52,6 +52,7 @@ use super::waits::Waits;
 use crate::raft::Lease;
 use crate::txn::HybridClock;
 use kernel_base::error::{Class, Error, Result};
+use kernel_base::heartbeats::Heartbeats;
 use kernel_base::injected_bugs::InjectedBug;
 use kernel_storage::StateStore;
 
@@ -152,6 +153,7 @@ impl<S: StateStore> Executor<S> {
         let lease_ticks = config.election_ticks + if no_margin { 2 } else { 0 };
         let mut overlay = Overlay::new(store.clone(), limits);
         overlay.journal = Journal::load(&**store)?;
+        overlay.heartbeats = Heartbeats::starting_at(now.wall_us);
         Ok(Self {
             term,
             overlay,
@@ -481,7 +483,10 @@ impl<S: StateStore> Executor<S> {
     /// Closes the open batch, to be proposed as entry `index`. The caller has made sure that it can be.
     /// The entry has patches, and the small versions up to `cold_ts` that it replaces.
     pub fn seal(&mut self, now: Now, index: u64, floor: u64, cold_ts: u64) -> Vec<u8> {
-        let ts = self.clock.next(now.wall_us);
+        // An entry that only raises the ceiling does not move to the present. Otherwise the next
+        // snapshot would lie above the other partitions' ceilings, and need entries there too.
+        let is_empty = !self.is_dirty() && self.batch.held.is_empty();
+        let ts = self.clock.next(if is_empty { 0 } else { now.wall_us });
         let wall_us = u64::try_from(now.wall_us).unwrap_or(0);
         // I13: an entry raises the ceiling over its own timestamp, which is above every promise that waits for it.
         let ceiling = (wall_us + CEILING_AHEAD_US).max(ts);

@@ -11,6 +11,7 @@ use kernel_base::branch::Branch;
 use kernel_base::branch::reads::Unstored;
 use kernel_base::branch::registry::Record;
 use kernel_base::error::{Error, Restart, Result};
+use kernel_base::heartbeats;
 use kernel_base::journal::{Action, Entry, TermIndexes};
 use kernel_base::transaction::Store;
 
@@ -90,6 +91,18 @@ pub trait SystemTables: Send + Sync {
 
     /// Changes a partition's journal, outside of the transaction.
     fn change_journal(&self, partition: u32, action: Action) -> Result<()>;
+
+    /// Sends a request to the leader of a partition, and returns its time in microseconds. None
+    /// while a node of the previous release may lead.
+    fn heartbeat(&self, _partition: u32, _: heartbeats::Request) -> Result<Option<i64>> {
+        Ok(None)
+    }
+
+    /// A number that changes soon after the subject does. None if this node cannot tell. It never
+    /// blocks.
+    fn change_mark(&self, _subject: &str) -> Result<Option<i64>> {
+        Ok(None)
+    }
 
     /// This node's index of the journals.
     fn journal_indexes(&self) -> Result<Arc<TermIndexes>> {

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::BranchStore;
 use crate::branch::{Mode, Space, row_of};
 use crate::error::Result;
+use crate::heartbeats::Heartbeats;
 use crate::journal::Entry;
 use crate::locks::WaitPolicy;
 use crate::pushdown::Pushdown;
@@ -305,5 +306,9 @@ impl Store for BranchStore<'_> {
     /// A read in a branch discloses real rows.
     fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
         self.trunk.journal_reads(entry)
+    }
+
+    fn heartbeats(&mut self) -> Option<&mut Heartbeats> {
+        self.trunk.heartbeats()
     }
 }

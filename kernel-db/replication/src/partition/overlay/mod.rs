@@ -43,6 +43,7 @@ use super::named::Named;
 use super::watches::Change;
 use crate::txn::messages::Span;
 use kernel_base::error::{Error, Result};
+use kernel_base::heartbeats::Heartbeats;
 use kernel_storage::{StateStore, Versioned};
 
 /// Dropped rows freed per transaction: their memory is used again as fast as new rows need it.
@@ -187,6 +188,7 @@ pub struct Overlay<S> {
     pub(crate) unapplied_rows: usize,
     pub(crate) eviction: Option<Eviction>,
     pub(crate) journal: Journal,
+    pub(crate) heartbeats: Heartbeats,
     /// Dropped rows that nothing refers to any more. Freeing them takes as long as making them did: it is done in steps.
     waste: Vec<btree_map::IntoIter<RowKey, Slot>>,
 }
@@ -226,6 +228,7 @@ impl<S: StateStore> Overlay<S> {
             unapplied_rows: 0,
             eviction: None,
             journal: Journal::default(),
+            heartbeats: Heartbeats::default(),
             waste: Vec::new(),
         }
     }

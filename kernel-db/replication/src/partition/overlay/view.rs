@@ -10,6 +10,7 @@ use crate::partition::locks::{Conflict, Locks};
 use crate::txn::messages::{LockMode, Span, TxnId, WaitPolicy};
 use kernel_base::error::{Error, Restart, Result};
 use kernel_base::head::is_head;
+use kernel_base::heartbeats::Heartbeats;
 use kernel_base::journal::{self, Entry};
 use kernel_base::shared;
 use kernel_base::transaction::{
@@ -474,6 +475,10 @@ impl<S: StateStore> Store for TxnView<'_, S> {
             self.overlay.journal_reads(entry);
         }
         true
+    }
+
+    fn heartbeats(&mut self) -> Option<&mut Heartbeats> {
+        Some(&mut self.overlay.heartbeats)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::model::{Class, object_by_oid};
 use super::rows::Cell;
-use super::{reg, sequences, sizes};
+use super::{heartbeats, reg, sequences, sizes};
 use crate::provenance;
 use kernel_base::error::{Error, Result};
 use kernel_sql_engine::catalog::oid::oid_of;
@@ -32,6 +32,13 @@ pub(crate) fn call(lookup: Lookup, args: &[Value], ctx: &mut ExecCtx<'_>) -> Res
         Lookup::LastNodeId => {
             let mut values = cluster(ctx)?.rows(LAST_NODE)?.into_iter().flatten();
             return Ok(values.next().unwrap_or(Value::Null));
+        }
+        Lookup::Heartbeat | Lookup::LastHeartbeat => {
+            return heartbeats::call(lookup == Lookup::Heartbeat, args, ctx);
+        }
+        Lookup::ChangeMark => {
+            let subject = args[0].as_str().unwrap_or_default();
+            return Ok(cluster(ctx)?.change_mark(subject)?.value());
         }
         Lookup::Acknowledge => return provenance::acknowledge(args, ctx),
         Lookup::DropConsumer => return provenance::drop_consumer(args, ctx),

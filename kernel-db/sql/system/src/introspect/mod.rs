@@ -12,6 +12,7 @@ mod definitions;
 mod deparse;
 pub(crate) mod functions;
 mod gin_classes;
+mod heartbeats;
 pub(crate) mod lookups;
 mod model;
 pub(crate) mod oid;

@@ -17,6 +17,7 @@ use crate::codec::value::{length_max, put_all, put_bytes, put_len};
 use crate::exec::arena::Pooled;
 use crate::exec::{ExecCtx, capture, eval};
 use kernel_base::error::{Class, Result};
+use kernel_base::heartbeats::Heartbeats;
 use kernel_base::journal::Entry;
 use kernel_base::pushdown::Pushdown;
 use kernel_base::scratch::ScratchFile;
@@ -480,5 +481,9 @@ impl Store for Recorder<'_> {
 
     fn journal_reads(&mut self, entry: Entry<'_>) -> bool {
         self.inner.journal_reads(entry)
+    }
+
+    fn heartbeats(&mut self) -> Option<&mut Heartbeats> {
+        self.inner.heartbeats()
     }
 }
