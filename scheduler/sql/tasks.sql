@@ -9,7 +9,8 @@ DECLARE
 BEGIN
     -- A worker process that has gone silent gets no task until it checks in again.
     UPDATE worker w SET capacity = 0
-    WHERE w.p_key = in_key AND w.capacity > 0 AND w.last_seen < now() - interval '5 seconds'
+    WHERE w.p_key = in_key AND w.capacity > 0 AND now() - interval '5 seconds' >
+          CASE WHEN w.last_seen > now() THEN sched_last_seen(in_key, w.worker_id) ELSE w.last_seen END
       AND w.worker_id = ANY (ARRAY(SELECT t.worker_id FROM sched.task_worker t WHERE t.p_key = in_key));
     IF in_policy = 'fifo' THEN
         chosen := sched_fifo(in_key, in_task_id);

@@ -55,6 +55,58 @@ BEGIN
 END
 $$;
 
+-- When a worker last showed that it lives. NULL: there is no such worker.
+CREATE OR REPLACE FUNCTION sched_last_seen(in_key int4, in_worker_id int4) RETURNS timestamptz
+LANGUAGE plpgsql AS $$
+DECLARE
+    seen timestamptz := (SELECT last_seen FROM worker WHERE p_key = in_key AND worker_id = in_worker_id);
+BEGIN
+    PERFORM 1 FROM sched.task_worker t
+    WHERE t.p_key = in_key AND t.worker_id = in_worker_id AND t.quiet_until = seen;
+    IF NOT FOUND THEN
+        RETURN seen;
+    END IF;
+    RETURN least(seen, sched.heard_at('worker', in_key, in_worker_id));
+END
+$$;
+
+-- Makes a worker without tasks quiet, or lets it stay so. Only the kernel can. Its last_seen moves
+-- ten minutes ahead, and sched_beat replaces sched_heartbeat. False: it must go on as before.
+CREATE OR REPLACE FUNCTION sched_rest(in_key int4, in_worker_id int4) RETURNS bool
+LANGUAGE plpgsql AS $$
+DECLARE
+    ahead timestamptz := now() + interval '10 minutes';
+BEGIN
+    PERFORM 1 FROM worker
+    WHERE p_key = in_key AND worker_id = in_worker_id AND capacity = slots AND slots > 0 FOR UPDATE;
+    IF NOT FOUND OR dbos_heartbeat('worker', in_key, in_worker_id) IS NULL THEN
+        RETURN false;
+    END IF;
+    UPDATE sched.task_worker t SET quiet_until = ahead WHERE t.p_key = in_key AND t.worker_id = in_worker_id;
+    IF FOUND THEN
+        UPDATE worker SET last_seen = ahead WHERE p_key = in_key AND worker_id = in_worker_id;
+    END IF;
+    RETURN FOUND;
+END
+$$;
+
+-- A quiet worker's heartbeat, which writes nothing. False: it must call sched_heartbeat, because its
+-- row has changed, or because a worker of its key was not seen for in_timeout_s seconds.
+CREATE OR REPLACE FUNCTION sched_beat(in_key int4, in_worker_id int4, in_timeout_s float8) RETURNS bool
+LANGUAGE plpgsql AS $$
+DECLARE
+    cutoff timestamptz := now() - in_timeout_s * interval '1 second';
+BEGIN
+    PERFORM 1 FROM worker
+    WHERE p_key = in_key AND worker_id = in_worker_id AND capacity = slots AND slots > 0 AND last_seen > now();
+    IF NOT FOUND OR dbos_heartbeat('worker', in_key, in_worker_id) IS NULL THEN
+        RETURN false;
+    END IF;
+    RETURN NOT EXISTS (SELECT 1 FROM worker WHERE p_key = in_key AND cutoff >
+        CASE WHEN last_seen > now() THEN sched_last_seen(in_key, worker_id) ELSE last_seen END);
+END
+$$;
+
 -- Registers a worker with all its slots free. A worker that comes back under its old id gives back what it had.
 -- Returns the number of tasks given back.
 CREATE OR REPLACE FUNCTION sched_register(in_key int4, in_worker_id int4, in_slots int4, in_data_shard int4, in_url text)
@@ -83,11 +135,17 @@ $$;
 -- Removes a worker that was seen at in_last_seen and not since; its unfinished tasks wait again. False: there is none such.
 CREATE OR REPLACE FUNCTION sched_expire(in_key int4, in_worker_id int4, in_last_seen timestamptz) RETURNS bool
 LANGUAGE plpgsql AS $$
+DECLARE
+    stored timestamptz;
+    seen   timestamptz;
 BEGIN
-    DELETE FROM worker WHERE p_key = in_key AND worker_id = in_worker_id AND last_seen = in_last_seen;
-    IF NOT FOUND THEN
+    SELECT last_seen INTO stored FROM worker WHERE p_key = in_key AND worker_id = in_worker_id FOR UPDATE;
+    seen := sched_last_seen(in_key, in_worker_id);
+    -- The column stands still while a worker is quiet. A caller that has read it waits for two heartbeats.
+    IF (seen = in_last_seen OR stored = in_last_seen AND seen <= now() - interval '2 seconds') IS NOT TRUE THEN
         RETURN false;
     END IF;
+    DELETE FROM worker WHERE p_key = in_key AND worker_id = in_worker_id;
     PERFORM sched_release_dead(in_key, in_worker_id);
     RETURN true;
 END
@@ -101,7 +159,8 @@ DECLARE
     released int4 := 0;
 BEGIN
     FOR dead IN SELECT worker_id FROM worker
-                WHERE p_key = in_key AND last_seen < now() - in_timeout_s * interval '1 second'
+                WHERE p_key = in_key AND now() - in_timeout_s * interval '1 second' >
+                    CASE WHEN last_seen > now() THEN sched_last_seen(in_key, worker_id) ELSE last_seen END
                 ORDER BY worker_id FOR UPDATE SKIP LOCKED  -- one that is showing life at this moment has its row locked
     LOOP
         released := released + sched_release_dead(in_key, dead.worker_id);

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use dbos_client::{Client, Error, FromSql, Params, Result, Row, field, first_field};
 
 pub mod jobs;
+mod quiet;
 pub mod runner;
 mod schema;
 pub mod steps;
@@ -210,8 +211,15 @@ impl Scheduler {
 
     /// When a worker last showed that it lives; `None`: it is not registered.
     pub async fn last_seen(&self, key: i32, worker_id: i32) -> Result<Option<SystemTime>> {
+        let params: Params<'_> = &[&key, &worker_id];
+        let sql = "SELECT sched_last_seen($1, $2)";
+        match self.value(key, sql, params).await {
+            // The service has not been migrated yet.
+            Err(error) if jobs::is_not_installed(&error) => {}
+            seen => return seen,
+        }
         let sql = "SELECT last_seen FROM worker WHERE p_key = $1 AND worker_id = $2";
-        let rows = self.client.call(key, sql, &[&key, &worker_id]).await?;
+        let rows = self.client.call(key, sql, params).await?;
         rows.first().map(|row| field(row, 0)).transpose()
     }
 

@@ -56,6 +56,7 @@ pub const SERVICE: Service = Service {
         sql!("0011_bounded_steps.sql"),
         sql!("0012_rollback.sql"),
         sql!("0013_hooks.sql"),
+        sql!("0014_quiet_workers.sql"),
     ],
     procedures: &[
         FILES[0],
@@ -82,6 +83,7 @@ pub const SERVICE: Service = Service {
         sql!("jobs/inputs.sql"),
         sql!("jobs/dispatch.sql"),
         sql!("jobs/workers.sql"),
+        sql!("jobs/quiet.sql"),
         sql!("jobs/output.sql"),
         sql!("jobs/search.sql"),
         sql!("jobs/expiry.sql"),

@@ -5,14 +5,14 @@
 //! only the worker it belongs to at that time can finish it.
 //!
 //! While it has free slots, one pull of it waits in the database, until a task is submitted or placed on it. On a kernel
-//! cluster that is parked at the leader and costs nothing; what an idle worker writes are its heartbeats, and the outcome of each
-//! pull that ends without a task.
+//! cluster that is parked at the leader. After a whole pull without a task, the worker becomes `quiet` there.
 //!
 //! Every worker also reaps the dead ones of its key, so no further process is needed for a killed worker's tasks to be
 //! scheduled again. While the database cannot be reached nobody is seen, and nobody is reaped for it: what runs goes on, and is
 //! reported when it can be.
 
 mod execute;
+mod quiet;
 
 use std::future::Future;
 use std::pin::pin;
@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use dbos_client::{Class, Error, Result};
+use futures::future::OptionFuture;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::MissedTickBehavior;
@@ -29,6 +30,7 @@ use crate::jobs::is_not_installed;
 use crate::runner::{Deadline, Runners};
 use crate::{NOT_THERE, Registration, Scheduler, Task};
 use execute::{Supervision, execute};
+use quiet::Quiet;
 
 /// Exit code of a task that could not be started.
 pub const EXIT_NOT_STARTED: i32 = 127;
@@ -143,6 +145,11 @@ async fn work(
                 worker.take_no_more().await
             }
             _ = heartbeat.tick() => worker.show_life().await,
+            Some(()) = OptionFuture::from(worker.quiet.as_mut().map(Quiet::await_task)) => {
+                worker.quiet = None;
+                worker.busy_at = Instant::now();
+                Ok(())
+            }
             Some(done) = worker.running.join_next(), if !worker.running.is_empty() => worker.finished(done).await,
             Some(tasks) = worker.pulling.join_next(), if !worker.pulling.is_empty() => worker.start(tasks).await,
         };
@@ -207,6 +214,9 @@ struct Worker<'a> {
     /// At most one pull, a task of its own: what it holds of the client must not wait for what this worker does meanwhile.
     pulling: JoinSet<Result<Vec<Task>>>,
     standing: Standing,
+    quiet: Option<Quiet>,
+    /// When it last had a task, or tried to become quiet.
+    busy_at: Instant,
     /// Reports of tasks look at it, too.
     stopping: Arc<AtomicBool>,
     /// The database knows that we take no more.
@@ -234,6 +244,8 @@ impl<'a> Worker<'a> {
             in_hand: Vec::new(),
             pulling: JoinSet::new(),
             standing: Standing::Registered,
+            quiet: None,
+            busy_at: now,
             stopping: Arc::default(),
             drained: false,
             heard_at: now,
@@ -258,7 +270,8 @@ impl<'a> Worker<'a> {
         let running = i32::try_from(self.running.len()).unwrap_or(i32::MAX);
         let free = slots.saturating_sub(running);
         let registered = matches!(self.standing, Standing::Registered);
-        if self.is_stopping() || !registered || free <= 0 || !self.pulling.is_empty() {
+        let is_waiting = !self.pulling.is_empty() || self.quiet.is_some();
+        if self.is_stopping() || !registered || free <= 0 || is_waiting {
             return;
         }
         let (scheduler, wait) = (self.scheduler.clone(), self.options.wait);
@@ -282,6 +295,12 @@ impl<'a> Worker<'a> {
             Ok(Err(error)) if !error.is_unknown() => return Err(error),
             _ => return self.give_back_unheard().await,
         };
+        if !tasks.is_empty() || !self.running.is_empty() {
+            self.busy_at = Instant::now();
+        } else if self.busy_at.elapsed() >= self.options.wait {
+            self.busy_at = Instant::now();
+            self.quiet = Quiet::begin(self.scheduler, self.options).await;
+        }
         self.in_hand.retain(|task| !task.handle.is_finished());
         for task in tasks {
             let (id, scheduler) = (task.task_id, self.scheduler.clone());
@@ -356,6 +375,17 @@ impl<'a> Worker<'a> {
         if now - self.heard_at > dead_after / 2 {
             self.reap_from = now + dead_after;
         }
+        if let Some(quiet) = &mut self.quiet
+            && quiet.beat(self.scheduler, self.options).await
+        {
+            self.heard_at = now;
+            return Ok(());
+        }
+        let was_quiet = self.quiet.take().is_some();
+        // An outage may have held that heartbeat up.
+        if now.elapsed() > dead_after / 2 {
+            self.reap_from = Instant::now() + dead_after;
+        }
         let dead_after_s = (now >= self.reap_from).then_some(dead_after.as_secs_f64());
         let heartbeat = self.scheduler.heartbeat(key, worker_id, dead_after_s);
         let Some(released) = heartbeat.await? else {
@@ -364,7 +394,7 @@ impl<'a> Worker<'a> {
         if released > 0 {
             tracing::info!(released, "tasks of dead workers wait again");
         }
-        if !self.running.is_empty() || now - self.heard_at > dead_after / 2 {
+        if was_quiet || !self.running.is_empty() || now - self.heard_at > dead_after / 2 {
             self.check_in().await?;
         }
         self.heard_at = now;

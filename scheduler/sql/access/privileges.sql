@@ -19,7 +19,8 @@ $$;
 -- None of these depends on who calls it.
 SELECT sched.make_definers(ARRAY['join', 'leave', 'sync', 'set_shards', 'append_output', 'expire',
                                  'purge', 'purge_output', 'tick', 'ahead', 'renew',
-                                 'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions']);
+                                 'advance_reserved_ids', 'duties', 'report_duty', 'keep_versions',
+                                 'rest', 'beat']);
 
 -- Each of these begins with sched.authorize, or with one of the hooks beside it.
 SELECT sched.make_definers(ARRAY['record_success', 'store_table_inputs', 'store_file_inputs',
@@ -51,7 +52,7 @@ GRANT EXECUTE ON FUNCTION
     sched.store_file_inputs, sched.stored_inputs, sched.rerun_tasks, sched.fingerprint,
     sched.file_inputs, sched.control, sched.allocation, sched.search_bytes, sched.search_stream,
     sched.fold_case, sched.output_terms, sched.why_over_quota, sched.quota_key, sched.present_name,
-    sched.require_readable
+    sched.require_readable, sched.heard_at, sched.lease_end
 TO PUBLIC;
 
 GRANT EXECUTE ON FUNCTION
@@ -59,5 +60,5 @@ GRANT EXECUTE ON FUNCTION
     sched.expire, sched.purge, sched.purge_output, sched.task_owner, sched.add_output_reader,
     sched.open_login, sched.drop_expired_logins, sched.align_logins, sched.renew,
     sched.advance_reserved_ids, sched.task_terms, sched.duties, sched.report_duty,
-    sched.keep_versions, sched.open_duty_login
+    sched.keep_versions, sched.open_duty_login, sched.rest, sched.beat
 TO dbos_worker;

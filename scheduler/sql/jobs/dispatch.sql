@@ -340,9 +340,12 @@ DECLARE
     total  int4 := 0;
 BEGIN
     -- A worker that has been silent for half its lease is probably dead, and gets nothing.
-    SELECT x.policy, x.reserved_job_id, x.reserved_task_index,
+    SELECT x.policy, x.reserved_job_id, x.reserved_task_index, x.has_quiet,
            in_now + make_interval(secs => least(x.lease_s / 2, 5)) AS alive
     INTO p FROM sched.pool x WHERE x.pool = in_pool;
+    IF p.has_quiet AND EXISTS (SELECT 1 FROM sched.queue q WHERE q.pool = in_pool AND q.hold = '') THEN
+        PERFORM sched.wake_workers(in_pool);
+    END IF;
     free := sched.most_free_cpus(in_pool, p.alive);
     PERFORM 1 FROM sched.queue q
     WHERE q.pool = in_pool AND q.hold = '' AND q.lane < CASE free WHEN 0 THEN '1' ELSE 'A' END

@@ -35,7 +35,8 @@ BEGIN
     WHERE p.pool = in_pool;
     -- S2: a worker may hold a lease that the rows no longer show.
     DELETE FROM sched.lease l WHERE l.pool = in_pool;
-    UPDATE sched.worker w SET state = 'draining', lease_until = in_now + make_interval(secs => length_s)
+    UPDATE sched.worker w SET state = 'draining', quiet_lease_s = NULL,
+        lease_until = in_now + make_interval(secs => length_s)
     WHERE w.pool = in_pool AND w.state IN ('ready', 'draining');
 END
 $$;

@@ -3,6 +3,7 @@
 -- Each sync renews the worker's lease. A worker kills its tasks before the lease can run out, and
 -- the pool requeues them only after it has (S2). A worker that was lost joins under a new id. A sync
 -- needs the pool's lock, so a worker whose sync is late calls sched.renew on another connection.
+-- An idle worker may stop its syncs; see quiet.sql.
 
 CREATE OR REPLACE FUNCTION sched.join(in_pool int4, in_spec jsonb)
 RETURNS int4 LANGUAGE plpgsql AS $$
@@ -52,7 +53,7 @@ DECLARE
     r record;
 BEGIN
     DELETE FROM sched.lease l WHERE l.pool = in_pool AND l.worker_id = in_worker_id;
-    UPDATE sched.worker w SET state = in_state
+    UPDATE sched.worker w SET state = in_state, quiet_lease_s = NULL
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
     FOR r IN SELECT x.job_id, x.task_index, x.attempt FROM sched.running x
              WHERE x.pool = in_pool AND x.worker_id = in_worker_id
@@ -83,7 +84,8 @@ BEGIN
     FOR UPDATE SKIP LOCKED;
     IF FOUND THEN
         UPDATE sched.worker w
-        SET last_seen = clock_timestamp(), lease_until = greatest(w.lease_until, renewed)
+        SET last_seen = clock_timestamp(), quiet_lease_s = NULL,
+            lease_until = greatest(CASE WHEN w.quiet_lease_s IS NULL THEN w.lease_until END, renewed)
         WHERE w.pool = in_pool AND w.worker_id = in_worker_id;
     END IF;
     RETURN length_s;
@@ -111,12 +113,20 @@ DECLARE
     renewed timestamptz;
     due     record;
     service text;
+    quiet   bool;
 BEGIN
     -- The second condition covers a clock that was set back.
     UPDATE sched.pool p SET next_tick = in_now + interval '400 milliseconds'
-    WHERE p.pool = in_pool AND (p.next_tick <= in_now OR p.next_tick > in_now + interval '1 second');
+    WHERE p.pool = in_pool AND (p.next_tick <= in_now OR p.next_tick > in_now + interval '1 second')
+    RETURNING p.has_quiet INTO quiet;
     IF NOT FOUND THEN
         RETURN;
+    END IF;
+    IF quiet AND EXISTS (
+        SELECT 1 FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('ready', 'draining')
+        AND sched.lease_end(in_pool, w.worker_id, w.lease_until, w.quiet_lease_s) < in_now)
+    THEN
+        PERFORM sched.wake_workers(in_pool);
     END IF;
     FOR dead IN SELECT w.worker_id FROM sched.worker w WHERE w.pool = in_pool
                 AND w.state IN ('ready', 'draining') AND w.lease_until < in_now
@@ -161,7 +171,7 @@ BEGIN
     -- S4
     IF sched.in_explicit_transaction() AND EXISTS (
         SELECT 1 FROM sched.worker w WHERE w.pool = in_pool AND w.state IN ('ready', 'draining')
-        AND w.lease_until >= now())
+        AND sched.lease_end(in_pool, w.worker_id, w.lease_until, w.quiet_lease_s) >= now())
     THEN
         RETURN;
     END IF;
@@ -222,8 +232,9 @@ BEGIN
     PERFORM sched.follow_rollback(in_pool, at_time);
     SELECT p.lease_s, p.sandbox::text, p.first_worker_id INTO lease_s, bounds, oldest
     FROM sched.pool p WHERE p.pool = in_pool;
-    UPDATE sched.worker w SET last_seen = at_time,
-        lease_until = greatest(w.lease_until, at_time + make_interval(secs => sync.lease_s)),
+    UPDATE sched.worker w SET last_seen = at_time, quiet_lease_s = NULL,
+        lease_until = greatest(CASE WHEN w.quiet_lease_s IS NULL THEN w.lease_until END,
+                               at_time + make_interval(secs => sync.lease_s)),
         state = CASE WHEN in_draining THEN 'draining' ELSE w.state END
     WHERE w.pool = in_pool AND w.worker_id = in_worker_id AND w.state IN ('ready', 'draining');
     IF NOT FOUND OR in_worker_id < oldest THEN

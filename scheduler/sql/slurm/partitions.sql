@@ -5,5 +5,6 @@ SELECT jsonb_build_object(
                                              ORDER BY p.pool), '[]')
                    FROM sched.pool p WHERE p.pool {pools}),
     'nodes', (SELECT coalesce(jsonb_agg(to_jsonb(w) || jsonb_build_object('is_alive',
-                  w.state IN ('ready', 'draining') AND w.lease_until >= now()) ORDER BY w.pool, w.worker_id), '[]')
+                  (SELECT v.state IN ('ready', 'draining') FROM sched.worker_list v
+                   WHERE v.pool = w.pool AND v.worker_id = w.worker_id)) ORDER BY w.pool, w.worker_id), '[]')
               FROM sched.worker w WHERE w.pool {pools}))::text

@@ -9,6 +9,7 @@ use dbos_client::{
 };
 use dbos_operation::Failure;
 use serde_json::Value;
+use tokio::sync::watch;
 
 use super::slurm;
 
@@ -21,6 +22,7 @@ const IDS_PER_QUERY: usize = 2000;
 pub struct Jobs {
     client: Client,
     pool: i32,
+    is_quiet: watch::Sender<bool>,
 }
 
 /// A piece of a task's output.
@@ -64,7 +66,26 @@ pub fn failure(error: Error) -> Failure {
 
 impl Jobs {
     pub fn new(client: Client, pool: i32) -> Self {
-        Self { client, pool }
+        Self {
+            client,
+            pool,
+            is_quiet: watch::Sender::new(false),
+        }
+    }
+
+    /// Waits while the worker that runs on this handle is quiet. Its pool then has no services,
+    /// notices or expired jobs, so the worker's background work pauses here.
+    pub async fn until_awake(&self) {
+        // This handle holds the sender.
+        let _ = self.is_quiet.subscribe().wait_for(|quiet| !quiet).await;
+    }
+
+    pub(super) fn set_quiet(&self, is_quiet: bool) {
+        self.is_quiet.send_replace(is_quiet);
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        *self.is_quiet.borrow()
     }
 
     pub fn client(&self) -> &Client {
@@ -189,8 +210,9 @@ impl Jobs {
     /// have requested, and finishes large operations. Live workers do this too, so it matters only
     /// when none is left.
     pub async fn notice_lost_workers(&self) -> Result<()> {
-        let sql = "SELECT bool_or(lease_until < now()) AS has_lost, count(*) = 0 AS is_empty \
-                   FROM sched.worker WHERE pool = $1 AND state IN ('ready', 'draining')";
+        let sql = "SELECT bool_or(state = 'lost') AS has_lost, count(*) = 0 AS is_empty \
+                   FROM sched.worker_list WHERE pool = $1 AND worker_id IN (SELECT w.worker_id \
+                   FROM sched.worker w WHERE w.pool = $1 AND w.state IN ('ready', 'draining'))";
         let tick = || self.execute("SELECT sched.tick($1)", &[]);
         let mut workers = self.query(sql, &[]).await?.pop().unwrap_or_default();
         if workers["has_lost"] == true {

@@ -143,12 +143,8 @@ pub async fn sweep(client: &dbos_client::Client) -> dbos_client::Result<()> {
         "SELECT dbos_branch.free_files()",
         "SELECT dbos_branch.drop_abandoned()",
     ] {
-        // These may wait for a lock, so they get a connection of their own.
-        while first_field(
-            &client
-                .call_waiting(0, sql, &[], Duration::from_secs(1))
-                .await?,
-        )? {}
+        // Both may run twice. With a request id, a call that finds nothing would be a log entry.
+        while first_field(&client.read_all(sql, &[]).await?)? {}
     }
     Ok(())
 }

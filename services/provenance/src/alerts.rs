@@ -1,9 +1,9 @@
 //! Alerts: stored rules over new events, which publish to the topics `alerts.NAME`.
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use dbos_client::{Client, Service, field, first_row};
+use dbos_client::{Client, Service, Writes, field, first_row};
 use dbos_operation::{Failure, Result, Servers, db, notify};
 use tokio::time::{sleep, timeout};
 
@@ -32,8 +32,12 @@ const PROGRESS: &str = include_str!("../sql/alerts/progress.sql");
 /// Whether a worker may evaluate the rules.
 const TRUSTED: &str = include_str!("../sql/alerts/trusted.sql");
 
-/// How often a worker looks for new events.
+/// How often a worker looks for new events while the cluster is written to.
 const POLL: Duration = Duration::from_secs(1);
+/// The rules see a row of the audit table three seconds after it was written.
+const AUDIT_DELAY: Duration = Duration::from_secs(4);
+/// An evaluation postpones the next one by less than this.
+const PACING_MAX: Duration = Duration::from_secs(11);
 /// Bounds the wait for a node that has stopped responding, beyond the statement's own timeout.
 const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,7 +75,7 @@ async fn evaluate(connection: &tokio_postgres::Client, is_paced: bool) -> Result
 }
 
 /// A worker's background task. Every worker runs it, so no particular process has to survive.
-pub async fn watch(target: &dyn Servers) -> Infallible {
+pub async fn watch(client: &Client, target: &dyn Servers) -> Infallible {
     let mut last_error = String::new();
     loop {
         sleep(POLL).await;
@@ -79,7 +83,7 @@ pub async fn watch(target: &dyn Servers) -> Infallible {
         let Ok(connection) = db::connect_to(target).await else {
             continue;
         };
-        let Err(Failure { message, .. }) = watch_on(&connection).await;
+        let Err(Failure { message, .. }) = watch_on(&connection, client.writes(AUDIT_DELAY)).await;
         if message != last_error {
             notify(format!(
                 "cannot evaluate the alerts, and will try again: {message}"
@@ -89,7 +93,7 @@ pub async fn watch(target: &dyn Servers) -> Infallible {
     }
 }
 
-async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
+async fn watch_on(connection: &tokio_postgres::Client, mut writes: Writes) -> Result<Infallible> {
     let silent = |_| Failure::new("the database does not respond");
     loop {
         let trusted = timeout(CHECK_TIMEOUT, connection.query_one(TRUSTED, &[])).await;
@@ -97,6 +101,7 @@ async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
             break;
         }
         sleep(POLL).await;
+        writes.wait().await;
     }
     let is_due = timeout(
         CHECK_TIMEOUT,
@@ -104,13 +109,18 @@ async fn watch_on(connection: &tokio_postgres::Client) -> Result<Infallible> {
     )
     .await;
     let is_due = is_due.map_err(silent)??;
+    let mut evaluated_at = Instant::now();
     loop {
         let due = timeout(CHECK_TIMEOUT, connection.query_one(&is_due, &[])).await;
         if due.map_err(silent)??.get(0) {
             timeout(RUN_TIMEOUT, evaluate(connection, true))
                 .await
                 .map_err(silent)??;
+            evaluated_at = Instant::now();
         }
         sleep(POLL).await;
+        if evaluated_at.elapsed() > PACING_MAX {
+            writes.wait().await;
+        }
     }
 }

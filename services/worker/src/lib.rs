@@ -177,7 +177,11 @@ pub fn run_in_background<'a>(
 async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Totals> {
     let cgroup = delegation(&options)?;
     let client = client_at(&urls, &options.target).await?;
-    let task_client = client_at(&urls, &options.target).await?;
+    let task_client = if role == (Role::Background { takes_tasks: false }) {
+        client.clone()
+    } else {
+        client_at(&urls, &options.target).await?
+    };
     let logins = Arc::new(TaskLogins::new(&urls, &options.target, client.kind())?);
     let host = relay::SandboxHost::new(&client, &urls, &options.target)?;
     let is_first = role == Role::Background { takes_tasks: true };
@@ -225,11 +229,11 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
     let (tasks, jobs) = tokio::select! {
         ended = both => ended,
         never = sponsor_tasks(&worker.client) => match never {},
-        never = storage_quotas::watch(&worker.options.target), if is_first => match never {},
+        never = storage_quotas::watch(&worker.client, &worker.options.target), if is_first => match never {},
         never = sweep_branches(&worker.task_client) => match never {},
         never = usage::watch(&worker.task_client, &worker.options), if role != Role::Foreground => match never {},
         () = signals => return Err(Failure::interrupted()),
-        never = alerts::watch(&worker.options.target), if role != Role::Foreground => match never {},
+        never = alerts::watch(&worker.client, &worker.options.target), if role != Role::Foreground => match never {},
     };
     let (jobs, tasks) = (jobs?, tasks?);
     if *mode.borrow() == Mode::Abort {
@@ -243,10 +247,12 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
 
 async fn sweep_branches(client: &Client) -> std::convert::Infallible {
     const INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
+    let mut writes = client.writes(Duration::ZERO);
     loop {
         tokio::time::sleep(INTERVAL).await;
-        if let Err(error) = branches::sweep(client).await {
-            tracing::debug!(%error, "cannot clean up after branches");
+        match branches::sweep(client).await {
+            Ok(()) => writes.wait().await,
+            Err(error) => tracing::debug!(%error, "cannot clean up after branches"),
         }
     }
 }

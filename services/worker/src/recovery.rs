@@ -39,6 +39,7 @@ type Replicas = BTreeMap<String, i64>;
 pub async fn run(jobs: &Jobs, target: &Target) -> Infallible {
     let mut searched: BTreeMap<String, (Replicas, Instant)> = BTreeMap::new();
     loop {
+        jobs.until_awake().await;
         tokio::time::sleep(POLL).await;
         // The agent reports an unreachable database and a scheduler that is not installed.
         let Ok(services) = services(jobs).await else {

@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use dbos_client::Writes;
 use dbos_cluster::Target;
 use dbos_operation::{Failure, Result, db, notify};
 use tokio::time::{sleep, timeout};
@@ -18,7 +19,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Users' functions must not run with the administrator's rights, and no lock holds up a round.
 const SETTINGS: &str = "SET search_path = pg_catalog; SET lock_timeout = '1s'";
 
-pub async fn watch(target: &Target) -> Infallible {
+pub async fn watch(client: &dbos_client::Client, target: &Target) -> Infallible {
     let mut last_error = String::new();
     loop {
         sleep(INTERVAL).await;
@@ -26,7 +27,8 @@ pub async fn watch(target: &Target) -> Infallible {
         let Ok(connection) = db::connect_to(target).await else {
             continue;
         };
-        let Err(Failure { message, .. }) = watch_on(&connection).await;
+        let Err(Failure { message, .. }) =
+            watch_on(&connection, client.writes(Duration::ZERO)).await;
         if message != last_error {
             notify(format!(
                 "cannot measure files and queues for quotas, and will try again: {message}"
@@ -36,12 +38,13 @@ pub async fn watch(target: &Target) -> Infallible {
     }
 }
 
-async fn watch_on(connection: &Client) -> Result<Infallible> {
+async fn watch_on(connection: &Client, mut writes: Writes) -> Result<Infallible> {
     loop {
         let began = Instant::now();
         let done = timeout(ROUND_TIMEOUT, round(connection)).await;
         done.map_err(|_| Failure::new("the database does not respond"))??;
         sleep((began.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, ROUND_TIMEOUT)).await;
+        writes.wait().await;
     }
 }
 

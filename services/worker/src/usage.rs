@@ -12,7 +12,7 @@ use dbos_client::Client;
 use dbos_cluster::{ClusterSpec, Target, process};
 use dbos_operation::{Failure, Result, db};
 use scheduler::jobs::Jobs;
-use scheduler::usage::{Connections, Meter, ROUND, next_round, record};
+use scheduler::usage::{Connections, Meter, ROUND, Recorder, next_round};
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
@@ -21,6 +21,8 @@ use crate::{Options, POOL};
 /// Workers turn to the services one after another, so that usually only the first reads them.
 const TURN: Duration = Duration::from_millis(500);
 const TURNS: u16 = 8;
+/// A node that uses less than this share of a processor is idle.
+const IDLE_CPUS: f64 = 0.05;
 /// Users' functions must not run with the administrator's rights.
 const SETTINGS: &str = "SET search_path = pg_catalog; SET statement_timeout = '5s'";
 
@@ -37,16 +39,19 @@ pub async fn watch(client: &Client, options: &Options) -> Infallible {
 }
 
 async fn watch_node(jobs: &Jobs, spec: ClusterSpec, node: u16) -> Infallible {
-    let (mut meter, mut round) = (None, None);
+    let mut meter = None;
+    let mut round = None;
+    let mut recorder = Recorder::default();
     loop {
         let spec = spec.clone();
         let read = move || (sample_node(&spec, node, &mut meter), meter);
         let (sample, returned) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
         meter = returned;
-        if let Some((end_s, sample)) = round.zip(sample)
-            && let Err(error) = record(jobs, end_s, &[sample]).await
-        {
-            tracing::debug!(%error, "cannot record the node's use of resources");
+        if let Some((end_s, sample)) = round.zip(sample) {
+            let is_idle = sample["cpu_s"].as_f64() < Some(IDLE_CPUS * ROUND.as_secs_f64());
+            if let Err(error) = recorder.add(jobs, end_s, vec![sample], is_idle).await {
+                tracing::debug!(%error, "cannot record the node's use of resources");
+            }
         }
         round = Some(next_round(jobs).await);
     }
@@ -76,12 +81,20 @@ fn allocated_bytes(directory: &Path, seen: &mut HashSet<u64>) -> Option<u64> {
     Some(sizes.sum())
 }
 
+/// A pool counts as idle while its samples stay the same.
+#[derive(Default)]
+struct PoolSamples {
+    last: Vec<Value>,
+    recorder: Recorder,
+}
+
 async fn watch_services(jobs: &Jobs, target: &Target, node: u16) -> Infallible {
     let mut connection = None;
+    let mut pools = BTreeMap::new();
     loop {
         let end_s = next_round(jobs).await;
         sleep(TURN * u32::from(1 + node % TURNS)).await;
-        let round = sample_services(jobs.client(), target, &mut connection, end_s);
+        let round = sample_services(jobs.client(), target, &mut connection, &mut pools, end_s);
         if let Ok(Err(Failure { message, .. })) = timeout(ROUND, round).await {
             tracing::debug!("cannot sample pools and queues: {message}");
         }
@@ -93,13 +106,17 @@ async fn sample_services(
     client: &Client,
     target: &Target,
     connection: &mut Option<tokio_postgres::Client>,
+    pools: &mut BTreeMap<i32, PoolSamples>,
     end_s: i64,
 ) -> Result<()> {
     let reader = match connection.take().filter(|open| !open.is_closed()) {
         Some(open) => open,
-        None => db::connect_to(target).await?,
+        None => {
+            let opened = db::connect_to(target).await?;
+            opened.batch_execute(SETTINGS).await?;
+            opened
+        }
     };
-    reader.batch_execute(SETTINGS).await?;
     let mut by_pool: BTreeMap<i32, Vec<Value>> = BTreeMap::new();
     if reader
         .query_one(include_str!("../sql/usage/is_due.sql"), &[&end_s])
@@ -118,8 +135,18 @@ async fn sample_services(
     }
     *connection = Some(reader);
     let mut result = Ok(());
+    // Another worker that has stored this round has also stored the earlier ones.
+    for (_, samples) in pools
+        .iter_mut()
+        .filter(|(pool, _)| !by_pool.contains_key(pool))
+    {
+        samples.recorder.discard();
+    }
     for (pool, samples) in by_pool {
-        result = result.and(record(&Jobs::new(client.clone(), pool), end_s, &samples).await);
+        let jobs = Jobs::new(client.clone(), pool);
+        let PoolSamples { last, recorder } = pools.entry(pool).or_default();
+        let is_idle = std::mem::replace(last, samples.clone()) == samples;
+        result = result.and(recorder.add(&jobs, end_s, samples, is_idle).await);
     }
     Ok(result?)
 }

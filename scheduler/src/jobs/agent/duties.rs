@@ -44,6 +44,7 @@ type Connection = (Client, Endpoint);
 pub async fn run(context: &Context) -> Infallible {
     let (mut connections, mut pause) = (HashMap::new(), PAUSE_PER_WORKER);
     loop {
+        context.jobs.until_awake().await;
         tokio::time::sleep(pause).await;
         // The session reports a database that is away.
         let mut row = context

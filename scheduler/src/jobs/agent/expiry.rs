@@ -13,6 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub async fn run(jobs: &Jobs) -> Infallible {
     let mut thousands = 0;
     loop {
+        jobs.until_awake().await;
         tokio::time::sleep(INTERVAL).await;
         if let Err(error) = remove_due_jobs(jobs).await {
             tracing::debug!(%error, "cannot remove expired jobs");

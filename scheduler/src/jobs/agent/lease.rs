@@ -51,11 +51,13 @@ impl Lease {
         self.0.send_replace(Deadline::PAST);
     }
 
-    /// Renews the lease whenever the syncs do not.
+    /// Renews the lease whenever the syncs do not. A quiet worker has no task, and needs none.
     pub async fn renew_when_late(&self, jobs: &Jobs, worker_id: i32) -> Infallible {
         let mut extensions = self.subscribe();
         loop {
+            jobs.until_awake().await;
             if timeout(SYNC_IS_LATE, extensions.changed()).await.is_err()
+                && !jobs.is_quiet()
                 && let Err(error) = self.renew(jobs, worker_id).await
             {
                 tracing::debug!(%error, "cannot renew the lease");

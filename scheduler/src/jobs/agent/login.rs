@@ -133,6 +133,9 @@ impl Slot {
 /// Disables the logins of owners that are locked out, for as long as one of this worker's is valid.
 pub async fn follow_owners(context: &Context) -> Infallible {
     loop {
+        if context.logins.valid_until().left().is_zero() {
+            context.jobs.until_awake().await;
+        }
         tokio::time::sleep(ALIGN_INTERVAL).await;
         let valid_until = *context.logins.valid_until();
         if !valid_until.left().is_zero()

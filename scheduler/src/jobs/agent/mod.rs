@@ -1,7 +1,7 @@
 //! The part of a worker that runs the tasks of a pool.
 //!
 //! The agent joins the pool, and then calls `sched.sync` whenever a task ends, an order arrives or
-//! half a second has passed. It holds no state that matters after its death: its runners kill its
+//! half a second has passed, unless it is `quiet`. It holds no state that matters after its death: its runners kill its
 //! tasks, and the pool requeues them when the lease has run out.
 
 mod allocation;
@@ -18,6 +18,7 @@ mod order;
 mod order_watch;
 mod output;
 mod owner;
+mod quiet;
 mod sandbox;
 mod session;
 mod usage;

@@ -13,6 +13,7 @@ use super::lease::Lease;
 use super::login::{self, Logins};
 use super::order::{AttemptId, Order};
 use super::order_watch::OrderWatch;
+use super::quiet::Quiet;
 use super::{Mode, Options, log_once};
 use crate::NOT_THERE;
 use crate::jobs::Jobs;
@@ -22,6 +23,8 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A busy worker gets its orders with each sync. Only an idle one waits for them.
 const IDLE_AFTER: Duration = Duration::from_millis(5);
+/// A worker without tasks tries to become quiet after this many syncs.
+const IDLE_SYNCS: u32 = 4;
 /// `sched.sync` returns at most this many orders.
 const ORDERS_MAX: usize = 32;
 const EVENTS_MAX: usize = 256;
@@ -104,6 +107,7 @@ impl<'a> Session<'a> {
             never = login::follow_owners(&context) => match never {},
             _ = abort.wait_for(|mode| *mode == Mode::Abort) => {}
         }
+        context.jobs.set_quiet(false);
         self.lease.end();
         while !self.running.is_empty()
             && let Some(event) = self.incoming.recv().await
@@ -135,6 +139,7 @@ impl<'a> Session<'a> {
     /// Returns when the worker has drained, or when the pool has declared it lost.
     async fn work(&mut self, mode: &mut watch::Receiver<Mode>) {
         let mut last_problem = String::new();
+        let mut idle_syncs = 0;
         loop {
             if *mode.borrow_and_update() != Mode::Run {
                 self.drain();
@@ -148,7 +153,12 @@ impl<'a> Session<'a> {
             match self.sync().await {
                 Ok(has_more) => {
                     last_problem.clear();
-                    if !has_more {
+                    let is_idle = !has_more && self.running.is_empty();
+                    idle_syncs = if is_idle { idle_syncs + 1 } else { 0 };
+                    if idle_syncs == IDLE_SYNCS {
+                        idle_syncs = 0;
+                        self.rest(mode).await;
+                    } else if !has_more {
                         self.idle(mode).await;
                     }
                 }
@@ -244,14 +254,8 @@ impl<'a> Session<'a> {
     }
 
     async fn follow_leaders(&mut self) -> Result<()> {
-        let (jobs, Some(node)) = (&self.context.jobs, self.options.node) else {
-            return Ok(());
-        };
-        let topology = jobs.client().topology();
-        let partitions = (0..).zip(&topology.leaders);
-        let led = partitions.filter(|(_, leader)| **leader == Some(node));
-        let shards: Vec<i32> = led.map(|(partition, _)| partition).collect();
-        if shards != self.shards {
+        let jobs = &self.context.jobs;
+        if let Some(shards) = moved_shards(jobs, self.options, &self.shards) {
             let sql = "SELECT sched.set_shards($1, $2, $3)";
             jobs.execute_alone(sql, &[&self.worker_id, &shards]).await?;
             self.shards = shards;
@@ -261,19 +265,48 @@ impl<'a> Session<'a> {
 
     /// Returns when there is a reason to sync.
     async fn idle(&mut self, mode: &mut watch::Receiver<Mode>) {
-        let ordered = async {
-            sleep(IDLE_AFTER).await;
-            while self.orders.wait(self.seen).await.is_err() {
-                sleep(RETRY_PAUSE).await;
-            }
-        };
         tokio::select! {
             Some(event) = self.incoming.recv() => self.note(event),
-            () = ordered => {}
+            () = await_order(&mut self.orders, self.seen) => {}
             () = sleep(SYNC_INTERVAL) => {}
             Ok(()) = mode.changed() => {}
         }
     }
+
+    /// As `idle`, but the worker stays quiet for as long as its pool allows.
+    async fn rest(&mut self, mode: &mut watch::Receiver<Mode>) {
+        let jobs = self.context.jobs.clone();
+        let beats = async {
+            let Some(mut quiet) = Quiet::begin(&jobs, self.worker_id).await else {
+                return sleep(SYNC_INTERVAL).await;
+            };
+            jobs.set_quiet(true);
+            while quiet.beat().await && moved_shards(&jobs, self.options, &self.shards).is_none() {}
+        };
+        tokio::select! {
+            () = beats => {}
+            () = await_order(&mut self.orders, self.seen) => {}
+            Ok(()) = mode.changed() => {}
+        }
+        jobs.set_quiet(false);
+    }
+}
+
+async fn await_order(orders: &mut OrderWatch, seen: i64) {
+    sleep(IDLE_AFTER).await;
+    while orders.wait(seen).await.is_err() {
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// The partitions that the worker's node leads, if they are not `recorded`.
+fn moved_shards(jobs: &Jobs, options: &Options, recorded: &[i32]) -> Option<Vec<i32>> {
+    let node = options.node?;
+    let topology = jobs.client().topology();
+    let partitions = (0..).zip(&topology.leaders);
+    let led = partitions.filter(|(_, leader)| **leader == Some(node));
+    let shards: Vec<i32> = led.map(|(partition, _)| partition).collect();
+    (shards != recorded).then_some(shards)
 }
 
 /// The worker's own visible devices, or else the numbers from 0.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Options;
 use super::attempt::Context;
 use super::order::AttemptId;
-use crate::usage::{self, Connections, Meter};
+use crate::usage::{self, Connections, Meter, Recorder};
 
 /// A younger attempt counts only for its worker, so that short tasks leave no rows.
 const AGE_MIN: Duration = Duration::from_secs(2);
@@ -76,6 +76,8 @@ pub async fn run(context: &Arc<Context>, options: &Options) -> Infallible {
         tasks: HashMap::new(),
     };
     let mut round = None;
+    let mut recorder = Recorder::default();
+    let jobs = &context.jobs;
     loop {
         let shared = Arc::clone(context);
         let read = tokio::task::spawn_blocking(move || (meters.read(&shared.attempts), meters));
@@ -84,10 +86,10 @@ pub async fn run(context: &Arc<Context>, options: &Options) -> Infallible {
         };
         meters = returned;
         if let Some(end_s) = round
-            && let Err(error) = usage::record(&context.jobs, end_s, &samples).await
+            && let Err(error) = recorder.add(jobs, end_s, samples, jobs.is_quiet()).await
         {
             tracing::debug!(%error, "cannot record the worker's use of resources");
         }
-        round = Some(usage::next_round(&context.jobs).await);
+        round = Some(usage::next_round(jobs).await);
     }
 }

@@ -15,8 +15,8 @@ DECLARE
     unfit    int8;
 BEGIN
     FOR pool_id IN SELECT p.pool FROM sched.pool p LOOP
-        IF EXISTS (SELECT 1 FROM sched.worker w WHERE w.pool = pool_id
-                   AND w.state IN ('ready', 'draining') AND w.lease_until >= now())
+        IF EXISTS (SELECT 1 FROM sched.worker_list w WHERE w.pool = pool_id
+                   AND w.state IN ('ready', 'draining'))
         THEN
             SELECT q.job_id INTO unfit FROM sched.queue q
             WHERE q.pool = pool_id AND q.hold = 'unfit' AND q.queued_at < long_ago LIMIT 1;

@@ -9,6 +9,7 @@ FROM sched.pool p,
              coalesce(sum(busy), 0)::int8 AS busy_cpus
       FROM (SELECT count(*) AS workers, max(cpus) AS cpus, sum(cpus - free_cpus) AS busy
             FROM sched.worker
-            WHERE pool = $1 AND state IN ('ready', 'draining') AND lease_until >= now()
+            WHERE pool = $1 AND worker_id IN (SELECT v.worker_id FROM sched.worker_list v
+                              WHERE v.pool = $1 AND v.state IN ('ready', 'draining'))
             GROUP BY coalesce(budget_id, worker_id)) budgets) w
 WHERE p.pool = $1::int4

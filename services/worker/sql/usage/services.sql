@@ -13,7 +13,8 @@ SELECT p.pool, CASE WHEN p.is_used THEN (
     FROM sched.attempt a WHERE a.pool = p.pool
      AND a.finished_at >= to_timestamp($1::int8 - 10) AND a.finished_at < to_timestamp($1::int8)) END
 FROM (SELECT o.pool, EXISTS (SELECT 1 FROM sched.worker w
-                             WHERE w.pool = o.pool AND w.last_seen > now() - interval '1 minute') AS is_used
+                             WHERE w.pool = o.pool AND (w.last_seen > now() - interval '1 minute'
+                                 OR w.state IN ('ready', 'draining') AND w.lease_until > now())) AS is_used
       FROM sched.pool o) p
 WHERE p.is_used OR EXISTS (SELECT 1 FROM dbos_usage.sample s WHERE s.pool = p.pool AND s.expires_at < now())
 UNION ALL

@@ -17,9 +17,15 @@ use serde_json::json;
 use args::{Placement, TaskCommand};
 
 const COUNT: &str = "SELECT count(*) FROM task";
-/// The workers that have checked in once and have since gone silent.
-const LOST: &str = "SELECT p_key, worker_id FROM worker JOIN sched.task_worker USING (p_key, worker_id) \
-    WHERE last_seen < now() - interval '5 seconds'";
+
+/// An SQL expression for a row of `worker`. Its column lies ahead while the worker is quiet.
+async fn last_seen(connection: &tokio_postgres::Client) -> &'static str {
+    match query::rows(connection, "SELECT sched_last_seen(0, 0)").await {
+        Ok(_) => "sched_last_seen(p_key, worker_id)",
+        // The service has not been migrated yet.
+        Err(_) => "last_seen",
+    }
+}
 
 fn list_query(is_lost: &str) -> String {
     format!(
@@ -30,18 +36,24 @@ fn list_query(is_lost: &str) -> String {
     )
 }
 
-fn workers_query(is_lost: &str) -> String {
+fn workers_query(is_lost: &str, last_seen: &str) -> String {
     format!(
         "SELECT p_key, worker_id, CASE WHEN {is_lost} THEN 'lost' WHEN slots = 0 THEN 'draining' \
          ELSE 'ready' END AS state, CASE WHEN {is_lost} THEN 0 ELSE capacity END AS free, slots, \
-         data_shard, url, last_seen FROM worker ORDER BY p_key, worker_id"
+         data_shard, url, {last_seen} AS last_seen FROM worker ORDER BY p_key, worker_id"
     )
 }
 
 /// An SQL condition on `p_key` and `worker_id`. A service that is not migrated knows no lost worker.
 async fn is_lost(connection: &tokio_postgres::Client) -> String {
-    match query::rows(connection, LOST).await {
-        Ok(lost) if !lost.rows.is_empty() => format!("(p_key, worker_id) IN ({LOST})"),
+    // The workers that have checked in once and have since gone silent.
+    let silent = format!(
+        "SELECT p_key, worker_id FROM worker JOIN sched.task_worker USING (p_key, worker_id) \
+         WHERE {} < now() - interval '5 seconds'",
+        last_seen(connection).await
+    );
+    match query::rows(connection, &silent).await {
+        Ok(lost) if !lost.rows.is_empty() => format!("(p_key, worker_id) IN ({silent})"),
         _ => "false".into(),
     }
 }
@@ -81,7 +93,7 @@ pub async fn run(command: TaskCommand, target: &TargetArgs) -> Result<()> {
         TaskCommand::List { limit, json } => list(target, limit, json).await,
         TaskCommand::Workers { json } => {
             let connection = db::connect_to(target).await?;
-            let sql = workers_query(&is_lost(&connection).await);
+            let sql = workers_query(&is_lost(&connection).await, last_seen(&connection).await);
             service_rows(&connection, &sql).await?.print(json)
         }
         TaskCommand::Wait {
@@ -156,7 +168,8 @@ async fn cancel(target: &TargetArgs, key: i32, id: i64, json: bool) -> Result<()
 
 /// Warns if no worker of the key has shown life recently.
 async fn warn_without_worker(scheduler: &Scheduler, key: i32) {
-    let sql = "SELECT 1 FROM worker WHERE p_key = $1 AND last_seen > now() - interval '5 seconds' LIMIT 1";
+    let sql = "SELECT 1 FROM worker WHERE p_key = $1 \
+               AND sched_last_seen($1, worker_id) > now() - interval '5 seconds' LIMIT 1";
     let rows = scheduler.client().read(key, sql, &[&key]).await;
     if rows.is_ok_and(|rows| rows.is_empty()) {
         tell(format!("warning: no worker of key {key} is running"));

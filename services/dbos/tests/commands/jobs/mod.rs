@@ -6,6 +6,7 @@ mod batch;
 mod branches;
 mod controls;
 mod faults;
+mod idle;
 mod liveness;
 mod output;
 mod processes;

@@ -14,6 +14,7 @@ FROM (
     SELECT coalesce(sum(cpus), 0)::int8 AS cpus,
            coalesce(sum(greatest(cpus - busy, 0)), 0)::int8 AS free_cpus
     FROM (SELECT max(cpus) AS cpus, sum(cpus - free_cpus) AS busy FROM sched.worker
-          WHERE pool = 0 AND state IN ('ready', 'draining') AND lease_until >= now()
+          WHERE pool = 0 AND worker_id IN (SELECT v.worker_id FROM sched.worker_list v
+                            WHERE v.pool = 0 AND v.state IN ('ready', 'draining'))
           GROUP BY coalesce(budget_id, worker_id)) budgets
 ) m
