@@ -86,16 +86,14 @@ fn of_groups() -> Vec<Kept> {
     vec![
         kept(
             "lease-without-margin",
-            1,
+            4,
             true,
             false,
             60000,
             &[
-                6, 7, 9, 10, 11, 16, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 31, 32, 33, 34,
-                35, 36, 37, 38, 40, 41,
+                16, 17, 18, 21, 22, 23, 24, 28, 29, 30, 32, 33, 34, 36, 37, 38, 39, 40, 41,
             ],
-        )
-        .at(22),
+        ),
         kept("ack-before-fsync", 0, true, true, 200, &[]),
         kept("forgotten-session-write", 0, true, false, 1875, &[1]).at(5),
         kept("forgotten-read-ceiling", 2, true, true, 10000, FIRST).at(2),
