@@ -218,6 +218,9 @@ impl Connection {
             self.text_rows(&[vec![Some(
                 "PostgreSQL 15.0 (DBOS kernel-db test)".to_owned(),
             )]]);
+        } else if sql.starts_with("SELECT dbos_change_mark(") {
+            let topology = (!cut_off).then(|| state.leader.to_string());
+            self.text_rows(&[vec![topology, Some("0".to_owned())]]);
         } else if sql.ends_with("dbos.nodes") {
             let node = |(id, address): (usize, &String)| {
                 let alive = if cut_off && id != own { "f" } else { "t" };
