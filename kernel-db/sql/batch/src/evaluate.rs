@@ -127,15 +127,15 @@ pub fn parts(expr: &Expr, batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vec<Pa
 
 fn in_row_order(parts: Vec<Part>, rows: usize) -> Result<Vector> {
     let (mut order, mut next, mut vectors) = (vec![0; rows], 0, Vec::new());
-    for (own, vector) in parts {
-        let Some(own) = own else {
+    for (positions, vector) in parts {
+        let Some(positions) = positions else {
             return Ok(vector);
         };
-        for row in &own {
+        for row in &positions {
             order[*row as usize] = next;
             next += 1;
         }
-        vectors.push((vector, own.len()));
+        vectors.push((vector, positions.len()));
     }
     Vector::concat(&vectors)?.take(&order)
 }
@@ -144,20 +144,20 @@ fn coalesce(list: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
     let Some((first, rest)) = list.split_first() else {
         return Ok(Vector::Constant(Value::Null));
     };
-    let own = values(first, batch, ctx)?;
-    if rest.is_empty() || !own.may_have_nulls() {
-        return Ok(own);
+    let head = values(first, batch, ctx)?;
+    if rest.is_empty() || !head.may_have_nulls() {
+        return Ok(head);
     }
-    if matches!(own, Vector::Constant(Value::Null)) {
+    if matches!(head, Vector::Constant(Value::Null)) {
         return coalesce(rest, batch, ctx);
     }
     let rows = 0..batch.rows as u32;
-    let missing = match kernels::not_null(&own, batch.rows) {
+    let missing = match kernels::not_null(&head, batch.rows) {
         Some(has_value) => selected(&!&has_value),
-        None => Vec::from_iter(rows.clone().filter(|row| own.is_null(*row as usize))),
+        None => Vec::from_iter(rows.clone().filter(|row| head.is_null(*row as usize))),
     };
     if missing.is_empty() {
-        return Ok(own);
+        return Ok(head);
     }
     if missing.len() == batch.rows {
         return coalesce(rest, batch, ctx);
@@ -167,7 +167,7 @@ fn coalesce(list: &[Expr], batch: &Batch, ctx: &mut ExecCtx<'_>) -> Result<Vecto
     for (row, other) in missing.iter().zip(rows.end..) {
         order[*row as usize] = other;
     }
-    Vector::concat(&[(own, batch.rows), (others, missing.len())])?.take(&order)
+    Vector::concat(&[(head, batch.rows), (others, missing.len())])?.take(&order)
 }
 
 fn narrowed(expr: &Expr, batch: &Batch, rows: &[u32]) -> Result<Batch> {
