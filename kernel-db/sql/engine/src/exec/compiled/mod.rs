@@ -75,7 +75,7 @@ impl Statement {
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
         match &self.shape {
-            _ if !ctx.is_overlay => true,
+            Shape::Select(_) if !ctx.is_overlay => true,
             Shape::Select(select) => select.can_run(ctx),
             Shape::Update(update) => update.search.can_run(ctx),
             Shape::Delete(delete) => delete.search.can_run(ctx),

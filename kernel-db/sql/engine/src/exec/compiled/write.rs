@@ -156,10 +156,16 @@ impl Compiler {
 
 impl Search {
     /// A subquery that locks its rows may have to skip some, which only the general executor does.
+    /// Only an overlay has the other paths than the planned one.
     #[inline]
     pub fn can_run(&self, ctx: &ExecCtx<'_>) -> bool {
-        !matches!(&self.path, Path::Counted(counted) if counted.locks_rows)
-            || !ctx.store.has(Property::MayBeLocked)
+        match &self.path {
+            Path::Planned => true,
+            Path::Counted(counted) if counted.locks_rows => {
+                ctx.is_overlay && !ctx.store.has(Property::MayBeLocked)
+            }
+            Path::Counted(_) | Path::Window(_) => ctx.is_overlay,
+        }
     }
 
     /// Finds the rows and locks them.
