@@ -349,7 +349,8 @@ fn set_operation(
     sink: &mut Sink<'_>,
 ) -> Result<()> {
     if kind == SetKind::Union {
-        let (mut seen, mut kept) = (HashSet::default(), Kept::new("UNION"));
+        let mut seen = HashSet::default();
+        let mut kept = Kept::new("UNION");
         let mut going = true;
         for side in [left, right] {
             if !going {
