@@ -90,6 +90,23 @@ BEGIN
 END
 $$;
 
+-- Ends a worker's quiet, and returns its last_seen. NULL: there is no such worker. Only the worker
+-- moves that time. sched_last_seen of a quiet worker also moves when its key gets a new leader.
+CREATE OR REPLACE FUNCTION sched_wake(in_key int4, in_worker_id int4) RETURNS timestamptz
+LANGUAGE plpgsql AS $$
+DECLARE
+    stored timestamptz;
+    seen   timestamptz;
+BEGIN
+    SELECT last_seen INTO stored FROM worker WHERE p_key = in_key AND worker_id = in_worker_id FOR UPDATE;
+    seen := sched_last_seen(in_key, in_worker_id);
+    IF seen <> stored THEN
+        UPDATE worker SET last_seen = seen WHERE p_key = in_key AND worker_id = in_worker_id;
+    END IF;
+    RETURN seen;
+END
+$$;
+
 -- A quiet worker's heartbeat, which writes nothing. False: it must call sched_heartbeat, because its
 -- row has changed, or because a worker of its key was not seen for in_timeout_s seconds.
 CREATE OR REPLACE FUNCTION sched_beat(in_key int4, in_worker_id int4, in_timeout_s float8) RETURNS bool

@@ -256,6 +256,27 @@ impl Scheduler {
         self.value(key, sql, &[&key, &worker_id, &last_seen]).await
     }
 
+    /// Removes a worker that shows no life for `silence`. False: no such worker was registered.
+    pub async fn expire_if_silent(
+        &self,
+        key: i32,
+        worker_id: i32,
+        silence: Duration,
+    ) -> Result<bool> {
+        let sql = "SELECT sched_wake($1, $2)";
+        let last_seen = match self.value(key, sql, &[&key, &worker_id]).await {
+            // The service has not been migrated yet.
+            Err(error) if jobs::is_not_installed(&error) => self.last_seen(key, worker_id).await?,
+            seen => seen?,
+        };
+        let Some(last_seen) = last_seen else {
+            return Ok(false);
+        };
+        tokio::time::sleep(silence).await;
+        self.expire(key, worker_id, last_seen).await?;
+        Ok(true)
+    }
+
     /// A worker says that it lives, and reaps those of its key that do not, as [`Scheduler::reap`]; nobody if `dead_after_s` is
     /// `None`, or if it was not seen itself for half of that. Returns how many tasks of others wait again. `None`: it was reaped,
     /// and must register again.

@@ -166,9 +166,8 @@ async fn work(
 /// twice: a row that is there must not show life for two heartbeats.
 async fn join(scheduler: &Scheduler, options: &Options) -> Result<()> {
     let Registration { key, worker_id, .. } = options.registration;
-    if let Some(last_seen) = scheduler.last_seen(key, worker_id).await? {
-        tokio::time::sleep(options.heartbeat * 2).await;
-        scheduler.expire(key, worker_id, last_seen).await?;
+    let silence = options.heartbeat * 2;
+    if scheduler.expire_if_silent(key, worker_id, silence).await? {
         tokio::time::sleep(PULLS_END).await;
     }
     // A service that was installed by an earlier version says so before it gives a task.

@@ -5,9 +5,11 @@
 //! runs one thread at a time and would change both. Rows of one durability share these two nodes,
 //! because a start under callgrind takes seconds.
 //!
-//! A count comes from three windows after a warm-up: a short series of operations, a long one, and
-//! an idle time. The difference of the first two removes what a series costs once, such as pgbench's
-//! login. The third gives the rate of the timers' work, which is subtracted too.
+//! A count comes from three kinds of window after a warm-up: a short series of operations, a long
+//! one, and an idle time. The difference of the first two removes what a series costs once, such as
+//! pgbench's login. The third gives the rate of the timers' work, which is subtracted too. The two
+//! that are subtracted run twice, and the lower count is taken. Background work that falls into one
+//! of them would otherwise make the operation look cheaper.
 //!
 //! The node is about fifty times slower under callgrind. All requests that are in flight then
 //! arrive before its next turn, and share one log entry in each partition. The batches thus vary
@@ -266,7 +268,7 @@ async fn instructions(
 }
 
 /// The number of the reading that ends the long series in [`per_operation`], from 1.
-const LONG_WINDOW: u32 = 3;
+const LONG_WINDOW: u32 = 4;
 
 /// What one operation adds to the counters that `read` returns.
 async fn per_operation<const N: usize>(
@@ -277,7 +279,7 @@ async fn per_operation<const N: usize>(
     let few = operations.div_ceil(10);
     let (mut windows, mut before, mut start) = (Vec::new(), [0.0; N], Instant::now());
     // The first window is not used. In it, callgrind translates the code that the load runs.
-    for operations in [few, few, operations, 0] {
+    for operations in [few, few, few, operations, 0, 0] {
         if operations > 0 {
             driver.run(operations).await?;
         }
@@ -289,10 +291,16 @@ async fn per_operation<const N: usize>(
     }
     driver.finish().await?;
     Ok(std::array::from_fn(|at| {
-        let [short, long, idle] =
-            [1, 2, 3].map(|window| (windows[window].0[at], windows[window].1));
-        difference(short, long, idle) / (operations - few) as f64
+        let window = |number: usize| (windows[number].0[at], windows[number].1);
+        let short = lower(window(1), window(2));
+        let idle = lower(window(4), window(5));
+        difference(short, window(3), idle) / (operations - few) as f64
     }))
+}
+
+/// The window with the lower count.
+fn lower(first: (f64, f64), second: (f64, f64)) -> (f64, f64) {
+    if second.0 < first.0 { second } else { first }
 }
 
 /// What the long window counted beyond the short one, less the idle work of the additional time.

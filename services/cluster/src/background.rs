@@ -165,9 +165,6 @@ async fn accepts_tasks(scheduler: &Scheduler, id: i32) -> Result<bool> {
 
 /// Removes the row that a killed worker left, so that it is not mistaken for the new worker's.
 async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
-    let Some(seen) = scheduler.last_seen(KEY, id).await? else {
-        return Ok(());
-    };
     let registration = Registration {
         key: KEY,
         worker_id: id,
@@ -176,8 +173,7 @@ async fn expire_registration(scheduler: &Scheduler, id: i32) -> Result<()> {
         url: None,
     };
     let heartbeat = scheduler::worker::Options::new(registration).heartbeat;
-    tokio::time::sleep(heartbeat * 2).await;
-    scheduler.expire(KEY, id, seen).await?;
+    scheduler.expire_if_silent(KEY, id, heartbeat * 2).await?;
     match scheduler.last_seen(KEY, id).await? {
         None => Ok(()),
         Some(_) => Err(Failure::new(format!(

@@ -101,3 +101,19 @@ fn quiet_workers_count_as_alive_until_they_fall_silent() {
     second.signal(Signal::CONT);
     site.ok(&format!("job wait {job}"));
 }
+
+#[test]
+fn a_new_leader_does_not_hide_the_silence_of_a_woken_worker() {
+    let site = Site::new(1);
+    let worker = site.worker("--cpus 1 --id 1");
+    wait_until("it to be quiet", || value(&site, QUIET) == "1 1");
+    worker.signal(Signal::KILL);
+    // A heartbeat that was on its way may still move the time.
+    let silent = "SELECT sched_last_seen(0, 1) < now() - interval '2 seconds'";
+    wait_until("its silence", || value(&site, silent) == "t");
+    let last_seen = value(&site, "SELECT sched_wake(0, 1)");
+    site.ok("cluster kill 1");
+    site.ok("cluster restart 1");
+    let expire = format!("SELECT sched_expire(0, 1, '{last_seen}')");
+    assert_eq!(value(&site, &expire), "t");
+}
