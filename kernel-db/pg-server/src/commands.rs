@@ -286,9 +286,9 @@ impl Reader {
                 .queue
                 .min_severity
                 .set(severity_rank(&value).unwrap_or(0)),
-            "idle_session_timeout" => {
-                let ms = value.parse::<u64>().ok().filter(|ms| *ms > 0);
-                self.idle_session_timeout = ms.map(Duration::from_millis);
+            "idle_session_timeout" => self.idle_session_timeout = timeout_of(&value),
+            "idle_in_transaction_session_timeout" => {
+                self.idle_in_transaction_timeout = timeout_of(&value);
             }
             name if keepalive::SETTINGS.contains(&name) => self.is_keepalive_stale = true,
             "dbos.pipeline_flush" => self.queue.flushes_last.set(value == "last"),
@@ -303,6 +303,12 @@ impl Reader {
             });
         }
     }
+}
+
+/// None for 0, which turns a timeout off.
+fn timeout_of(milliseconds: &str) -> Option<Duration> {
+    let milliseconds = milliseconds.parse().ok().filter(|ms| *ms > 0);
+    milliseconds.map(Duration::from_millis)
 }
 
 /// The SET TRANSACTION that an assignment to one of [`TRANSACTION_MODES`] means.

@@ -137,6 +137,10 @@ async fn read(
                 if reader.submit_direct(&mut input, message_bytes_max) {
                     continue;
                 }
+                if reader.bind_call(&mut input, message_bytes_max) {
+                    reader.run_call().await;
+                    continue;
+                }
                 if input.first() == Some(&standing::PUSH_MESSAGE) {
                     match standing::take_control(&reader.queue, &mut input) {
                         Ok(true) => continue,

@@ -87,15 +87,15 @@ pub struct Call {
 }
 
 /// The messages of one call.
-struct Messages<'a> {
-    bind: Bind<'a>,
-    describe: bool,
-    bytes: usize,
+pub(super) struct Messages<'a> {
+    pub bind: Bind<'a>,
+    pub describe: bool,
+    pub bytes: usize,
 }
 
 impl<'a> Messages<'a> {
     #[inline]
-    fn at_start_of(input: &'a [u8], body_bytes_max: usize) -> Option<Self> {
+    pub fn at_start_of(input: &'a [u8], body_bytes_max: usize) -> Option<Self> {
         let (length, rest) = input.strip_prefix(b"B")?.split_first_chunk()?;
         let length = (u32::from_be_bytes(*length) as usize).checked_sub(4)?;
         if length > body_bytes_max.min(BIND_BYTES_MAX) {
@@ -116,7 +116,9 @@ impl Reader {
     /// Submits the call at the start of `input` if it suits the short path, and removes its messages.
     #[inline]
     pub(super) fn submit_direct(&mut self, input: &mut BytesMut, body_bytes_max: usize) -> bool {
-        input.starts_with(b"B") && self.submit_bind(input, body_bytes_max)
+        input.starts_with(b"B")
+            && self.explicit.is_none()
+            && self.submit_bind(input, body_bytes_max)
     }
 
     fn submit_bind(&mut self, input: &mut BytesMut, body_bytes_max: usize) -> bool {
@@ -273,7 +275,7 @@ impl Reader {
     }
 }
 
-fn read_params(
+pub(super) fn read_params(
     bind: &mut Bind<'_>,
     shared: Option<&Bytes>,
     prepared: &PreparedStatement,

@@ -46,11 +46,7 @@ impl Reader {
             let is_idle = |_: &Duration| !awaits_sync() && !self.queue.has_pushed_calls();
             return self.idle_session_timeout.filter(is_idle);
         }
-        let ms = self.settings.get("idle_in_transaction_session_timeout");
-        match ms.ok()?.parse() {
-            Ok(0) | Err(_) => None,
-            Ok(ms) => Some(Duration::from_millis(ms)),
-        }
+        self.idle_in_transaction_timeout
     }
 
     /// What SHOW transaction_isolation says.

@@ -14,6 +14,7 @@
 mod activity;
 pub mod backend;
 mod budget;
+mod call;
 mod commands;
 mod connection;
 mod context;

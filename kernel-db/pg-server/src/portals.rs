@@ -123,16 +123,17 @@ impl Reader {
                 formats: cursor.formats.clone(),
             });
         } else {
-            let portal = self
-                .portals
-                .get_mut(&name)
-                .ok_or_else(|| no_portal(&name))?;
-            let columns = portal.prepared.shape.columns.clone();
-            self.part.replies.push(Reply::Rows {
-                columns,
-                formats: portal.formats.clone(),
-            });
+            self.describe_portal(&name)?;
         }
+        Ok(())
+    }
+
+    pub(super) fn describe_portal(&mut self, name: &str) -> Result<()> {
+        let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
+        self.part.replies.push(Reply::Rows {
+            columns: portal.prepared.shape.columns.clone(),
+            formats: portal.formats.clone(),
+        });
         Ok(())
     }
 

@@ -102,6 +102,7 @@ pub struct Reader {
     pub(super) prepared: HashMap<String, Rc<PreparedStatement>>,
     pub(super) unsettled: Unsettled,
     pub(super) idle_session_timeout: Option<Duration>,
+    pub(super) idle_in_transaction_timeout: Option<Duration>,
     /// The socket lacks the current keepalive settings.
     pub(super) is_keepalive_stale: bool,
     pub(super) portals: Portals,
@@ -147,6 +148,7 @@ impl Reader {
             prepared: HashMap::default(),
             unsettled: Unsettled::default(),
             idle_session_timeout: None,
+            idle_in_transaction_timeout: None,
             is_keepalive_stale: true,
             portals: Portals::default(),
             cursors: Cursors::default(),
@@ -469,6 +471,17 @@ impl Reader {
             });
         }
         params.extend_from_slice(&prepared.literals);
+        self.add_portal(name, prepared, params, bind.result_formats)
+    }
+
+    /// The last step of a Bind.
+    pub(super) fn add_portal(
+        &mut self,
+        name: &str,
+        prepared: Rc<PreparedStatement>,
+        params: Vec<Value>,
+        result_formats: &[[u8; 2]],
+    ) -> Result<()> {
         // Who ends a transaction needs no room.
         let is_command = matches!(prepared.kind, StatementKind::Session(_));
         let held = match !name.is_empty() || self.explicit.is_some() && !is_command {
@@ -479,7 +492,7 @@ impl Reader {
             false => None,
         };
         let columns = prepared.shape.columns.as_deref().map_or(0, <[_]>::len);
-        let formats = Formats::from_codes(bind.result_formats, columns, "result column")?;
+        let formats = Formats::from_codes(result_formats, columns, "result column")?;
         self.portals.insert(
             name,
             Portal {

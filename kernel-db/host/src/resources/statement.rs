@@ -92,9 +92,11 @@ pub fn charged<T>(
     if is_large {
         return Err(too_large());
     }
-    let since = Instant::now();
+    let since = loop_share::times_next(context.account()).then(Instant::now);
     let result = on_loop(|| run(budget));
-    loop_share::charge(context.account(), since);
+    if let Some(since) = since {
+        loop_share::charge(context.account(), since);
+    }
     result
 }
 

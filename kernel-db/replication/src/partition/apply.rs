@@ -121,7 +121,7 @@ fn patched_op(key: bytes::Bytes, patch: Patch, entry: &mut AppliedEntry) -> Op {
     Op::Put { key, value, fresh }
 }
 
-/// An entry and its floor; without `values`, no changes of settled transactions.
+/// An entry and its floor. Without `values` it may lack changes of settled transactions.
 fn decode<S: StateStore>(
     entry: Entry,
     members: Option<bytes::Bytes>,

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::apply::payload::{
-    LogPayload, Op as LogOp, Put, PutPrepared, Range, Replaced, Section as LogSection,
-    op::Kind as OpKind,
+    LogPayload, Op as LogOp, Put, PutPrepared, Range, Section as LogSection, op::Kind as OpKind,
 };
 use super::encode::{
     self, NUMBER_FIELD_BYTES_MAX, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_TS, SessionReply,
@@ -66,7 +65,7 @@ pub struct Batch {
     pub runs: Vec<Run>,
     pub evicted: Vec<Bytes>,
     /// The writes of each prepared record of this batch, by the record's key.
-    prepared: HashMap<Bytes, Vec<Write>>,
+    prepared: foldhash::HashMap<Bytes, Vec<Write>>,
     /// Bytes of kept outcomes and prepared writes; the overlay counts those of rows.
     pub bytes: usize,
     /// An entry is wanted even without changes: to raise the ceiling, or to tell the floor.
@@ -98,7 +97,8 @@ impl Batch {
         self.sessions.clear();
         self.sessions.shrink_to(HELD_RESERVED_MAX);
         if !self.prepared.is_empty() {
-            self.prepared = HashMap::new();
+            self.prepared.clear();
+            self.prepared.shrink_to(HELD_RESERVED_MAX / 16);
         }
         self.bytes = 0;
         self.wanted = false;
@@ -144,15 +144,15 @@ impl Batch {
         &mut self,
         stamp: &Stamp,
         mut ops: Vec<Op>,
-        sections: Vec<Section>,
+        mut sections: Vec<Section>,
         named: &HashMap<Bytes, Named>,
     ) -> Vec<u8> {
-        let is_plain = sections.is_empty()
-            && self.replaced.is_empty()
+        let is_plain = named.is_empty()
             && self.patches.is_empty()
             && self.evicted.is_empty()
             && self.runs.is_empty();
-        let rare = (!is_plain).then(|| self.take_rare_fields(&mut ops, sections, named));
+        let rare = (!is_plain)
+            .then(|| self.take_rare_fields(&mut ops, std::mem::take(&mut sections), named));
         // A message may come in pieces: the fields with many parts are encoded without being built first.
         let writes = |op: &Op| match op {
             Op::Put { key, .. } if !self.prepared.is_empty() => {
@@ -163,10 +163,22 @@ impl Batch {
         let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
         let replies: usize = self.sessions.iter().map(SessionReply::encoded_len).sum();
         let head = 3 * NUMBER_FIELD_BYTES_MAX + rare.as_ref().map_or(0, LogPayload::encoded_len);
-        let mut data = Vec::with_capacity(head + changes + replies);
+        let settled: usize = sections.iter().map(encode::section_len).sum();
+        let replaced = std::mem::take(&mut self.replaced);
+        let old_rows = replaced
+            .iter()
+            .map(|(key, row)| encode::replaced_len(key, row));
+        let old_rows: usize = old_rows.sum();
+        let mut data = Vec::with_capacity(head + settled + old_rows + changes + replies);
         put_number(&mut data, PAYLOAD_TS, stamp.ts);
         put_number(&mut data, PAYLOAD_CEILING, stamp.ceiling);
         put_number(&mut data, PAYLOAD_FLOOR, stamp.floor);
+        for section in &sections {
+            encode::section(&mut data, section);
+        }
+        for (key, row) in &replaced {
+            encode::replaced(&mut data, key, row);
+        }
         if let Some(rare) = rare {
             rare.encode_raw(&mut data);
         }
@@ -194,8 +206,6 @@ impl Batch {
                 .map(|op| log_op(op, named))
                 .collect(),
         };
-        let replaced =
-            |(key, Versioned { ts, value }): (Bytes, Versioned)| Replaced { key, value, ts };
         let runs = self.runs.drain(..).map(|run| LogSection {
             ts: run.commit_ts,
             ops: vec![LogOp {
@@ -203,7 +213,6 @@ impl Batch {
             }],
         });
         LogPayload {
-            replaced: self.replaced.drain(..).map(replaced).collect(),
             patched: super::patches::take(ops, std::mem::take(&mut self.patches)),
             evicted: std::mem::take(&mut self.evicted),
             sections: sections.into_iter().map(log_section).chain(runs).collect(),

@@ -1,4 +1,5 @@
-//! Reads the timestamps, puts, deletes and stored responses of a log payload without an intermediate message.
+//! Reads the timestamps, puts, deletes, replaced rows and stored responses of a log payload without
+//! an intermediate message.
 //!
 //! They are most of an entry, and `encode` writes them in one run and in one form. Everything else,
 //! and any of them in another form, is left to the generated decoder.
@@ -9,10 +10,12 @@ use prost::{DecodeError, Message as _};
 
 use super::apply::payload::LogPayload;
 use super::encode::{
-    OP_DELETE, OP_PUT, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_OP, PAYLOAD_SESSION, PAYLOAD_TS,
-    PUT_FRESH, PUT_KEY, PUT_VALUE, SESSION_AWAITS_FROM, SESSION_ID, SESSION_NUMBER, SESSION_REPLY,
+    OP_DELETE, OP_PUT, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_OP, PAYLOAD_REPLACED,
+    PAYLOAD_SECTION, PAYLOAD_SESSION, PAYLOAD_TS, PUT_FRESH, PUT_KEY, PUT_VALUE, REPLACED_KEY,
+    REPLACED_TS, REPLACED_VALUE, SECTION_OP, SECTION_TS, SESSION_AWAITS_FROM, SESSION_ID,
+    SESSION_NUMBER, SESSION_REPLY,
 };
-use kernel_storage::{AppliedEntry, Op, SessionRecord};
+use kernel_storage::{AppliedEntry, Op, Section, SessionRecord, Versioned};
 
 /// Room for the changes of a typical small entry.
 const OPS_RESERVED: usize = 8;
@@ -35,13 +38,21 @@ pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<Remainder, Deco
     entry.ts = take_number(PAYLOAD_TS);
     entry.ceiling = take_number(PAYLOAD_CEILING);
     let mut floor = take_number(PAYLOAD_FLOOR);
+    while let Some((section, after)) = section(data, rest) {
+        entry.sections.push(section);
+        rest = after;
+    }
+    while let Some((row, after)) = replaced_row(data, rest) {
+        entry.replaced.push(row);
+        rest = after;
+    }
     let mut before = rest;
     while let Some(after) = skip_other_field(rest) {
         rest = after;
     }
     before = &before[..before.len() - rest.len()];
     entry.ops.reserve(OPS_RESERVED);
-    while let Some((op, after)) = row_change(data, rest) {
+    while let Some((op, after)) = row_change(data, rest, PAYLOAD_OP) {
         entry.ops.push(op);
         rest = after;
     }
@@ -98,8 +109,35 @@ fn long_field(mut rest: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(length)
 }
 
-fn row_change<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<(Op, &'a [u8])> {
-    let (op, after) = field(bytes, PAYLOAD_OP)?;
+/// A section that has only puts and deletes.
+#[inline]
+fn section<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<(Section, &'a [u8])> {
+    let (body, after) = field(bytes, PAYLOAD_SECTION)?;
+    let (ts, mut rest) = number_field(body, SECTION_TS).unwrap_or((0, body));
+    let mut ops = Vec::with_capacity(OPS_RESERVED / 2);
+    while !rest.is_empty() {
+        let op;
+        (op, rest) = row_change(data, rest, SECTION_OP)?;
+        ops.push(op);
+    }
+    Some((Section { ts, ops }, after))
+}
+
+#[inline]
+fn replaced_row<'a>(data: &Bytes, bytes: &'a [u8]) -> Option<((Bytes, Versioned), &'a [u8])> {
+    let (body, after) = field(bytes, PAYLOAD_REPLACED)?;
+    let (key, body) = field(body, REPLACED_KEY)?;
+    let (value, body) = field(body, REPLACED_VALUE)?;
+    let (ts, []) = number_field(body, REPLACED_TS).unwrap_or((0, body)) else {
+        return None;
+    };
+    let value = data.slice_ref(value);
+    Some(((data.slice_ref(key), Versioned { ts, value }), after))
+}
+
+#[inline(always)]
+fn row_change<'a>(data: &Bytes, bytes: &'a [u8], key: u8) -> Option<(Op, &'a [u8])> {
+    let (op, after) = field(bytes, key)?;
     if let Some((key, [])) = field(op, OP_DELETE) {
         let key = data.slice_ref(key);
         return Some((Op::Delete { key }, after));

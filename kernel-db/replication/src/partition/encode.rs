@@ -7,7 +7,7 @@ use prost::encoding::{encode_varint, encoded_len_varint, message};
 
 use super::sessions::StoredResponse;
 use crate::txn::messages::Write;
-use kernel_storage::Op;
+use kernel_storage::{Op, Section, Versioned};
 
 /// Keys of fields that hold bytes: number, wire type 2.
 pub const fn bytes_field(number: u8) -> u8 {
@@ -24,6 +24,13 @@ pub const PAYLOAD_CEILING: u8 = number_field(2);
 pub const PAYLOAD_FLOOR: u8 = number_field(6);
 pub const PAYLOAD_OP: u8 = bytes_field(3);
 pub const PAYLOAD_SESSION: u8 = bytes_field(4);
+pub const PAYLOAD_SECTION: u8 = bytes_field(7);
+pub const PAYLOAD_REPLACED: u8 = bytes_field(15);
+pub const SECTION_TS: u8 = number_field(1);
+pub const SECTION_OP: u8 = bytes_field(2);
+pub const REPLACED_KEY: u8 = bytes_field(1);
+pub const REPLACED_VALUE: u8 = bytes_field(2);
+pub const REPLACED_TS: u8 = number_field(3);
 pub const OP_PUT: u8 = bytes_field(1);
 pub const OP_DELETE: u8 = bytes_field(2);
 const OP_DELETE_RANGE: u8 = bytes_field(3);
@@ -113,9 +120,14 @@ pub fn op_len(op: &Op, writes: &[Write]) -> usize {
 }
 
 /// Appends one of `LogPayload.ops`. If it puts a prepared record, `writes` are added to the record.
+#[inline]
 pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
+    put_op(out, PAYLOAD_OP, op, writes);
+}
+
+fn put_op(out: &mut Vec<u8>, field: u8, op: &Op, writes: &[Write]) {
     let (outer, inner) = op_lens(op, writes);
-    put_head(out, PAYLOAD_OP, outer);
+    put_head(out, field, outer);
     match op {
         Op::Put { key, value, fresh } => {
             put_head(out, OP_PUT, inner);
@@ -138,6 +150,47 @@ pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
     }
 }
 
+/// Bytes that [`put_number`] appends.
+fn number_len(number: u64) -> usize {
+    usize::from(number > 0) * (1 + encoded_len_varint(number))
+}
+
+fn section_body_len(section: &Section) -> usize {
+    let ops = section.ops.iter().map(|op| op_len(op, &[]));
+    number_len(section.ts) + ops.sum::<usize>()
+}
+
+/// Bytes that [`section`] appends.
+pub fn section_len(section: &Section) -> usize {
+    field_len(section_body_len(section))
+}
+
+/// Appends one of `LogPayload.sections`.
+pub fn section(out: &mut Vec<u8>, section: &Section) {
+    put_head(out, PAYLOAD_SECTION, section_body_len(section));
+    put_number(out, SECTION_TS, section.ts);
+    for op in &section.ops {
+        put_op(out, SECTION_OP, op, &[]);
+    }
+}
+
+fn replaced_body_len(key: &[u8], row: &Versioned) -> usize {
+    field_len(key.len()) + field_len(row.value.len()) + number_len(row.ts)
+}
+
+/// Bytes that [`replaced`] appends.
+pub fn replaced_len(key: &[u8], row: &Versioned) -> usize {
+    field_len(replaced_body_len(key, row))
+}
+
+/// Appends one of `LogPayload.replaced`.
+pub fn replaced(out: &mut Vec<u8>, key: &[u8], row: &Versioned) {
+    put_head(out, PAYLOAD_REPLACED, replaced_body_len(key, row));
+    put_field(out, REPLACED_KEY, key);
+    put_field(out, REPLACED_VALUE, &row.value);
+    put_number(out, REPLACED_TS, row.ts);
+}
+
 /// One of `LogPayload.sessions`. It shares the response's bytes until the entry is encoded.
 pub struct SessionReply {
     pub session: u128,
@@ -149,10 +202,9 @@ pub struct SessionReply {
 
 impl SessionReply {
     fn body_len(&self) -> usize {
-        let number_len = |number| 1 + encoded_len_varint(number);
-        let release = usize::from(self.awaits_from > 0) * number_len(self.awaits_from);
+        let number = 1 + encoded_len_varint(self.number);
         let kept = self.response.len() + 1;
-        field_len(16) + number_len(self.number) + field_len(kept) + release
+        field_len(16) + number + field_len(kept) + number_len(self.awaits_from)
     }
 
     /// Bytes that `encode` appends.
@@ -216,6 +268,36 @@ mod tests {
                 panic!("not a put");
             };
             prop_assert!(PreparedRecord::decode(put.value).unwrap() == record);
+        }
+
+        #[test]
+        fn both_decoders_read_sections_and_replaced_rows(
+            ts in any::<u64>(),
+            ops in proptest::collection::vec(any_op(), 0..6),
+            (key, value) in (bytes(), bytes()),
+        ) {
+            let written = Section { ts, ops };
+            let row = Versioned { ts, value };
+            let mut data = Vec::new();
+            section(&mut data, &written);
+            replaced(&mut data, &key, &row);
+            prop_assert_eq!(data.len(), section_len(&written) + replaced_len(&key, &row));
+            let data = Bytes::from(data);
+            let mut read = payload::LogPayload::decode(data.clone()).unwrap();
+            let logged = read.sections.remove(0);
+            let ops = logged.ops.into_iter().map(|op| super::super::apply::op(op).unwrap());
+            prop_assert_eq!((logged.ts, &ops.collect::<Vec<_>>()), (ts, &written.ops));
+            let old = read.replaced.remove(0);
+            prop_assert_eq!((&old.key, &old.value, old.ts), (&key, &row.value, ts));
+
+            let mut fast = kernel_storage::AppliedEntry::default();
+            let rest = super::super::decode::payload(&data, &mut fast).unwrap();
+            if written.ops.iter().any(|op| matches!(op, Op::DeleteRange { .. })) {
+                prop_assert_eq!(*rest.rare.unwrap(), payload::LogPayload::decode(data).unwrap());
+            } else {
+                prop_assert!(rest.rare.is_none());
+                prop_assert_eq!((fast.sections, fast.replaced), (vec![written], vec![(key, row)]));
+            }
         }
 
         #[test]

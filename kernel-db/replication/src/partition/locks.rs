@@ -17,6 +17,7 @@
 
 mod savepoints;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
@@ -168,7 +169,21 @@ impl Locks {
 
     /// True if some lock that has to do with `span` is such a one.
     pub fn any(&self, span: &Span, such: impl Fn(&Holder) -> bool) -> bool {
-        self.of_keys(span).chain(self.of_ranges(span)).any(such)
+        if !span.is_key() {
+            return self.of_keys(span).chain(self.of_ranges(span)).any(such);
+        }
+        let key = &span.from[..];
+        let around = |(range, holder): &(Span, Holder)| range.contains(key) && such(holder);
+        (self.keys.get(key)).is_some_and(|holders| holders.iter().any(&such))
+            || self.ranges.iter().any(around)
+            || self.leased.around(key).iter().any(&such)
+    }
+
+    /// True if no other owner's lock conflicts with one of `mode` on `span`.
+    pub fn is_free(&self, me: TxnId, span: &Span, mode: LockMode) -> bool {
+        !self.any(span, |holder| {
+            holder.txn != me && holder.mode.conflicts(mode)
+        })
     }
 
     /// Who holds a lock that has to do with `span`; perhaps named more than once.
@@ -200,6 +215,9 @@ impl Locks {
         meets: impl Fn(&Holder) -> bool,
     ) -> Vec<Conflict> {
         let mut found = Vec::new();
+        if !self.any(span, |holder| Some(holder.txn) != me && meets(holder)) {
+            return found;
+        }
         let mut note = |holder: &Holder, of_key: bool| {
             if Some(holder.txn) != me && meets(holder) {
                 let owner = self.owners.get(&holder.txn);
@@ -232,9 +250,22 @@ impl Locks {
         owner.heard_us = owner.heard_us.max(now_us);
     }
 
-    /// Records who is behind an owner.
-    pub fn describe(&mut self, txn: TxnId, requester: Requester) {
+    /// Takes the locks that a request has been granted. It also shows that the owner lives.
+    pub fn grant(
+        &mut self,
+        txn: TxnId,
+        requester: Requester,
+        spans: impl Iterator<Item = (Span, LockMode)>,
+        now_us: u64,
+    ) {
+        for (span, mode) in spans {
+            self.enter_subtransaction(txn, requester.subtransaction);
+            if !self.covers(txn, &span, mode) {
+                self.acquire(txn, span, mode, now_us);
+            }
+        }
         if let Some(owner) = self.owners.get_mut(&txn) {
+            owner.heard_us = owner.heard_us.max(now_us);
             owner.requester = requester;
         }
     }
@@ -321,7 +352,8 @@ impl Locks {
             subtransaction,
         };
         if span.is_key() {
-            let holders = self.keys.entry(span.from.clone()).or_default();
+            let holders = self.keys.entry(span.from.clone());
+            let holders = holders.or_insert_with(|| Vec::with_capacity(1));
             if let Some(held) = holders.iter_mut().find(|held| held.txn == txn) {
                 if held.mode < mode && held.subtransaction < subtransaction {
                     owner.savepoints.note_upgrade(span.from, held.mode);
@@ -345,7 +377,8 @@ impl Locks {
 
     /// True if a range lock of `txn` makes a lock of `mode` on `span` unnecessary.
     pub fn covers(&self, txn: TxnId, span: &Span, mode: LockMode) -> bool {
-        let has_ranges = self.owners.get(&txn).is_some_and(|owner| owner.ranges > 0);
+        let has_ranges =
+            !self.ranges.is_empty() && self.owners.get(&txn).is_some_and(|owner| owner.ranges > 0);
         let covers = |(range, holder): &(Span, Holder)| {
             holder.txn == txn && holder.mode >= mode && is_within(span, range)
         };
@@ -429,10 +462,10 @@ impl Locks {
             self.leased.remove(&range.from, txn);
         }
         for key in owner.keys {
-            if let Some(holders) = self.keys.get_mut(&key) {
-                holders.retain(|holder| holder.txn != txn);
-                if holders.is_empty() {
-                    self.keys.remove(&key);
+            if let Entry::Occupied(mut holders) = self.keys.entry(key) {
+                holders.get_mut().retain(|holder| holder.txn != txn);
+                if holders.get().is_empty() {
+                    holders.remove();
                 }
             }
         }

@@ -125,6 +125,15 @@ impl Queues {
         self.parked.values()
     }
 
+    /// True if a request waits for a lock that conflicts with one of `mode` on `span`.
+    pub fn has_waiter_for(&self, span: &Span, mode: LockMode) -> bool {
+        if self.is_empty() {
+            return false;
+        }
+        let want = Want::new(None, Requester::default(), mode, std::slice::from_ref(span));
+        self.iter().any(|parked| want.conflicts(&parked.wait.want))
+    }
+
     pub fn get(&self, ticket: u64) -> Option<&Parked> {
         self.parked.get(&ticket)
     }

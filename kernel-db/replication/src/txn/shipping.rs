@@ -8,7 +8,8 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 
-use super::messages::{Answer, Span, TxnId, Work};
+use super::lock_epochs::LockEpoch;
+use super::messages::{Answer, LockMode, Requester, Span, TxnId, Work};
 use kernel_base::error::Result;
 use kernel_base::transaction::Scan;
 
@@ -18,11 +19,23 @@ pub trait Leader {
     fn serve(&mut self, work: &Work) -> Result<Option<Answer>>;
     /// The newest row of a key, and the schema version. None: only a `Read` can tell.
     fn row(&mut self, key: &Span, accepts_heads: bool) -> Option<(Option<Bytes>, u64)>;
+    /// Takes a lock for which no transaction waits. None: only a `Lock` can tell.
+    fn lock_if_free(&mut self, lock: FreeLock<'_>) -> Option<LockEpoch>;
 
     /// True if the newest rows of `span` are known to be those of a snapshot at `ts`.
     fn is_unchanged(&mut self, span: &Span, ts: u64) -> bool;
     /// Reads the base of a branch, which has the stamp `ts`. An empty `scan.to` means one key.
     fn read_base(&mut self, scan: Scan<'_>, ts: u64, heads: bool) -> Result<Vec<(Bytes, Bytes)>>;
+}
+
+/// The lock on one key.
+pub struct FreeLock<'a> {
+    pub txn: TxnId,
+    pub requester: Requester,
+    pub key: &'a Span,
+    pub mode: LockMode,
+    /// The key's table, if the transaction lacks its shared lock.
+    pub table: Option<u32>,
 }
 
 /// How a run at the leader has ended.

@@ -27,7 +27,7 @@ const DECIDE_WITHIN: Duration = Duration::from_secs(10);
 const SETTLE_WITHIN: Duration = Duration::from_secs(20);
 
 /// Between two messages that say which transactions all have settled, and how many one names at most.
-const FORGET_PAUSE: Duration = Duration::from_millis(10);
+const FORGET_PAUSE: Duration = Duration::from_millis(100);
 const FORGET_MAX: usize = 4096;
 
 /// What the partitions are to record with the commit (I11).

@@ -68,19 +68,32 @@ impl TxnManager {
 
 impl Explicit {
     /// Runs one statement. After an error it has no effect, apart from the locks that it took.
-    pub async fn run<B: Body>(&mut self, job: Job<B>, isolation: Isolation) -> Result<B::Output> {
+    pub fn run<B: Body>(
+        &mut self,
+        job: Job<B>,
+        isolation: Isolation,
+    ) -> impl Future<Output = Result<B::Output>> {
+        // Before the future exists, which would otherwise hold and copy the large job.
+        self.run_shared(Arc::new(job), isolation)
+    }
+
+    async fn run_shared<B: Body>(
+        &mut self,
+        job: Arc<Job<B>>,
+        isolation: Isolation,
+    ) -> Result<B::Output> {
         let mark = self.work.buffer.mark();
         // A transaction without locks loses nothing by releasing those of this statement.
         self.holds.requester.restartable = !self.holds.has_any();
         self.holds.large_commits = LargeCommits::Pass;
-        let result = self.run_until_current(&Arc::new(job), isolation).await;
+        let result = self.run_until_current(&job, isolation).await;
         self.holds.requester.restartable = false;
         match &result {
             Ok(_) => self.work.buffer.release(mark, self.savepoint),
             Err(_) => self.work.buffer.rollback_to(mark),
         }
         (self.manager).return_unused(&self.holds, &mut self.work.known);
-        if self.holds.has_any() && self.work.known.has_relied_on_more_than_locks() {
+        if self.work.known.has_relied_on_more_than_locks() && self.holds.has_any() {
             self.relocks_left.set(0);
         }
         self.work.known.end_statement();

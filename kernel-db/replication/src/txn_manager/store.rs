@@ -156,7 +156,10 @@ impl<'a> TxnStore<'a> {
         if let Some(written) = self.buffer.get(key)? {
             return Ok(written.value);
         }
-        for group in self.groups(slot) {
+        if let Some(slot) = slot {
+            return self.rows.get(self.group_of(slot), key, intent);
+        }
+        for &group in self.scope {
             if let Some(found) = self.rows.get(group, key, intent)? {
                 return Ok(Some(found));
             }
@@ -480,8 +483,8 @@ impl Store for TxnStore<'_> {
             if written && lock.mode != LockMode::Update {
                 break;
             }
-            let mut asked = Vec::new();
-            let mut places = Vec::new();
+            let mut asked = Vec::with_capacity(rows.len());
+            let mut places = Vec::with_capacity(rows.len());
             for (place, (key, slot)) in rows.iter().enumerate() {
                 if self.buffer.get(key)?.is_some() == written {
                     let slot =

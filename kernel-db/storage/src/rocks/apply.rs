@@ -33,15 +33,13 @@ fn is_large(op: &Op) -> bool {
 
 /// True if the entry has only small puts and deletes, and stored responses.
 fn is_plain(entry: &AppliedEntry) -> bool {
-    entry.sections.is_empty()
-        && entry.runs.is_empty()
-        && !is_rare(entry)
-        && !entry.ops.iter().any(is_large)
+    let is_small = |op: &Op| !is_large(op) && !matches!(op, Op::DeleteRange { .. });
+    entry.runs.is_empty() && !is_rare(entry) && entry.changes().all(|(_, op)| is_small(op))
 }
 
 /// True if the history needs a row that only RocksDB has.
 fn needs_stored_rows(entry: &AppliedEntry, recent: &Recent) -> bool {
-    entry.ops.iter().any(|op| match op {
+    entry.changes().any(|(_, op)| match op {
         Op::Put { fresh: true, .. } => false,
         Op::Put { key, .. } | Op::Delete { key } => has_history(key) && !recent.knows(key),
         Op::DeleteRange { .. } => true,
@@ -141,14 +139,9 @@ impl RocksState {
             if history && needs_stored_rows(entry, &recent) {
                 break;
             }
-            if !history && !entry.ops.is_empty() {
-                self.forgotten.fetch_max(entry.ts, Ordering::SeqCst);
-            }
-            for op in &entry.ops {
-                // Only the deletion of a row that RocksDB lacks makes a known key unknown.
-                if let Some((key, value)) = write_op(&mut recent, op, entry.ts, history) {
-                    recent.write(key, value, (entry.ts, history), Some(None));
-                }
+            self.write_known(&mut recent, entry.ts, &entry.ops, history);
+            for section in &entry.sections {
+                self.write_known(&mut recent, section.ts, &section.ops, history);
             }
             keep_responses(&mut recent, entry);
             meta.advance(entry);
@@ -160,6 +153,20 @@ impl RocksState {
         writer.broken = false;
         self.note_recent_bytes(&mut writer, bytes);
         Some(done)
+    }
+
+    /// Writes changes that need no stored row.
+    #[inline]
+    fn write_known(&self, recent: &mut Recent, ts: u64, ops: &[Op], history: bool) {
+        if !history && !ops.is_empty() {
+            self.forgotten.fetch_max(ts, Ordering::SeqCst);
+        }
+        for op in ops {
+            // Only the deletion of a row that RocksDB lacks makes a known key unknown.
+            if let Some((key, value)) = write_op(recent, op, ts, history) {
+                recent.write(key, value, (ts, history), Some(None));
+            }
+        }
     }
 
     fn note_recent_bytes(&self, writer: &mut Writer, bytes: usize) {

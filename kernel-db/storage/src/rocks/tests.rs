@@ -500,7 +500,10 @@ fn apply_in_memory_leaves_spills_and_stored_rows_to_apply_and_gives_the_same_sta
     let shared = RocksShared::new(1 << 20, 100 << 10).with_files_only();
     let real = RocksState::open(dir.path(), &shared, IDENTITY).unwrap();
     let fake = MemState::new();
-    let entries: Vec<AppliedEntry> = (1..=2000).map(busy_entry).collect();
+    let mut entries: Vec<AppliedEntry> = (1..=2000).map(busy_entry).collect();
+    for entry in entries.iter_mut().skip(4).step_by(2) {
+        entry.settle_last(entry.ts - 1);
+    }
     let mut in_memory = 0;
     for some in entries.chunks(7) {
         let durable = real.durable_index();

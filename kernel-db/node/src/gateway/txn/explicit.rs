@@ -218,7 +218,7 @@ impl Gateway {
         statements: impl IntoIterator<Item = (&'s Prepared, &'s [Value])>,
         env: &TxnEnv,
     ) -> Result<Arc<[u32]>> {
-        let mut groups = Vec::new();
+        let mut groups = Vec::with_capacity(1);
         for (prepared, params) in statements {
             if prepared.kind == Kind::Explain {
                 continue;

@@ -12,8 +12,9 @@ use super::Executor;
 use super::work::Step;
 use crate::partition::queues::Wait;
 use crate::partition::replica::{Now, ReplicaConfig, Request};
-use crate::txn::messages::{Answer, Nothing, Span, Work};
-use crate::txn::shipping::{Leader, Progress, ShippedStatement};
+use crate::txn::lock_epochs::LockEpoch;
+use crate::txn::messages::{Answer, LockMode, Nothing, Span, Work, table_lock_key};
+use crate::txn::shipping::{FreeLock, Leader, Progress, ShippedStatement};
 use kernel_base::error::{Error, Result};
 use kernel_base::transaction::{Scan, Store, StoreMode};
 use kernel_storage::StateStore;
@@ -114,6 +115,29 @@ impl<S: StateStore> Leader for Serving<'_, S> {
         drop(view);
         self.saw_uncommitted |= executor.shows_uncommitted(std::slice::from_ref(key));
         Some((row, executor.schema_version().ok()?))
+    }
+
+    fn lock_if_free(&mut self, lock: FreeLock<'_>) -> Option<LockEpoch> {
+        let executor = &mut *self.executor;
+        let table = lock.table.map(|table| Span::key(table_lock_key(table)));
+        let is_free = |span: &Span, mode| {
+            (executor.locks).is_free(lock.txn, span, mode)
+                && !executor.queues.has_waiter_for(span, mode)
+        };
+        if !is_free(lock.key, lock.mode)
+            || table
+                .as_ref()
+                .is_some_and(|key| !is_free(key, LockMode::KeyShare))
+        {
+            return None;
+        }
+        executor.check_unprepared(lock.txn).ok()?;
+        executor.check_room(self.config, lock.txn, 1).ok()?;
+        executor.steps += 1;
+        let table = table.map(|key| (key, LockMode::KeyShare));
+        let spans = table.into_iter().chain([(lock.key.clone(), lock.mode)]);
+        (executor.locks).grant(lock.txn, lock.requester, spans, self.now.mono_us);
+        Some((executor.term, executor.locks.epoch(lock.txn)))
     }
 
     fn read_base(&mut self, scan: Scan<'_>, ts: u64, heads: bool) -> Result<Vec<(Bytes, Bytes)>> {

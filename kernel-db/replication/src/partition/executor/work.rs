@@ -260,17 +260,8 @@ impl<S: StateStore> Executor<S> {
     }
 
     fn grant(&mut self, now: Now, asker: &Asker, spans: Vec<Span>, mode: LockMode) {
-        if !spans.is_empty() {
-            self.locks
-                .enter_subtransaction(asker.txn, asker.requester.subtransaction);
-        }
-        self.locks.keep_alive(asker.txn, now.mono_us);
-        for span in spans {
-            if !self.locks.covers(asker.txn, &span, mode) {
-                self.locks.acquire(asker.txn, span, mode, now.mono_us);
-            }
-        }
-        self.locks.describe(asker.txn, asker.requester);
+        let spans = spans.into_iter().map(|span| (span, mode));
+        (self.locks).grant(asker.txn, asker.requester, spans, now.mono_us);
     }
 
     pub(super) fn lock(

@@ -17,7 +17,11 @@ pub fn user_table_of(key: &[u8]) -> Option<u32> {
 /// The key that stands for a whole table. A transaction that locks or writes rows of the table
 /// holds it in `KeyShare` mode in one partition. A schema change holds it in `Update` mode in all.
 pub fn table_lock_key(table: u32) -> Bytes {
-    [TABLE_LOCK_PREFIX, &table.to_be_bytes()].concat().into()
+    let mut key = [0; TABLE_LOCK_PREFIX.len() + 4];
+    let (prefix, id) = key.split_at_mut(TABLE_LOCK_PREFIX.len());
+    prefix.copy_from_slice(TABLE_LOCK_PREFIX);
+    id.copy_from_slice(&table.to_be_bytes());
+    kernel_base::shared::copy(&key)
 }
 
 /// The inverse of [`table_lock_key`].

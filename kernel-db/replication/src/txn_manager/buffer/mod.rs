@@ -140,6 +140,11 @@ impl Buffer {
             || self.rows.len() > self.limits.entry_writes
     }
 
+    /// The written keys, unless the buffer has spilled.
+    pub fn len(&self) -> usize {
+        self.rows.len()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty() && self.runs.is_empty()
     }
@@ -214,14 +219,11 @@ impl Buffer {
     pub fn release(&mut self, mark: usize, older: usize) {
         self.marked = older;
         let newer = self.undo.partition_point(|b| b.number < mark);
-        for before in self.undo.split_off(newer) {
-            match &before.written {
-                // The value at `older` is in an entry from before `mark`.
-                Some(written) if written.noted >= older => {
-                    self.undo_bytes -= size(&before.key, written);
-                }
-                _ => self.undo.push(before),
-            }
+        // The value at `older` is in an entry from before `mark`.
+        let is_later = |written: &Written| written.noted >= older;
+        let is_needless = |before: &mut Before| before.written.as_ref().is_some_and(is_later);
+        for before in self.undo.extract_if(newer.., is_needless) {
+            self.undo_bytes -= (before.written).map_or(0, |written| size(&before.key, &written));
         }
     }
 

@@ -20,13 +20,14 @@ use crate::txn::messages::{
     self, Answer, Counter, CounterOp, Findings, HeldKey, HeldRange, Lock, LockMode, Read,
     Requester, Span, TxnId, WaitPolicy, Work, user_table_of,
 };
-use crate::txn::shipping::Leader;
+use crate::txn::shipping::{FreeLock, Leader};
 use crate::txn_manager::buffer::Buffer;
 use crate::txn_manager::store::{Intent, Row, Rows};
 use kernel_base::branch::Branch;
 use kernel_base::error::{Error, Result};
 use kernel_base::head::is_head;
 use kernel_base::sequence::{Position, Series};
+use kernel_base::shared;
 use kernel_base::transaction::{RowLock, Scan};
 
 /// The weight of the reads and locks of one run. It bounds the time on the leader's event loop,
@@ -36,6 +37,8 @@ const WEIGHT_MAX: usize = 256;
 const SNAPSHOT_READ_WEIGHT: usize = 4;
 /// Rows that one run may read.
 const ROWS_MAX: u64 = 2048;
+/// A transaction with more writes leaves the locks on its index entries to its commit.
+const EARLY_LOCKS_MAX: usize = 64;
 
 /// The transaction behind a run's requests.
 pub struct Sender {
@@ -73,6 +76,8 @@ pub struct LeaderRows<'a> {
     since: Option<u64>,
     weight_left: usize,
     rows_left: u64,
+    /// The last key that the run has read by itself, and its row. An UPDATE locks that key next.
+    last_read: Option<(Bytes, Option<Bytes>)>,
     pub findings: Findings,
     pub stop: Option<Stop>,
 }
@@ -160,6 +165,7 @@ impl<'a> LeaderRows<'a> {
             known,
             leader,
             sender,
+            last_read: None,
             findings: Findings::default(),
             stop: None,
         }
@@ -213,15 +219,59 @@ impl<'a> LeaderRows<'a> {
 
     /// Those of `tables` whose shared lock the transaction lacks, each once.
     fn unlocked_tables(&self, tables: impl Iterator<Item = u32>) -> Vec<u32> {
-        let is_held = |t: &u32| self.sender.tables.contains(t) || self.findings.tables.contains(t);
-        let mut missing: Vec<u32> = tables.filter(|table| !is_held(table)).collect();
+        let mut missing: Vec<u32> = tables.filter(|table| !self.has_table(*table)).collect();
         missing.sort_unstable();
         missing.dedup();
         missing
     }
 
-    /// Locks what the run has written since `mark` without a lock: its tables, and its rows that have
-    /// a row id. The commit would need a request of its own for those rows.
+    fn has_table(&self, table: u32) -> bool {
+        self.sender.tables.contains(&table) || self.findings.tables.contains(&table)
+    }
+
+    /// Locks a key that the transaction does not hold, without a request. False if it needs one.
+    fn lock_if_free(&mut self, key: &Bytes, mode: LockMode, since: Option<u64>) -> bool {
+        let span = Span::key(key.clone());
+        let is_usable =
+            |(read, row): &(Bytes, Option<Bytes>)| read == key && self.known.serves(row.as_ref());
+        let value = match self.last_read.take().filter(is_usable) {
+            // That read has found the key unchanged since the snapshot.
+            Some((_, row)) => row,
+            None if since.is_some() => return false,
+            None => match self.leader.row(&span, self.known.accepts_heads) {
+                Some((row, version)) => {
+                    self.findings.schema_version = self.findings.schema_version.max(Some(version));
+                    row
+                }
+                None => return false,
+            },
+        };
+        let table = user_table_of(key).filter(|table| !self.has_table(*table));
+        let lock = FreeLock {
+            txn: self.sender.txn,
+            requester: self.sender.requester,
+            key: &span,
+            mode,
+            table,
+        };
+        let Some(epoch) = self.leader.lock_if_free(lock) else {
+            return false;
+        };
+        let findings = &mut self.findings;
+        findings.has_asked = true;
+        (findings.term, findings.epoch) = epoch;
+        findings.tables.extend(table);
+        findings.keys.push(HeldKey {
+            key: span.from,
+            mode: mode.into(),
+            checked: since.is_some(),
+            value,
+        });
+        true
+    }
+
+    /// Locks what the run has written since `mark` without a lock: its tables, its rows that have a
+    /// row id, and its index entries that are free. The commit would need a request for those keys.
     pub fn lock_written(&mut self, buffer: &Buffer, mark: usize) -> Result<()> {
         let group = self.sender.group;
         self.admit(group, 0)?;
@@ -229,6 +279,16 @@ impl<'a> LeaderRows<'a> {
             let rows = buffer.new_keys(mark).filter(|key| is_user_row(key));
             let rows: Vec<_> = rows.map(|key| (group, key.clone())).collect();
             self.lock_newest(&rows, WRITE)?;
+        }
+        if buffer.len() <= EARLY_LOCKS_MAX {
+            let is_entry = |key: &&Bytes| user_table_of(key).is_some() && !is_user_row(key);
+            for key in buffer.new_keys(mark).filter(is_entry) {
+                let is_here = buffer.get(key)?.is_some_and(|write| write.group == group);
+                if is_here && self.weight_left > 0 && self.held(key).is_none() {
+                    self.weight_left -= 1;
+                    self.lock_if_free(key, LockMode::Update, None);
+                }
+            }
         }
         let tables = self.unlocked_tables(buffer.tables().map(|(table, _)| table));
         if tables.is_empty() {
@@ -268,8 +328,14 @@ impl<'a> LeaderRows<'a> {
     ) -> Result<Vec<bool>> {
         let mut missing = Vec::new();
         for (index, (group, key)) in keys.iter().enumerate() {
-            let is_missing = lacks(self.held(key));
+            let held = self.held(key);
+            let is_new = held.is_none();
+            let is_missing = lacks(held);
             self.admit(*group, usize::from(is_missing))?;
+            // A request takes all its keys or none, so only a single key may go without one.
+            if is_missing && is_new && keys.len() == 1 && self.lock_if_free(key, lock.mode, since) {
+                return Ok(vec![true]);
+            }
             missing.extend(is_missing.then_some(index));
         }
         let mut granted = vec![true; keys.len()];
@@ -363,7 +429,10 @@ impl<'a> LeaderRows<'a> {
         self.admit_read()?;
         self.rows_left -= u64::from(row.is_some());
         self.findings.schema_version = self.findings.schema_version.max(Some(schema_version));
-        self.note_read(key).map(|()| row)
+        let read = (key.from.clone(), row.clone());
+        self.note_read(key)?;
+        self.last_read = Some(read);
+        Ok(row)
     }
 
     fn admit_read(&mut self) -> Result<()> {
@@ -417,7 +486,7 @@ impl Rows for LeaderRows<'_> {
 
     fn get(&mut self, group: u32, key: &[u8], intent: Intent) -> Result<Option<Bytes>> {
         self.admit(group, 0)?;
-        let key = Bytes::copy_from_slice(key);
+        let key = shared::copy(key);
         let mode = match intent {
             Intent::Write => WRITE,
             Intent::Reference => LockMode::KeyShare,

@@ -301,7 +301,7 @@ impl Update {
         if ctx.is_overlay {
             lock_row(table, &row, lock, ctx)?;
         } else {
-            (ctx.store).lock_rows(&[(Bytes::copy_from_slice(&key), slot)], lock)?;
+            (ctx.store).lock_rows(&[(kernel_base::shared::copy(&key), slot)], lock)?;
         }
         capture::read(table, &row, false, ctx)?;
         let stored = StoredRow {
