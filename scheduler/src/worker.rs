@@ -111,7 +111,7 @@ pub async fn run_supervised(
     let (lease, receiver) = watch::channel(Deadline::now().plus(duration));
     let renew = async {
         loop {
-            tokio::time::sleep(RENEW_INTERVAL).await;
+            dbos_client::periods::next(RENEW_INTERVAL).await;
             lease.send_replace(Deadline::now().plus(duration));
         }
     };
@@ -134,8 +134,8 @@ async fn work(
     let checked = worker.check_in().await;
     checked.or_else(|error| worker.waited_out(error))?;
     let mut heartbeat = tokio::time::interval(options.heartbeat);
-    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    heartbeat.reset();
+    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    heartbeat.reset_after(dbos_client::periods::rest(options.heartbeat));
     while !worker.is_stopping() || !worker.running.is_empty() {
         worker.pull();
         let done = tokio::select! {

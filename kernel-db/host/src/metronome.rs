@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use futures::channel::oneshot;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
+    timerfd_gettime, timerfd_settime,
 };
 use tokio::net::unix::pipe::Receiver;
 
@@ -47,6 +47,14 @@ impl Metronome {
         let waiting = Vec::new();
         SLEEPERS.set(Some(Sleepers { period, waiting }));
         Ok(Self { timer })
+    }
+
+    /// Delays the next tick by one period. Pauses then end with that later tick.
+    pub fn skip(&self) -> io::Result<()> {
+        let mut times = timerfd_gettime(&self.timer)?;
+        times.it_value += times.it_interval;
+        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &times)?;
+        Ok(())
     }
 
     /// Waits for the next tick, and ends the pauses that are due. Missed ticks are skipped.

@@ -21,6 +21,8 @@ use kernel_sql_types::settings::LISTENING;
 /// A client that lets more wait is disconnected.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const NOTIFICATION_OVERHEAD: usize = 160;
+/// The node itself notifies this channel when a change mark moves. It is in no log.
+const MARKS_CHANNEL: &str = "dbos.change_marks";
 const CHANNELS_MAX: usize = 1024;
 /// Of one write to the socket.
 const WRITE_BYTES: usize = 64 << 10;
@@ -47,6 +49,27 @@ fn word(channel: &str) -> String {
 impl ConnInfo {
     pub fn is_listening(&self) -> bool {
         !self.inbox.channels.borrow().is_empty()
+    }
+
+    /// True if it listens to a channel of the log of notifications.
+    pub fn follows_log(&self) -> bool {
+        let channels = self.inbox.channels.borrow();
+        channels.keys().any(|channel| channel != MARKS_CHANNEL)
+    }
+
+    /// Reports that a change mark has moved, unless such a report is still waiting.
+    pub fn offer_marks(&self) {
+        let is_waiting = |waiting: &Rc<Notification>| waiting.channel == MARKS_CHANNEL;
+        if self.inbox.channels.borrow().contains_key(MARKS_CHANNEL)
+            && !self.inbox.waiting.borrow().iter().any(is_waiting)
+        {
+            self.offer(&Rc::new(Notification {
+                position: u64::MAX,
+                database_id: self.context().database_id,
+                channel: MARKS_CHANNEL.into(),
+                ..Notification::default()
+            }));
+        }
     }
 
     /// Queues a notification if the connection listens to its channel.
@@ -115,7 +138,10 @@ impl Reader {
         if self.info.branch.is_some() {
             return Err(kernel_base::branch::refused("listen for notifications"));
         }
-        let position = self.backend.listen().await?;
+        let position = match channel {
+            MARKS_CHANNEL => u64::MAX - 1,
+            _ => self.backend.listen().await?,
+        };
         let channels = &self.info.inbox.channels;
         channels
             .borrow_mut()

@@ -13,6 +13,7 @@ use kernel_replication::raft::member_id::{index_of, node_of};
 pub fn input(input: &Input) -> String {
     match input {
         Input::Tick => "tick".into(),
+        Input::SkippedTick => "skipped tick".into(),
         Input::Message(m) => format!("receive {}", message(m)),
         Input::Persisted { token } => format!("persisted {token}"),
         Input::Applied(report) => format!("applied {} durable {}", report.index, report.durable),

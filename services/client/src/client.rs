@@ -522,16 +522,21 @@ impl<W: Wire> Lanes<W> {
     }
 }
 
-/// Looks for moved leaders until the last handle of the client is gone.
+/// Looks for moved leaders until the last handle of the client is gone. A node pushes its changes.
+/// The client also asks it every second, because a node that hangs pushes nothing.
 fn follow_leaders(inner: &Arc<Inner>) {
     let inner = Arc::downgrade(inner);
     tokio::spawn(async move {
+        let mut pushes = Arc::default();
+        let mut pause = FOLLOW_INTERVAL;
         loop {
-            tokio::time::sleep(FOLLOW_INTERVAL).await;
+            let _ = tokio::time::timeout(pause, tokio::sync::Notify::notified(&pushes)).await;
             let Some(inner) = inner.upgrade() else { return };
             if let Err(error) = inner.shared.cluster.follow().await {
                 tracing::debug!(%error, "no node tells who leads");
             }
+            pushes = inner.shared.cluster.pushes().await.unwrap_or(pushes);
+            pause = crate::periods::rest(FOLLOW_INTERVAL);
         }
     });
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_postgres::SimpleQueryMessage;
 
 use crate::connection::{Connection, lock};
@@ -25,6 +25,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A client asks in full after this time, even if the node's marks show no change.
 const MARKS_TRUSTED: Duration = Duration::from_secs(60);
 const MARKS: &str = "SELECT dbos_change_mark('topology'), dbos_change_mark('log')";
+const LISTEN: &str = r#"LISTEN "dbos.change_marks""#;
 
 /// What answers at the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +79,8 @@ struct Control {
     marks: Option<Marks>,
     /// The node is of the previous release.
     lacks_marks: bool,
+    /// Of the connection on which the node pushes its changes.
+    pushes: Option<Arc<Notify>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -100,6 +103,7 @@ impl Cluster {
             refreshed: None,
             marks: None,
             lacks_marks: false,
+            pushes: None,
         };
         Ok(Self {
             kind: kind_of(&version),
@@ -129,6 +133,11 @@ impl Cluster {
     /// Changes soon after each write, and whenever the node cannot rule one out.
     pub fn writes(&self) -> watch::Receiver<u64> {
         self.writes.subscribe()
+    }
+
+    /// Gets a permit when the node's marks move. None until `follow` has asked for that.
+    pub async fn pushes(&self) -> Option<Arc<Notify>> {
+        self.control.lock().await.pushes.clone()
     }
 
     /// As `refresh`, unless one node shows that nothing has changed. A refresh involves all nodes.
@@ -164,8 +173,13 @@ impl Cluster {
         if let Some(connection) = &control.connection
             && !control.lacks_marks
         {
-            match tokio::time::timeout(ASK_TIMEOUT, ask_marks(connection)).await {
-                Ok(Ok(marks)) => control.marks = marks,
+            let notified = Arc::clone(&connection.wire.notified);
+            let listens = (control.pushes.as_ref()).is_some_and(|old| Arc::ptr_eq(old, &notified));
+            match tokio::time::timeout(ASK_TIMEOUT, ask_marks(connection, listens)).await {
+                Ok(Ok(marks)) => {
+                    control.marks = marks;
+                    control.pushes = Some(notified);
+                }
                 Ok(Err(Failure::Answered(_))) => control.lacks_marks = true,
                 _ => control.connection = None,
             }
@@ -352,8 +366,13 @@ async fn open_and_ask(way: &Endpoint) -> Result<(Topology, Connection)> {
     Ok((ask(&connection).await?, connection))
 }
 
-async fn ask_marks(connection: &Connection) -> Result<Option<Marks>, Failure> {
+/// Also has the node push its changes, unless the connection `listens` already.
+async fn ask_marks(connection: &Connection, listens: bool) -> Result<Option<Marks>, Failure> {
     let rows = rows_of(connection.simple_query(MARKS).await?);
+    if !listens {
+        // A connection to a branch may not listen. It learns of changes by asking.
+        let _ = connection.simple_query(LISTEN).await;
+    }
     let Some([Some(topology), Some(log)]) = rows.first().map(Vec::as_slice) else {
         return Ok(None);
     };

@@ -38,6 +38,8 @@ pub mod local_postgres;
 mod login;
 mod migrations;
 mod numbers;
+#[doc(hidden)]
+pub mod periods;
 pub mod ports;
 mod recalls;
 mod retry;

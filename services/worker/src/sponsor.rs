@@ -28,6 +28,6 @@ pub async fn sponsor_tasks(client: &Client) -> Infallible {
             tracing::warn!(%error, "the nodes may refuse tasks that run as other Unix users");
         }
         has_failed = updated.is_err();
-        tokio::time::sleep(POLL).await;
+        dbos_client::periods::next(POLL).await;
     }
 }

@@ -245,8 +245,8 @@ settings! {
     /// truncated. Half of `log_bytes_max` applies if that is smaller.
     flush_log_bytes: u64 = 64 << 20;
     /// Seconds after which a partition flushes its tables even if it has written little. This
-    /// shortens the next restart.
-    flush_interval_s: u64 = 30;
+    /// shortens the next restart. After 256 KiB, a twentieth of it applies, but at least 30 seconds.
+    flush_interval_s: u64 = 600;
     /// Bytes of the row cache of one partition. Other rows are read from RocksDB. A larger cache
     /// does not help a workload that only inserts rows or updates a few.
     tip_bytes_max: u64 = 64 << 20;

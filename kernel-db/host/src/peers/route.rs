@@ -78,7 +78,7 @@ impl Peers {
     async fn diagnose(&self, link: &Link) {
         let mut was_suspect = false;
         loop {
-            sleep(DIAGNOSIS_INTERVAL).await;
+            crate::metronome::pause(DIAGNOSIS_INTERVAL).await;
             let is_suspect = !link.is_direct()
                 && self.probe(link, &[]).await
                 && !self.probe(link, &PADDING).await;

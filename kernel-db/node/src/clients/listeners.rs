@@ -53,7 +53,7 @@ impl Listeners {
             let connections = self.connections.list();
             let listeners: Vec<_> = connections
                 .iter()
-                .filter(|info| info.is_listening())
+                .filter(|info| info.follows_log())
                 .collect();
             match page {
                 _ if listeners.is_empty() => break,

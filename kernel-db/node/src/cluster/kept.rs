@@ -27,7 +27,7 @@ use kernel_base::locks::{LockMode, WaitPolicy};
 use kernel_base::transaction::RowLock;
 use kernel_host::peers::placement::SYSTEM;
 use kernel_host::tasks::{spawn_blocking, try_join_all};
-use kernel_replication::txn_manager::{Bounds, Explicit, Source, gone, may_pass};
+use kernel_replication::txn_manager::{Bounds, Explicit, Pinned, Source, gone, may_pass};
 use kernel_sql::catalog::Catalog;
 use kernel_sql::schema::{Garbage, decode, encode, stored_catalog};
 use kernel_sql::settings::Moment;
@@ -245,6 +245,21 @@ impl Snapshots {
         let pins = state.get(PINS_KEY)?.map(|row| Pins::from_bytes(&row.value));
         let is_current = (pins.transpose()?).is_some_and(|pins| pins.version == list.version);
         Ok((kept.stamp.filter(|_| is_current)).map(|ts| (ts, Some(kept.clone()))))
+    }
+
+    /// The stamp and the catalogue that a snapshot had when this loop last read them.
+    pub fn cached(&self, name: &str) -> Option<(Pinned, Arc<Catalog>)> {
+        let list = &self.caches.list.borrow().1;
+        let kept = list.named(name).filter(|kept| kept.is_whole)?;
+        let pinned = Pinned {
+            ts: kept.stamp?,
+            version: list.version,
+        };
+        let mut catalogues = self.caches.catalogues.borrow_mut();
+        Some((
+            pinned,
+            Arc::clone(catalogues.get(&(pinned.ts, kept.erasures))?),
+        ))
     }
 
     /// True if the list that this loop read last has the stamp, or the list in this node's replica.

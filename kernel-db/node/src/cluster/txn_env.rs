@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -200,6 +200,10 @@ impl Env for NodeEnv {
 
     fn sleep_until(&self, deadline: Instant) -> Task<()> {
         tokio::time::sleep_until(deadline.into()).boxed_local()
+    }
+
+    fn rest(&self, duration: Duration) -> Task<()> {
+        kernel_host::metronome::pause(duration).boxed_local()
     }
 
     fn random(&self) -> u64 {

@@ -36,6 +36,13 @@ const TRANSFER_LAG_MAX: u64 = 64;
 const HISTORY_STEPS: u32 = 10;
 /// A checkpoint that no member fetches is offered for so long: a transfer that was interrupted may go on.
 const OFFER_IDLE: Duration = Duration::from_secs(60);
+/// A group is flushed early if it has written this much since its last flush, or keeps this much log.
+/// An idle group has less, and each flush costs several syncs.
+const MUCH_BYTES: u64 = 256 << 10;
+const MUCH_LOG_BYTES: u64 = 2 << 20;
+/// An early flush comes after this part of `flush_interval_s`, but not before the minimum.
+const EARLY_FLUSH_DIVISOR: u32 = 20;
+const EARLY_FLUSH_MIN: Duration = Duration::from_secs(30);
 /// For the others to take over when this node stops.
 const HAND_OVER: Duration = Duration::from_millis(600);
 
@@ -81,18 +88,36 @@ impl Maintenance {
     async fn send_ticks(&self) -> std::io::Result<std::convert::Infallible> {
         let metronome = Metronome::start(Duration::from_millis(self.config.tick_ms))?;
         let mut previous = thread_cpu_time();
+        let counters = self.event_loop.counters();
+        let mut log_writes = 0;
         let mut ticks = 0;
+        let mut has_skipped = false;
         loop {
-            ticks += 1;
-            if ticks % self.config.heartbeat_ticks == 0 {
+            ticks += 1 + u64::from(has_skipped);
+            let is_heartbeat = ticks % self.config.heartbeat_ticks == 0;
+            if is_heartbeat {
                 self.peers.release_heartbeats();
             }
             let now = thread_cpu_time();
-            let longest = &self.event_loop.counters().tick_cpu_max;
+            let longest = &counters.tick_cpu_max;
             longest.set(longest.get().max(now.saturating_sub(previous)));
             previous = now;
-            for &group in self.event_loop.groups().keys() {
+            let groups = self.event_loop.groups();
+            for &group in groups.keys() {
+                if has_skipped {
+                    self.event_loop.send(group, Input::SkippedTick);
+                }
                 self.event_loop.send(group, Input::Tick);
+            }
+            // An idle loop does not wake for the tick after a heartbeat, which would send nothing.
+            let written = std::mem::replace(&mut log_writes, counters.log_writes.get());
+            has_skipped = is_heartbeat
+                && self.config.heartbeat_ticks > 1
+                && written == log_writes
+                && (groups.values()).all(|group| group.replica.borrow().may_skip_tick());
+            drop(groups);
+            if has_skipped {
+                metronome.skip()?;
             }
             metronome.tick().await?;
         }
@@ -281,6 +306,9 @@ impl Maintenance {
     fn due(&self) -> Vec<u32> {
         let mut flushed = self.flushed.borrow_mut();
         let interval = Duration::from_secs(self.config.flush_interval_s);
+        let early = (interval / EARLY_FLUSH_DIVISOR)
+            .max(EARLY_FLUSH_MIN)
+            .min(interval);
         let mut due = Vec::new();
         for (&number, group) in self.event_loop.groups().iter() {
             let Some(ReplicaStatus {
@@ -292,7 +320,7 @@ impl Maintenance {
             // The first time comes earlier, by chance: nodes that were started together would always flush together.
             let first = || {
                 let now = Instant::now();
-                let earlier = now.checked_sub(interval.mul_f64(rand::random_range(0.0..0.5)));
+                let earlier = now.checked_sub(early.mul_f64(rand::random_range(0.0..0.5)));
                 (earlier.unwrap_or(now), durable)
             };
             let (last, known) = flushed.entry(number).or_insert_with(first);
@@ -301,7 +329,8 @@ impl Maintenance {
             }
             // The log is cut behind spills too.
             let pinned = group.unflushed_bytes.get().min(log_bytes);
-            let old = last.elapsed() >= interval;
+            let is_much = pinned >= MUCH_BYTES || log_bytes >= MUCH_LOG_BYTES;
+            let old = last.elapsed() >= if is_much { early } else { interval };
             if pinned >= self.config.flush_at_bytes() || old {
                 due.push((std::cmp::Reverse(pinned), number));
             }

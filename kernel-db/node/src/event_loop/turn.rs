@@ -24,7 +24,7 @@ impl EventLoop {
     /// the loop neither looks for more work before the turn nor polls after it.
     pub(super) fn is_routine(&self, reports: &[Report]) -> bool {
         let is_beat = |(_, input): &(u32, Input)| match input {
-            Input::Tick => true,
+            Input::Tick | Input::SkippedTick => true,
             Input::Message(message) => {
                 matches!(message.get_msg_type(), MsgHeartbeat | MsgHeartbeatResponse)
             }

@@ -1,20 +1,24 @@
 //! The numbers of `dbos_change_mark`, from which a client learns that it need not ask again.
 //!
 //! They come from this node's own replicas and links, so reading one takes no message, snapshot or
-//! thread. A node that lacks a replica or a leader of some partition has none.
+//! thread. A node that lacks a replica or a leader of some partition has none. The node notifies the
+//! connections that listen for them when a mark moves.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gateway::Connections;
 use kernel_base::error::{Error, Result};
 use kernel_storage::StateStore;
 
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The mark of the log moves all the time under load, and is pushed at most this often.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Marks {
     topology: u64,
     log: u64,
@@ -38,10 +42,22 @@ impl ChangeMarks {
     }
 
     /// Runs until the node stops.
-    pub async fn follow(self: Arc<Self>, cluster: Rc<Cluster>) {
+    pub async fn follow(self: Arc<Self>, cluster: Rc<Cluster>, connections: Rc<Connections>) {
+        let mut pushed = None;
+        let mut pushed_at = Instant::now();
         loop {
             kernel_host::metronome::pause(INTERVAL).await;
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = compute(&cluster);
+            let marks = compute(&cluster);
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = marks;
+            let topology = |marks: Option<Marks>| marks.map(|marks| marks.topology);
+            let is_due = topology(marks) != topology(pushed) || pushed_at.elapsed() >= LOG_INTERVAL;
+            if marks != pushed && is_due {
+                pushed = marks;
+                pushed_at = Instant::now();
+                for connection in connections.list() {
+                    connection.offer_marks();
+                }
+            }
         }
     }
 }

@@ -59,7 +59,7 @@ impl Parts {
             view.clone(),
         );
         let reads = Arc::clone(&view.reads);
-        spawn_local(Arc::clone(&view.marks).follow(Rc::clone(&cluster)));
+        spawn_local(Arc::clone(&view.marks).follow(Rc::clone(&cluster), Rc::clone(&connections)));
         let views = system_views(view, Rc::clone(&status));
         let gateway = Gateway::new(
             &cluster,

@@ -54,6 +54,9 @@ pub trait LocalLeader {
 
     fn get(&mut self, key: &[u8], reading: &mut OverlayReading) -> Result<Option<Bytes>, Refusal>;
 
+    /// The row at `ts`, a stamp that this partition has pinned. It refuses an absent key too.
+    fn get_past(&mut self, key: &[u8], ts: u64) -> Result<Bytes, Refusal>;
+
     /// After a refusal, `out` may have rows that must not be shown.
     fn scan(
         &mut self,

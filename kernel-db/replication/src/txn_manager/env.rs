@@ -110,6 +110,10 @@ pub trait Env {
     fn seen(&self) -> u64;
     fn observe(&self, ts: u64);
     fn sleep_until(&self, deadline: Instant) -> Task<()>;
+    /// The pause of a periodic task. It may end a little early or late, to share a wake-up.
+    fn rest(&self, duration: Duration) -> Task<()> {
+        self.sleep_until(self.now() + duration)
+    }
     fn random(&self) -> u64;
 
     /// Temporary files for large transactions.

@@ -272,7 +272,7 @@ impl TxnManager {
     /// Tells the leaders that the owners of locks are alive. Lost locks are found at commit.
     pub(super) async fn keep_locks(self: Rc<Self>) {
         loop {
-            self.sleep(KEEP_ALIVE).await;
+            self.env.rest(KEEP_ALIVE).await;
             let mut by_group: BTreeMap<u32, Vec<TxnId>> = BTreeMap::new();
             for (txn, epochs) in &*self.registry.open.borrow() {
                 for group in epochs.groups() {

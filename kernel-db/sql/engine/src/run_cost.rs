@@ -54,6 +54,14 @@ impl Prepared {
         (suits && self.kind != Kind::Explain).then_some(&self.cost.overlays)
     }
 
+    /// As `overlay_record`, for the lookup of one row AS OF SYSTEM TIME.
+    pub fn past_lookup_record(&self) -> Option<&OverlayRecord> {
+        let suits = self.is_timed()
+            && self.cost.is_short()
+            && !(self.writes() || self.is_dynamic() || self.is_large);
+        (suits && self.kind != Kind::Explain).then_some(&self.cost.overlays)
+    }
+
     /// True if a batch plan will probably be faster than the row executor.
     #[inline]
     pub fn aggregates_many_rows(&self) -> bool {

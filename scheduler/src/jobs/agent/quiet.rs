@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use dbos_client::{Params, first_field};
-use tokio::time::{sleep, timeout};
+use dbos_client::{Params, first_field, periods};
+use tokio::time::timeout;
 
 use crate::jobs::Jobs;
 use crate::quiet::{ROW_RENEWAL, is_supported};
@@ -38,7 +38,7 @@ impl<'a> Quiet<'a> {
 
     /// Sends the next heartbeat when it is due. False if the worker must sync.
     pub async fn beat(&mut self) -> bool {
-        sleep(self.interval).await;
+        periods::next(self.interval).await;
         // After a slow response, the syncs and `sched.renew` take over.
         timeout(self.interval, self.send()).await == Ok(Some(true))
     }

@@ -485,7 +485,14 @@ impl Registered {
     /// Gives the registration up if it has been silent since the last look, at a node that does not
     /// serve its partition. `next` is the request id of the next result.
     fn look_at(&mut self, now: Instant, next: u64, is_served: bool) -> Result<(), Failure> {
-        self.look = now + FOLLOW_INTERVAL;
+        let half = FOLLOW_INTERVAL / 2;
+        let rest = crate::periods::rest(FOLLOW_INTERVAL);
+        self.look = now
+            + if rest < half {
+                rest + FOLLOW_INTERVAL
+            } else {
+                rest
+            };
         let is_silent = std::mem::replace(&mut self.looked_at, next) == next;
         if !is_silent || is_served {
             return Ok(());

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
+use tokio::time::timeout_at;
 
 use super::Client;
 use crate::cluster::ServerKind;
@@ -16,34 +17,33 @@ pub struct Writes {
     /// `None` on PostgreSQL, which does not report its writes.
     count: Option<watch::Receiver<u64>>,
     aftermath: Duration,
-    written_at: Instant,
+    /// When the aftermath of the last write ends, until the work has run after that.
+    aftermath_end: Option<Instant>,
 }
 
 impl Client {
     /// For work that a write causes, at once or up to `aftermath` later. It costs no request of
-    /// its own, and is about a second behind.
+    /// its own, and is at most a second behind.
     pub fn writes(&self, aftermath: Duration) -> Writes {
         let is_kernel = self.kind() == ServerKind::KernelDb;
         Writes {
             count: is_kernel.then(|| self.inner.shared.cluster.writes()),
             aftermath,
-            written_at: Instant::now(),
+            aftermath_end: Some(Instant::now() + aftermath),
         }
     }
 }
 
 impl Writes {
-    /// Returns at once if there was a write since the last call, or within the aftermath.
-    /// Otherwise it waits for the next one.
+    /// Returns at once if there was a write since the last call. Otherwise it waits for the next
+    /// one, or for the end of the last one's aftermath.
     pub async fn wait(&mut self) {
         let Some(count) = &mut self.count else {
             return;
         };
-        let is_written = count.has_changed().unwrap_or(true);
-        if !is_written && self.written_at.elapsed() < self.aftermath {
-            return;
+        let end = (self.aftermath_end.take()).unwrap_or_else(|| Instant::now() + PAUSE_MAX);
+        if timeout_at(end.into(), count.changed()).await.is_ok() && !self.aftermath.is_zero() {
+            self.aftermath_end = Some(Instant::now() + self.aftermath);
         }
-        let _ = tokio::time::timeout(PAUSE_MAX, count.changed()).await;
-        self.written_at = Instant::now();
     }
 }

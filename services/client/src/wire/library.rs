@@ -1,10 +1,15 @@
 //! tokio-postgres as a [`Wire`].
 
 use std::error::Error as _;
+use std::future::poll_fn;
+use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tokio_postgres::{Client, Config, Connection, NoTls, Row, SimpleQueryMessage, Statement};
+use tokio_postgres::{
+    AsyncMessage, Client, Config, Connection, NoTls, Row, SimpleQueryMessage, Statement,
+};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{OFFER, Stream, Wire, WireError};
@@ -18,24 +23,33 @@ pub struct Library {
     pub client: Client,
     /// The task that serves the socket. It ends after `client` is dropped.
     pub driver: JoinHandle<()>,
+    /// Gets a permit with each notification.
+    pub notified: Arc<Notify>,
     offer: Option<String>,
 }
 
 impl Library {
-    fn spawn<S, T>((client, connection): (Client, Connection<S, T>)) -> Self
+    fn spawn<S, T>((client, mut connection): (Client, Connection<S, T>)) -> Self
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let offer = connection.parameter(OFFER).map(str::to_owned);
+        let notified = Arc::<Notify>::default();
+        let notify = Arc::clone(&notified);
         let driver = tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "connection ended");
+            while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
+                match message {
+                    Ok(AsyncMessage::Notification(_)) => notify.notify_one(),
+                    Ok(_) => {}
+                    Err(error) => return tracing::debug!(%error, "connection ended"),
+                }
             }
         });
         Self {
             client,
             driver,
+            notified,
             offer,
         }
     }

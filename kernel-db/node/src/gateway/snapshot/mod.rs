@@ -32,6 +32,7 @@ use kernel_pg_server::Outcome;
 use kernel_replication::txn::busy::LargeCommits;
 use kernel_sql::stream::RowStream;
 use kernel_sql::transaction::{SqlTransaction, schema_changed};
+pub(super) use reader::has_table_as;
 use reader::{ReadJob, Reader};
 
 /// Statements to run on a snapshot.

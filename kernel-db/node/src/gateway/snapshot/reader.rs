@@ -20,7 +20,7 @@ use kernel_base::unsent::Unsent;
 use kernel_host::clock::wall_us;
 use kernel_host::resources::loop_share;
 use kernel_pg_server::Outcome;
-use kernel_sql::catalog::Catalog;
+use kernel_sql::catalog::{Catalog, Table};
 use kernel_sql::exec::Stream;
 use kernel_sql::run::{BoundPlan, Run, Time};
 use kernel_sql::run_cost::SHORT_STEPS_MAX;
@@ -142,14 +142,18 @@ impl Snapshot {
             return false;
         };
         if let Some(then) = &self.then {
-            let earlier = then.table_by_oid(table.meta.oid);
-            return earlier
-                .is_some_and(|old| old.id == table.id && old.meta.version == table.meta.version);
+            return has_table_as(then, table);
         }
         // The run on a thread reports an error of this lookup.
         let versions = self.store.briefly(|store| store.schemas(&self.groups));
         versions.is_ok_and(|(oldest, _)| oldest >= plan.catalog.version)
     }
+}
+
+/// True if an earlier catalogue has `table` with the same definition and storage.
+pub fn has_table_as(then: &Catalog, table: &Table) -> bool {
+    let earlier = then.table_by_oid(table.meta.oid);
+    earlier.is_some_and(|old| old.id == table.id && old.meta.version == table.meta.version)
 }
 
 /// After the last read: the rows that a TRUNCATE took are there until `until_us`.

@@ -21,7 +21,7 @@ impl ClusterStatus {
     /// Runs until the node stops.
     pub async fn watch_problems(self: Rc<Self>) {
         while self.cluster.event_loop.index() == FIRST {
-            tokio::time::sleep(SURVEY_INTERVAL).await;
+            kernel_host::metronome::pause(SURVEY_INTERVAL).await;
             self.problem_rows().await;
         }
     }

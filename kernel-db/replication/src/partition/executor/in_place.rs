@@ -115,6 +115,12 @@ impl<S: StateStore> LocalLeader for InPlace<'_, S> {
         Ok(row)
     }
 
+    fn get_past(&mut self, key: &[u8], ts: u64) -> Result<Bytes, Refusal> {
+        // The read of a snapshot searches further, and reports errors.
+        let row = self.executor.overlay.near_row(key, ts).ok().flatten();
+        row.ok_or(Refusal::Unsuited)
+    }
+
     fn scan(
         &mut self,
         scan: Scan<'_>,

@@ -1,4 +1,4 @@
-//! Reads the base of a branch at a leader.
+//! Reads the base of a branch, or a row of a named snapshot, at a leader.
 //!
 //! The cached rows serve while their table, or the row itself, is unchanged since the base. Other
 //! reads search the state store's history, and one run may make only a few of them.
@@ -74,20 +74,46 @@ impl<S: StateStore> Overlay<S> {
                 return Ok(rows);
             }
         }
-        let (request, bytes_max) = (
-            Request::new(scan, (ts, heads)),
-            self.limits.overlay_bytes_max / 16,
-        );
+        self.search_once(Request::new(scan, (ts, heads)), ts, |store| {
+            count_search(searches)?;
+            let mut rows = Vec::new();
+            store.scan_as(scan, Reading::at(ts, heads).brief(true), &mut rows)?;
+            Ok(Vec::from_iter(
+                rows.into_iter().map(|(key, row)| (key, row.value)),
+            ))
+        })
+    }
+
+    /// As `StateSnapshot::get_near`, for a pinned stamp. None does not say that there was no row.
+    pub(crate) fn near_row(&mut self, key: &[u8], ts: u64) -> Result<Option<Bytes>> {
+        let slot = (self.tables.get(&table_of(key)?)).and_then(|table| table.slot(key));
+        if let Some(slot) = slot.filter(|slot| (1..=ts).contains(&slot.version.ts())) {
+            return Ok(slot.value.clone());
+        }
+        // No scan has an empty end, so none shares this request.
+        let request = Request::new(Scan::forward(key, &[], 1, None), (ts, false));
+        let mut rows = self.search_once(request, ts, |store| {
+            let row = store.get_near(key, ts)?;
+            Ok(Vec::from_iter(row.map(|row| (Bytes::new(), row.value))))
+        })?;
+        Ok(rows.pop().map(|(_, row)| row))
+    }
+
+    /// The cached result of `request`, or else that of `search`.
+    fn search_once(
+        &mut self,
+        request: Request,
+        ts: u64,
+        search: impl FnOnce(&S) -> Result<Vec<(Bytes, Bytes)>>,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
+        let bytes_max = self.limits.overlay_bytes_max / 16;
         let is_intact = self.store.is_past_intact(ts);
         if !is_intact {
             self.base_cache = BaseCache::default();
         } else if let Some(rows) = self.base_cache.get(&request, bytes_max) {
             return Ok(rows);
         }
-        count_search(searches)?;
-        let mut rows = Vec::new();
-        (self.store).scan_as(scan, Reading::at(ts, heads).brief(true), &mut rows)?;
-        let rows = Vec::from_iter(rows.into_iter().map(|(key, row)| (key, row.value)));
+        let rows = search(&self.store)?;
         if is_intact {
             self.base_cache.insert(request, &rows, bytes_max);
         }

@@ -1,4 +1,4 @@
-//! The results of scans that searched the history for the base of a branch.
+//! The results of reads that searched the history for the base of a branch, or for a snapshot.
 //!
 //! A base does not change, so no write invalidates a result. Only an erasure does. The cache has two
 //! generations. A hit moves a result to the young one, and a full young one replaces the old one.

@@ -257,6 +257,8 @@ pub struct Waited {
 /// What happened.
 pub enum Input {
     Tick,
+    /// The tick before the one that follows, which the I/O layer has slept through.
+    SkippedTick,
     Message(Message),
     /// The write with this token, and all before it, are done as their `sync` asked.
     Persisted {

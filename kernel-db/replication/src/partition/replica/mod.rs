@@ -154,8 +154,12 @@ impl<S: StateStore> Replica<S> {
         match input {
             Input::Request(request) => return self.request(request, out),
             Input::Resume { id } => self.resume(id),
+            Input::SkippedTick => {
+                let tick_us = self.config.tick_ms * 1000;
+                self.tick(self.now.mono_us.saturating_sub(tick_us))?;
+            }
             Input::Tick => {
-                if !self.tick()? {
+                if !self.tick(self.now.mono_us)? {
                     return Ok(());
                 }
                 if let Some(executor) = &mut self.executor {
@@ -240,14 +244,22 @@ impl<S: StateStore> Replica<S> {
         self.driver.is_alone()
     }
 
-    /// False if the tick came too early to count.
-    fn tick(&mut self) -> Result<bool> {
-        if self.now.mono_us < self.next_tick_us {
+    /// True if a later `Input::SkippedTick` may replace the next tick: no election can be due by then.
+    pub fn may_skip_tick(&self) -> bool {
+        let is_busy = |executor: &Executor<S>| executor.in_flight() > 0 || executor.has_batch();
+        self.driver
+            .has_heard_leader_within(self.config.election_ticks / 2)
+            && !self.executor.as_ref().is_some_and(is_busy)
+    }
+
+    /// False if the tick, which was due at `due_us`, came too early to count.
+    fn tick(&mut self, due_us: u64) -> Result<bool> {
+        if due_us < self.next_tick_us {
             return Ok(false);
         }
         let tick_us = self.config.tick_ms * 1000;
         // Missed ticks are skipped: the next one counts from now at the earliest.
-        self.next_tick_us = (self.next_tick_us + tick_us).max(self.now.mono_us);
+        self.next_tick_us = (self.next_tick_us + tick_us).max(due_us);
         if !self.driver.is_leader() && self.is_alone() {
             self.driver.campaign();
         } else if !self.is_silent() || self.driver.is_leader() {

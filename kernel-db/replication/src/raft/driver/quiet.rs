@@ -40,6 +40,12 @@ impl Driver {
         }
     }
 
+    /// True for a leader, and for a follower that has heard its leader within so many ticks.
+    pub fn has_heard_leader_within(&self, ticks: usize) -> bool {
+        let raft = &self.node.raft;
+        self.is_leader() || raft.leader_id != raft::INVALID_ID && raft.election_elapsed < ticks
+    }
+
     /// Some if the last message has shown that a quorum followed this leader after that time.
     pub fn take_echoed_time(&mut self) -> Option<u64> {
         self.echoed_us.take()

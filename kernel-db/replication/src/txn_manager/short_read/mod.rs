@@ -44,6 +44,16 @@ pub struct ShortRead<'a> {
     /// The groups in which a key without a slot is looked for.
     pub scope: &'a [u32],
     pub record: &'a OverlayRecord,
+    /// Some if it reads single keys of a named snapshot, which only this event loop's leaders serve.
+    pub past: Option<Pinned>,
+}
+
+/// The stamp of a named snapshot.
+#[derive(Clone, Copy)]
+pub struct Pinned {
+    pub ts: u64,
+    /// The name has that stamp while a partition's pins have this version.
+    pub version: u64,
 }
 
 pub struct ShortResult<T> {
@@ -116,6 +126,7 @@ impl TxnManager {
         let mut pages = Pages::default();
         for _ in 0..=ROUNDS_MAX {
             let mut overlays = Overlays::new(self, read.scope, &pages, ts, may_load);
+            overlays.past = read.past;
             self.env.count_runs(1);
             let result = run(&mut overlays);
             let missing = match overlays.stop.take() {

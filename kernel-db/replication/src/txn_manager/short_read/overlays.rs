@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::Pinned;
 use super::remote::Pages;
 use crate::txn::in_place::{LocalLeader, OverlayReading};
 use crate::txn::messages::{OverlayRead, Refusal, Span, schema_version_key};
@@ -13,6 +14,7 @@ use kernel_base::error::{Error, Restart, Result};
 use kernel_base::schema_version::version_of;
 use kernel_base::scratch::ScratchFile;
 use kernel_base::transaction::{Property, Purpose, Scan, Slot, SlotKey, Store, StoreMode};
+use kernel_storage::{PINS_KEY, Pins};
 
 /// The keys and rows that one run may read, those that a merge discards included.
 const READS_MAX: usize = 8192;
@@ -47,6 +49,7 @@ pub(super) struct Overlays<'a> {
     /// What the present call has found to be missing.
     missing: Vec<OverlayRead>,
     pub stop: Option<Stop>,
+    pub past: Option<Pinned>,
 }
 
 impl<'a> Overlays<'a> {
@@ -73,6 +76,7 @@ impl<'a> Overlays<'a> {
             schema_version: None,
             missing: Vec::new(),
             stop: None,
+            past: None,
         }
     }
 
@@ -175,7 +179,23 @@ impl<'a> Overlays<'a> {
         Ok(visited.is_some())
     }
 
+    fn past_row(&mut self, group: u32, key: &[u8], past: Pinned) -> Result<Bytes, Refusal> {
+        let row = self.visit(group, |leader, reading| {
+            let pins = leader.get(PINS_KEY, reading)?;
+            let pins = pins.and_then(|row| Pins::from_bytes(&row).ok());
+            if pins.is_none_or(|pins| pins.version != past.version) {
+                return Err(Refusal::Busy);
+            }
+            leader.get_past(key, past.ts)
+        })?;
+        let row = row.ok_or(Refusal::Busy)?;
+        self.charge(1, row.len()).map(|()| row)
+    }
+
     fn row(&mut self, group: u32, key: &[u8]) -> Result<Option<Bytes>, Refusal> {
+        if let Some(past) = self.past {
+            return self.past_row(group, key, past).map(Some);
+        }
         if let Some(row) = self.local_row(group, key)? {
             return Ok(row);
         }
@@ -269,6 +289,7 @@ impl<'a> Overlays<'a> {
 
     pub fn scan_in(&mut self, groups: &[u32], scan: Scan<'_>, out: &mut Vec<Row>) -> Result<()> {
         self.call(|this| match groups {
+            _ if this.past.is_some() => Err(Refusal::Unsuited),
             _ if scan.from >= scan.to || scan.limit == 0 => Ok(()),
             [group] => this.rows(*group, scan, out),
             _ => this.merged(groups, scan, out),
@@ -318,7 +339,18 @@ fn stopped() -> Error {
 
 impl Store for Overlays<'_> {
     fn has(&self, property: Property<'_>) -> bool {
-        matches!(property, Property::Prefetches) && self.has_remote_groups()
+        match property {
+            Property::Prefetches => self.has_remote_groups(),
+            Property::IsPast => self.past.is_some(),
+            _ => false,
+        }
+    }
+
+    fn switch_time(&mut self) -> Result<()> {
+        match self.past {
+            Some(_) => self.refuse(Refusal::Unsuited),
+            None => Ok(()),
+        }
     }
 
     fn set(&mut self, mode: StoreMode) {

@@ -90,6 +90,7 @@ impl TxnManager {
             result
         };
         let read = ShortRead {
+            past: None,
             scope: &job.scope,
             record,
         };

@@ -205,6 +205,7 @@ impl Operation {
         };
         if let Some(record) = txn.job.body.overlay_record() {
             let read = ShortRead {
+                past: None,
                 scope: &txn.job.scope,
                 record,
             };

@@ -241,7 +241,7 @@ impl Connection {
         } else if sql.ends_with("dbos.partitions") {
             let leader = (!cut_off).then(|| state.leader.to_string());
             self.text_rows(&[vec![Some("0".to_owned()), leader]]);
-        } else {
+        } else if !sql.starts_with("LISTEN ") {
             panic!("unexpected query {sql}");
         }
         self.message(b'C', b"DONE\0");
