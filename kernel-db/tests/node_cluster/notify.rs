@@ -131,3 +131,20 @@ async fn a_listener_that_never_reads_is_disconnected() {
     }
     eventually(&sender, &connected, |count| count == "0").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_node_pushes_the_changes_of_its_marks() {
+    let cluster = Cluster::steady(1, 2, 1, Durability::Memory);
+    let writer = cluster.connect(1).await;
+    cluster.ready(&writer).await;
+    let mut client = listener(&cluster, 1, "SELECT 1; LISTEN \"dbos.change_marks\"");
+    let mark = "SELECT dbos_change_mark('log')";
+    for table in ["a", "b"] {
+        let before = query(&writer, mark).await;
+        query(&writer, &format!("CREATE TABLE {table} (k int)")).await;
+        while query(&writer, mark).await == before {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        assert_eq!(next(&mut client, 1), ["dbos.change_marks:"]);
+    }
+}

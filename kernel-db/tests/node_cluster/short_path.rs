@@ -86,6 +86,32 @@ async fn both_paths_send_the_same_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_whole_call_in_a_transaction_gets_the_bytes_of_single_messages() {
+    let (_cluster, _client, mut raw) = cluster().await;
+    let divide = "UPDATE t SET v = 6 / $2 WHERE k = $1 RETURNING v";
+    raw.parse("divide", divide).sync().ask();
+    for (divisor, format, expected) in [
+        ("2", 0, "2TDCZ2TDCZ"),
+        ("2", 1, "2TDCZ2TDCZ"),
+        ("0", 0, "2TEZ2TEZ"),
+        ("two", 0, "EZ2TEZ"),
+        ("2", 2, "EZ2TEZ"),
+    ] {
+        let [whole, single] = [["", ""], ["first", "second"]].map(|[first, second]| {
+            raw.query("BEGIN").ask();
+            call(&mut raw, first, "divide", &["1", divisor], format);
+            let mut replies = raw.ask();
+            call(&mut raw, second, "add", &["1", "1"], 0);
+            replies.extend(raw.ask());
+            raw.query("ROLLBACK").ask();
+            assert_eq!(kinds(&replies), expected, "{divisor} in format {format}");
+            Vec::from_iter(replies.into_iter().map(|reply| reply.body))
+        });
+        assert_eq!(whole, single, "{divisor} in format {format}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn calls_of_both_paths_keep_their_order_behind_a_lock_and_a_schema_change() {
     let (_cluster, holder, mut raw) = cluster().await;
     query(&holder, "BEGIN; UPDATE t SET v = 100 WHERE k = 1").await;

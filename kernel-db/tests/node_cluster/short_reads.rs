@@ -219,3 +219,47 @@ async fn statements_of_an_explicit_transaction_make_no_request_to_a_free_leader(
     assert!(each < 0.9, "{each} requests for two statements");
     query(&client, "COMMIT").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_commit_makes_no_request_to_lock_its_index_entries() {
+    const ROUNDS: i32 = 50;
+    let (_cluster, client, port) = start(1, 1, Durability::Memory).await;
+    client.batch_execute(TABLES).await.unwrap();
+    let requests = || scrape(port)["dbos_requests_total"];
+    let mut before = 0.0;
+    for round in -10..ROUNDS {
+        if round == 0 {
+            before = requests();
+        }
+        query(&client, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
+        let update = format!("UPDATE items SET k = {} WHERE id = 1", 1000 + round);
+        query(&client, &update).await;
+        query(&client, "COMMIT").await;
+    }
+    let each = (requests() - before) / f64::from(ROUNDS);
+    assert!(each < 1.9, "{each} requests for a transaction");
+    let moved = "SELECT string_agg(k::text, ' ') FROM items WHERE k >= 900";
+    assert_eq!(query(&client, moved).await, "1049");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_lookup_at_a_named_snapshot_runs_in_place() {
+    let (_cluster, client, port) = start(1, 1, Durability::Memory).await;
+    client.batch_execute(TABLES).await.unwrap();
+    let name = "SELECT name FROM kinds AS OF SYSTEM TIME 'earlier' WHERE k = $1";
+    let create = client.execute("SNAPSHOT CREATE $1, $2", &[&"earlier", &None::<i64>]);
+    create.await.unwrap();
+    query(&client, "UPDATE kinds SET name = 'new' WHERE k = 1").await;
+    query(&client, "DELETE FROM kinds WHERE k = 2").await;
+    query(&client, "INSERT INTO kinds VALUES (500, 'new')").await;
+    let name = client.prepare(name).await.unwrap();
+    let before = runs(port);
+    for k in (0..4).cycle().take(40) {
+        let row = client.query_one(&name, &[&k]).await.unwrap();
+        assert_eq!(row.get::<_, &str>(0), format!("kind {k}"));
+    }
+    assert!(runs(port) - before >= 35.0);
+    for _ in 0..4 {
+        assert!(client.query(&name, &[&500]).await.unwrap().is_empty());
+    }
+}

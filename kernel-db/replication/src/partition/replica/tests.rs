@@ -355,3 +355,24 @@ fn a_snapshot_or_a_transaction_ends_the_delay_of_a_resolution() {
     settle(&mut replica, asked(add, 0));
     assert!(!replica.batch_may_wait() && !replica.log_may_wait());
 }
+
+#[test]
+fn skipped_ticks_count_and_end_before_an_election_is_due() {
+    let mut replica = replica(vec![1, 2, 3]);
+    let tick_us = replica.config.tick_ms * 1000;
+    assert!(!replica.may_skip_tick());
+    let heartbeat = from_peer(MessageType::MsgHeartbeat, 1);
+    settle(&mut replica, Input::Message(heartbeat));
+    let mut ticks = 0;
+    while replica.may_skip_tick() {
+        ticks += 2;
+        // The timer fires late by varying amounts.
+        let mono_us = NOW.mono_us + ticks * tick_us + 900 / ticks;
+        let mut out = Vec::new();
+        for input in [Input::SkippedTick, Input::Tick] {
+            (replica.step(Now { mono_us, ..NOW }, input, &mut out)).unwrap();
+        }
+        assert!(out.is_empty());
+    }
+    assert_eq!((ticks, replica.config.election_ticks), (6, 10));
+}
