@@ -234,6 +234,11 @@ impl Plan {
             && heartbeat::can_be_shared(HEARTBEAT_TICKS, self.election_ticks as u64)
     }
 
+    /// An idle node sleeps through every other tick.
+    pub fn skips_ticks(&self) -> bool {
+        self.sought.is_none() && self.has_lulls()
+    }
+
     /// All clients rest for most of the time, so that faults meet quiet groups.
     pub fn has_lulls(&self) -> bool {
         self.shares_heartbeats() && (self.sought.is_some() || self.fault_seed % 8 == 5)

@@ -56,6 +56,7 @@ const EXPECTED: [&str; 46] = [
     "refused",
     "restarts",
     "retries",
+    "skipped ticks",
     "rounds of short reads",
     "short reads",
     "snapshot reads",

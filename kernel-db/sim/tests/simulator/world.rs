@@ -146,6 +146,8 @@ pub struct Node {
     mono_offset: u64,
     drift_ppm: i64,
     pub skew_us: i64,
+    /// It has slept through its last tick.
+    has_skipped: bool,
 }
 
 impl Node {
@@ -168,6 +170,7 @@ impl Node {
             // Four in a hundred: less than the lease's margin, which is two ticks of ten, one of them for this.
             drift_ppm: rng.range(0, 80_000) as i64 - 40_000,
             skew_us: rng.range(0, 800_000) as i64 - 400_000,
+            has_skipped: false,
         })
     }
 }
@@ -406,7 +409,22 @@ impl World {
             Event::Tick(node),
         );
         self.watch_disk(node)?;
+        if std::mem::take(&mut self.node(node).has_skipped) {
+            for group in 1..=self.plan.all_groups() {
+                self.input(node, group, Input::SkippedTick)?;
+            }
+        } else if self.may_skip_tick(node) {
+            self.totals.add("skipped ticks", 1);
+            self.node(node).has_skipped = true;
+            return Ok(());
+        }
         self.tick_groups(node)
+    }
+
+    fn may_skip_tick(&self, node: u64) -> bool {
+        let machine = &self.nodes[node as usize - 1].machine;
+        let is_idle = |group| (machine.member(group).replica()).is_some_and(|r| r.may_skip_tick());
+        self.plan.skips_ticks() && (1..=self.plan.all_groups()).all(is_idle)
     }
 
     fn tick_groups(&mut self, node: u64) -> Result<(), Error> {
