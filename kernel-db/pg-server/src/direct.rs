@@ -94,7 +94,7 @@ pub(super) struct Messages<'a> {
 }
 
 impl<'a> Messages<'a> {
-    #[inline]
+    #[inline(always)]
     pub fn at_start_of(input: &'a [u8], body_bytes_max: usize) -> Option<Self> {
         let (length, rest) = input.strip_prefix(b"B")?.split_first_chunk()?;
         let length = (u32::from_be_bytes(*length) as usize).checked_sub(4)?;

@@ -1,5 +1,7 @@
 //! The snapshot of a transaction block while nodes come and go.
 
+use std::time::Duration;
+
 use kernel_db::node::Durability;
 
 use crate::cluster::{Cluster, first, query};
@@ -30,4 +32,24 @@ async fn a_restarted_node_shows_a_block_what_it_has_seen_or_refuses() {
             }
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_snapshot_of_an_idle_partition_outlives_the_next_write() {
+    const WINDOW: Duration = Duration::from_secs(8);
+    let cluster = Cluster::prepare_steady(1, 1, 1, Durability::Memory)
+        .configured(|config| config.history_window_s = WINDOW.as_secs())
+        .started();
+    let reader = cluster.connect(1).await;
+    let writer = cluster.connect(1).await;
+    cluster.ready(&writer).await;
+    query(&writer, "CREATE TABLE t (k int4 PRIMARY KEY, v int4)").await;
+    query(&writer, "INSERT INTO t VALUES (1, 1), (2, 1)").await;
+    tokio::time::sleep(WINDOW + WINDOW / 8).await;
+    query(&reader, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    assert_eq!(query(&reader, "SELECT v FROM t WHERE k = 1").await, "1");
+    query(&writer, "UPDATE t SET v = 2").await;
+    // History expires ten times in a window.
+    tokio::time::sleep(WINDOW / 4).await;
+    assert_eq!(query(&reader, "SELECT sum(v) FROM t").await, "2");
 }

@@ -208,11 +208,11 @@ pub fn all() -> Vec<Row> {
             ..queue("queue-packed", queues::Shape::Packed)
         },
         Row {
-            instructions_max: 560_000,
+            instructions_max: 375_000,
             ..pgbench("pgbench-prepared", "prepared")
         },
         Row {
-            instructions_max: 540_000,
+            instructions_max: 430_000,
             ..pgbench("pgbench-simple", "simple")
         },
         Row {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::EventLoop;
 use super::handback::Handback;
+use super::last_commits::LastCommits;
 use crate::{Durability, NodeConfig};
 use kernel_base::error::Error;
 use kernel_host::clock::wall_us;
@@ -61,6 +62,7 @@ pub struct Maintenance {
     offered: RefCell<BTreeMap<u32, Instant>>,
     /// Groups whose damaged leader here was asked to hand over at the last check.
     retiring: RefCell<BTreeSet<u32>>,
+    last_commits: RefCell<BTreeMap<u32, LastCommits>>,
 }
 
 impl Maintenance {
@@ -75,6 +77,7 @@ impl Maintenance {
             handbacks: RefCell::default(),
             offered: RefCell::default(),
             retiring: RefCell::default(),
+            last_commits: RefCell::default(),
         })
     }
 
@@ -411,24 +414,32 @@ impl Maintenance {
     }
 
     /// Expires history by the clock, so that it also expires in an idle partition. The watermark
-    /// never passes the last commit, because a fresh snapshot reads at that timestamp.
+    /// never passes the timestamp of a snapshot that was fresh within the window.
     fn forget(&self) {
         let now = u64::try_from(wall_us()).unwrap_or(0);
-        let window_us = self.config.history_kept().as_micros() as u64;
+        let window = self.config.history_kept();
         let held = self.oldest_hold().unwrap_or(u64::MAX);
         let groups = self.event_loop.groups();
+        let mut last_commits = self.last_commits.borrow_mut();
         // Without a leader its history cannot grow, and the recovery from a lost majority may need it.
         let led = groups
-            .values()
-            .filter(|group| group.role.get().leader.is_some());
-        let stores = Vec::from_iter(led.map(|group| Arc::downgrade(&group.store)));
+            .iter()
+            .filter(|(_, group)| group.role.get().leader.is_some());
+        let stores = Vec::from_iter(led.map(|(number, group)| {
+            let last_ts = group.store.meta().last_ts;
+            let commits = last_commits.entry(*number).or_default();
+            let fresh_ts = commits.add(Instant::now().into_std(), last_ts, window);
+            let expired_ts = now.max(last_ts).saturating_sub(window.as_micros() as u64);
+            (
+                Arc::downgrade(&group.store),
+                expired_ts.min(fresh_ts).min(held),
+            )
+        }));
         // One thread for all replicas, because each thread keeps memory of its own.
         spawn_blocking(move || {
-            for store in stores.iter().filter_map(std::sync::Weak::upgrade) {
-                let last_ts = store.meta().last_ts;
-                let before = now.max(last_ts).saturating_sub(window_us).min(last_ts);
-                let before = before.min(held);
+            for (store, before) in stores {
                 if before > 0
+                    && let Some(store) = store.upgrade()
                     && let Err(error) = store.drop_history(before)
                 {
                     tracing::error!("cannot remove expired history: {error}");

@@ -9,6 +9,7 @@ mod backlog;
 pub mod busy_poll;
 mod handback;
 mod in_place;
+mod last_commits;
 pub mod loops;
 pub mod maintenance;
 mod members;

@@ -120,11 +120,11 @@ pub fn op_len(op: &Op, writes: &[Write]) -> usize {
 }
 
 /// Appends one of `LogPayload.ops`. If it puts a prepared record, `writes` are added to the record.
-#[inline]
 pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
     put_op(out, PAYLOAD_OP, op, writes);
 }
 
+#[inline(always)]
 fn put_op(out: &mut Vec<u8>, field: u8, op: &Op, writes: &[Write]) {
     let (outer, inner) = op_lens(op, writes);
     put_head(out, field, outer);

@@ -121,6 +121,12 @@ impl Queues {
         self.parked.is_empty()
     }
 
+    /// True if woken requests wait for the executor to take them.
+    #[inline]
+    pub fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Parked> {
         self.parked.values()
     }

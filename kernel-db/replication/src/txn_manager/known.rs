@@ -70,6 +70,8 @@ pub(super) enum View {
 #[derive(Clone)]
 pub(super) struct Snapshot {
     pub ts: u64,
+    /// When it was taken, by the wall clock. In an idle cluster `ts` is much earlier.
+    pub taken_us: u64,
     pub sources: Arc<BTreeMap<u32, Source>>,
     pub busy: BusyTables,
     /// Rows to be changed may not have changed after `ts`.
@@ -89,7 +91,7 @@ impl View {
 
 impl Snapshot {
     pub fn is_fresh(&self, wall_us: u64) -> bool {
-        wall_us <= self.ts + FRESH_US
+        wall_us <= self.taken_us + FRESH_US
     }
 
     /// A read at an old snapshot walks what was changed since: from then on a thread of its own

@@ -176,6 +176,7 @@ impl TxnManager {
             let Fresh { ts, sources, busy } = self.fresh(groups, large, deadline).await?;
             Ok(Snapshot {
                 ts,
+                taken_us: self.env.wall_us().max(ts),
                 sources: Arc::new(sources),
                 busy,
                 first_updater_wins: false,

@@ -34,16 +34,21 @@ fn is_large(op: &Op) -> bool {
 /// True if the entry has only small puts and deletes, and stored responses.
 fn is_plain(entry: &AppliedEntry) -> bool {
     let is_small = |op: &Op| !is_large(op) && !matches!(op, Op::DeleteRange { .. });
-    entry.runs.is_empty() && !is_rare(entry) && entry.changes().all(|(_, op)| is_small(op))
+    entry.runs.is_empty()
+        && !is_rare(entry)
+        && entry.ops.iter().all(is_small)
+        && (entry.sections.iter()).all(|section| section.ops.iter().all(is_small))
 }
 
 /// True if the history needs a row that only RocksDB has.
 fn needs_stored_rows(entry: &AppliedEntry, recent: &Recent) -> bool {
-    entry.changes().any(|(_, op)| match op {
+    let needs_row = |op: &Op| match op {
         Op::Put { fresh: true, .. } => false,
         Op::Put { key, .. } | Op::Delete { key } => has_history(key) && !recent.knows(key),
         Op::DeleteRange { .. } => true,
-    })
+    };
+    entry.ops.iter().any(needs_row)
+        || (entry.sections.iter()).any(|section| section.ops.iter().any(needs_row))
 }
 
 /// Writes a put or a delete. Returns its key and value if it needs RocksDB's row first.

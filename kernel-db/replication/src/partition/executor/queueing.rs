@@ -135,7 +135,11 @@ impl<S: StateStore> Executor<S> {
     }
 
     /// Puts woken requests in front of those that came later.
+    #[inline]
     pub(super) fn requeue_woken(&mut self) {
+        if !self.queues.has_ready() {
+            return;
+        }
         for request in self.queues.take_ready().into_iter().rev() {
             self.queue.push_front(request);
         }

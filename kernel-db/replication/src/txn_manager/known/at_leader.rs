@@ -280,7 +280,8 @@ impl<'a> LeaderRows<'a> {
             let rows: Vec<_> = rows.map(|key| (group, key.clone())).collect();
             self.lock_newest(&rows, WRITE)?;
         }
-        if buffer.len() <= EARLY_LOCKS_MAX {
+        // A validated commit would fail on a prepared reader of such a key, where a request waits.
+        if buffer.len() <= EARLY_LOCKS_MAX && !self.known.is_validated() {
             let is_entry = |key: &&Bytes| user_table_of(key).is_some() && !is_user_row(key);
             for key in buffer.new_keys(mark).filter(is_entry) {
                 let is_here = buffer.get(key)?.is_some_and(|write| write.group == group);

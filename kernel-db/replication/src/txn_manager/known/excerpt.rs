@@ -38,6 +38,7 @@ impl Known {
         if let Some(ts) = excerpt.since {
             known.view = View::Snapshot(Snapshot {
                 ts,
+                taken_us: ts,
                 sources: Arc::default(),
                 busy: Default::default(),
                 first_updater_wins: true,

@@ -49,14 +49,15 @@ impl TxnManager {
         let record = job.body.overlay_record()?;
         let snapshot_ts = match &work.known.view {
             View::Latest => None,
+            View::Snapshot(at) if at.taken_us + SNAPSHOT_AGE_US_MAX < self.env.wall_us() => {
+                return None;
+            }
             View::Snapshot(at) if at.first_updater_wins && at.busy.is_empty() => Some(at.ts),
             View::Snapshot(_) | View::Newest { .. } => return None,
         };
-        let is_old = snapshot_ts.is_some_and(|ts| ts + SNAPSHOT_AGE_US_MAX < self.env.wall_us());
         // A whole statement travels to one other leader in a single round.
         let is_forwarded = |group| snapshot_ts.is_none() && !self.env.leads(group);
-        if is_old
-            || job.body.group().is_some_and(is_forwarded)
+        if job.body.group().is_some_and(is_forwarded)
             || !work.owned.is_empty()
             || work.buffer.is_large()
         {
