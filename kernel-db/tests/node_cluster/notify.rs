@@ -145,6 +145,6 @@ async fn a_node_pushes_the_changes_of_its_marks() {
         while query(&writer, mark).await == before {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
-        assert_eq!(next(&mut client, 1), ["dbos.change_marks:"]);
+        assert_eq!(next(&mut client, 1), ["dbos.change_marks"]);
     }
 }

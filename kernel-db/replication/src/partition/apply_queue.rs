@@ -215,11 +215,11 @@ mod tests {
     fn an_entry_that_needs_stored_rows_goes_to_the_thread_with_all_behind_it() {
         let store = MemState::new();
         let mut queue = ApplyQueue::default();
-        let resolution = payload::LogPayload {
-            sections: vec![payload::Section::default()],
+        let patch = payload::LogPayload {
+            patched: vec![payload::Patched::default()],
             ..payload::LogPayload::default()
         };
-        for job in [put(1, 10), job(2, &resolution), put(3, 10)] {
+        for job in [put(1, 10), job(2, &patch), put(3, 10)] {
             assert!(queue.push(job).is_none());
         }
         let step = queue.step(&store).unwrap();
