@@ -16,7 +16,7 @@ use super::world::{Failure, Lines, Summary, run};
 use kernel_base::injected_bugs::InjectedBug;
 
 /// What happens in any hundred runs: a count of zero means that something is not tried any more.
-const EXPECTED: [&str; 46] = [
+const EXPECTED: [&str; 47] = [
     "acknowledged",
     "calls in place",
     "conflicts",
