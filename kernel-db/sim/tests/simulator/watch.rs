@@ -13,9 +13,11 @@ use super::machine::Machine;
 use super::plan::Plan;
 use super::votes::Votes;
 use super::world::World;
-use kernel_replication::partition::apply::{ApplyJob, payload::LogPayload};
+use kernel_replication::partition::apply::ApplyJob;
+use kernel_replication::partition::apply::payload::{LogPayload, Op, Section, op::Kind};
 use kernel_replication::partition::{Durability, Output, RoleChange};
 use kernel_replication::raft::member_id::node_of;
+use kernel_replication::txn::busy::BusyTables;
 use kernel_storage::{LogStore, StateStore};
 
 /// What has been seen of all groups.
@@ -32,8 +34,19 @@ pub struct Watch {
     last_ts: BTreeMap<u32, u64>,
     /// The latest time at which a reader was promised that no commit comes there any more.
     promised: BTreeMap<u32, u64>,
+    /// The same for each set of tables that promises have left out as busy. The empty set is one.
+    promised_except: BTreeMap<u32, Vec<(BusyTables, u64)>>,
     asked_at: BTreeMap<u64, u64>,
     pub votes: Votes,
+}
+
+fn first_key(op: &Op) -> &[u8] {
+    match op.kind.as_ref().expect("an operation has a kind") {
+        Kind::Put(put) => &put.key,
+        Kind::PutPrepared(put) => &put.key,
+        Kind::Delete(key) | Kind::StagedRun(key) => key,
+        Kind::DeleteRange(range) => &range.from,
+    }
 }
 
 impl Watch {
@@ -46,6 +59,7 @@ impl Watch {
             committed: BTreeMap::new(),
             last_ts: BTreeMap::new(),
             promised: BTreeMap::new(),
+            promised_except: BTreeMap::new(),
             asked_at: BTreeMap::new(),
             votes: Votes::new(plan),
         }
@@ -85,9 +99,8 @@ impl Watch {
             }
             Output::SnapshotReady { id, result } => {
                 let ts = self.asked_at.remove(id).unwrap_or(0);
-                if result.is_ok() {
-                    let promised = self.promised.entry(group).or_default();
-                    *promised = ts.max(*promised);
+                if let Ok(busy) = result {
+                    self.note_promise(group, ts, busy);
                 }
                 Ok(())
             }
@@ -184,6 +197,27 @@ impl Watch {
         }
     }
 
+    fn note_promise(&mut self, group: u32, ts: u64, busy: &BusyTables) {
+        let promised = self.promised.entry(group).or_default();
+        *promised = ts.max(*promised);
+        let promises = self.promised_except.entry(group).or_default();
+        match promises.iter_mut().find(|(tables, _)| tables == busy) {
+            Some((_, promised)) => *promised = ts.max(*promised),
+            None => promises.push((busy.clone(), ts)),
+        }
+    }
+
+    /// The timestamp of a promise that the section breaks. A large transaction may commit below a
+    /// promise that has named its tables as busy.
+    fn broken_promise(&self, group: u32, section: &Section) -> Option<u64> {
+        let promises = self.promised_except.get(&group)?;
+        let broken = promises.iter().find(|(busy, promised)| {
+            let is_excepted = |op| busy.check(first_key(op)).is_err();
+            section.ts <= *promised && (busy.is_empty() || !section.ops.iter().all(is_excepted))
+        });
+        broken.map(|(_, promised)| *promised)
+    }
+
     fn apply(&mut self, group: u32, machine: &Machine, job: &ApplyJob) -> Result<(), String> {
         for entry in &job.entries {
             let (index, this) = (entry.index, (entry.term, xxh3_64(&entry.data)));
@@ -207,8 +241,11 @@ impl Watch {
             }
             let payload = LogPayload::decode(entry.data.clone()).map_err(|e| e.to_string())?;
             let promised = self.promised.get(&group).copied().unwrap_or(0);
-            let settled = payload.sections.iter().map(|section| section.ts);
-            if let Some(ts) = settled.chain([payload.ts]).find(|ts| *ts <= promised) {
+            let by_entry = (payload.ts <= promised).then_some((payload.ts, promised));
+            let by_section =
+                |section: &Section| Some((section.ts, self.broken_promise(group, section)?));
+            if let Some((ts, promised)) = by_entry.or(payload.sections.iter().find_map(by_section))
+            {
                 return Err(format!(
                     "I13: entry {index} commits at {ts}, a reader was promised {promised}"
                 ));
