@@ -190,6 +190,7 @@ pub struct Clients {
     ordered_permille: u64,
     crossing_permille: u64,
     payment_permille: u64,
+    audit_permille: u64,
     focus_permille: (u64, u64),
     /// False: a crossing operation reads both lists, or writes both.
     mixes_steps: bool,
@@ -256,6 +257,7 @@ impl Clients {
             ordered_permille: plan.ordered_permille(),
             crossing_permille: plan.crossing_permille(),
             payment_permille: plan.payment_permille(),
+            audit_permille: plan.audit_permille(),
             focus_permille: plan.focus_permille(),
             mixes_steps: !plan.slow_readers(),
             changes_schema: plan.changes_schema(),
@@ -416,6 +418,9 @@ impl Clients {
         Some(match (job, rng.range(0, 6)) {
             (Job::Transfer { .. }, _) if self.payment_permille > 0 => {
                 Mode::Explicit(Isolation::ReadCommitted)
+            }
+            (Job::Audit(_), _) if self.audit_permille > 0 => {
+                Mode::Explicit(Isolation::RepeatableRead)
             }
             (Job::Transfer { .. }, 0 | 2) => Mode::Explicit(Isolation::ReadCommitted),
             (Job::Transfer { .. } | Job::Audit(_), 1) => Mode::Explicit(Isolation::RepeatableRead),

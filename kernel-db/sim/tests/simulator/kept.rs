@@ -138,7 +138,7 @@ fn of_groups() -> Vec<Kept> {
             33750,
             &[4, 5, 6, 7, 24, 25, 26],
         ),
-        kept("busy-table-read", 0, true, true, 3000, &[]),
+        kept("busy-table-read", 0, true, true, 6000, &[]).at(7),
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),
         kept("segment-not-synced", 1, true, true, 12000, FIRST),

@@ -208,6 +208,15 @@ impl Plan {
     pub fn payment_permille(&self) -> u64 {
         match self.sought {
             Some(InjectedBug::RelockedUnchecked | InjectedBug::LateUnlockObeyed) => 900,
+            Some(InjectedBug::BusyTableRead) => 300,
+            _ => 0,
+        }
+    }
+
+    /// Thousandths of operations that add up all accounts at REPEATABLE READ.
+    pub fn audit_permille(&self) -> u64 {
+        match self.sought {
+            Some(InjectedBug::BusyTableRead) => 500,
             _ => 0,
         }
     }
@@ -337,7 +346,7 @@ impl Plan {
     /// In one run of sixteen, ordinary transactions escalate their locks and commit in stages.
     pub fn gateway_locks_max(&self) -> usize {
         match self.fault_seed % 16 {
-            _ if self.sought == Some(InjectedBug::BusyTableRead) => 8,
+            _ if self.sought == Some(InjectedBug::BusyTableRead) => 2,
             12 => 8,
             _ => usize::MAX,
         }

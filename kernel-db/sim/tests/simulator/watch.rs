@@ -18,6 +18,7 @@ use kernel_replication::partition::apply::payload::{LogPayload, Op, Section, op:
 use kernel_replication::partition::{Durability, Output, RoleChange};
 use kernel_replication::raft::member_id::node_of;
 use kernel_replication::txn::busy::BusyTables;
+use kernel_replication::txn::messages::user_table_of;
 use kernel_storage::{LogStore, StateStore};
 
 /// What has been seen of all groups.
@@ -208,11 +209,12 @@ impl Watch {
     }
 
     /// The timestamp of a promise that the section breaks. A large transaction may commit below a
-    /// promise that has named its tables as busy.
+    /// promise that has named its tables as busy. That includes the kernel's own tables.
     fn broken_promise(&self, group: u32, section: &Section) -> Option<u64> {
         let promises = self.promised_except.get(&group)?;
         let broken = promises.iter().find(|(busy, promised)| {
-            let is_excepted = |op| busy.check(first_key(op)).is_err();
+            let is_excepted =
+                |op| user_table_of(first_key(op)).is_none_or(|id| busy.ids().contains(&id));
             section.ts <= *promised && (busy.is_empty() || !section.ops.iter().all(is_excepted))
         });
         broken.map(|(_, promised)| *promised)

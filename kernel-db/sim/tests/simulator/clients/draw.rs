@@ -117,6 +117,9 @@ impl Clients {
             let rows = (0..ORDERED_ROWS).filter(|_| rng.permille(600));
             return Some(Job::LockInOrder(rows.collect()));
         }
+        if self.audit_permille > 0 && rng.permille(self.audit_permille) {
+            return Some(Job::Audit((0..ACCOUNTS * u64::from(self.groups)).collect()));
+        }
         if self.payment_permille > 0 && rng.permille(self.payment_permille) {
             let accounts = ACCOUNTS * u64::from(self.groups);
             let from = rng.range(0, accounts);
