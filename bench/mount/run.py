@@ -167,6 +167,8 @@ def report(series: Series) -> None:
     print_table(series.samples, "Rate of dbos / this rate", "dbos")
     smaller = f"{series.arguments.entries // 10:,} entries"
     print_table(series.directories, f"Time / time with {smaller}", smaller)
+    if any("moosefs" in sides for sides in series.samples.values()):
+        print("MooseFS syncs content after fsync has returned, so its writes are not durable.")
     print(f"Rounds: {series.arguments.pairs}. The local file system is {local}.")
     print(f"Its fdatasync of 4 KiB took {spread(series.fdatasync_us, ',.0f')} µs.")
 

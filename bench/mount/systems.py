@@ -250,8 +250,9 @@ class DbosUp(Dbos):
 
 
 class MooseFs(System):
-    """The master syncs each change, and a chunk server syncs a chunk when it closes it.
+    """The master syncs each change of a name. Content is not durable when fsync returns.
 
+    A chunk server syncs a closed chunk in a background thread, after it has responded.
     Each host has a chunk server, and the first also has the master.
     """
 

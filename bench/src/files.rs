@@ -12,7 +12,7 @@ use anyhow::ensure;
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::Client;
 use futures::future::try_join_all;
-use futures::stream::{self, TryStreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use rand::Rng;
 use rand::seq::index::sample;
 
@@ -32,8 +32,27 @@ pub const RETAINED: &str = "dbos-bench-retained";
 pub const MIX: usize = 20;
 /// Parallel files that are made at once.
 const FILL_STREAMS: usize = 4;
+/// Files that are looked up at once.
+const LOOKUPS_IN_FLIGHT: usize = 64;
 /// Bytes written at once while files are made.
 const FILL_BYTES: usize = 256 << 10;
+
+/// The directory of `create` and `delete`. In the root, a file system need not check the parent.
+pub(crate) const DIRECTORY: &str = "/files";
+/// The paper's write: one buffer, which the node stores in each of the blocks.
+const WRITE_ONE_BUFFER: &str =
+    "SELECT dbfs_write_many($1, $2, $3, $4, $5, array_fill($6::bytea, ARRAY[$7::int4]))";
+
+/// The calls that make up an operation on random blocks, or a walk over a tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Calls {
+    /// A database gets a buffer for each block. A file system gets a `pread` or `pwrite` for each
+    /// block, and a `stat` relative to the open directory for each entry.
+    Usual,
+    /// Those of the paper's artifact. A database gets one buffer for all blocks. A file system
+    /// gets the calls of C++'s `fstream`, and a `stat` and an `opendir` of each entry's whole path.
+    Paper,
+}
 
 /// What one operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,6 +195,10 @@ impl Run {
             true => format!("{}-{}", *OWN, layout.key()),
             false => format!("{}-{}", *OWN, RUNS.fetch_add(1, Ordering::Relaxed)),
         };
+        // An installation reads at a snapshot, so a run on retained files does not repeat it.
+        if !layout.retained || fs.tree(&format!("{name}-0")).await.is_err() {
+            dbfs::install(&client).await?;
+        }
         let mut trees = Vec::new();
         for user in 0..layout.users {
             let user_name = format!("{name}-{user}");
@@ -200,15 +223,54 @@ impl Run {
         self.trees[(n % self.layout.users) as usize].clone()
     }
 
-    async fn count(&self) -> anyhow::Result<i64> {
+    async fn count(&self) -> anyhow::Result<u64> {
         let sql = "SELECT count(*) FROM directory WHERE user_name LIKE $1 AND kind <> 0";
         let rows = self.client.read_all(sql, &[&self.pattern]).await?;
-        Ok(rows[0].get(0))
+        Ok(rows[0].get::<_, i64>(0).try_into()?)
     }
 
-    /// Whether an earlier run has made the files.
-    async fn is_filled(&self) -> anyhow::Result<bool> {
-        Ok(self.layout.retained && self.layout.reuses(self.count().await?.try_into()?))
+    /// Counts the files that have all the layout's blocks, among these pairs of a user and a file.
+    ///
+    /// Each is looked up by its key. A scan would read at a snapshot, after which a node without
+    /// a history window keeps old versions for as long as a statement may run.
+    async fn complete(&self, files: impl Iterator<Item = (u64, u64)>) -> anyhow::Result<u64> {
+        let size = i64::try_from(self.layout.blocks * self.layout.block as u64)?;
+        let look_up = async |(user, file)| match self.tree(user).stat(&format!("/{file}")).await {
+            Ok(stat) => Ok(u64::from(stat.size == size)),
+            Err(error) if error.sqlstate() == Some(sqlstate::UNDEFINED_FILE) => Ok(0),
+            Err(error) => Err(error),
+        };
+        let found = stream::iter(files).map(look_up).buffered(LOOKUPS_IN_FLIGHT);
+        let found: Vec<u64> = found.try_collect().await?;
+        Ok(found.into_iter().sum())
+    }
+
+    /// The complete files of the shapes that read or write random blocks.
+    async fn complete_files(&self) -> anyhow::Result<u64> {
+        let files = self.layout.files;
+        let of_user = |user| (0..files).map(move |file| (user, file));
+        self.complete((0..self.layout.users).flat_map(of_user))
+            .await
+    }
+
+    /// The complete files of the first `streams` streams.
+    async fn complete_streams(&self, streams: u32) -> anyhow::Result<u64> {
+        let files = (0..u64::from(streams)).map(|stream| (stream, stream));
+        self.complete(files).await
+    }
+
+    /// The files that a run of this shape works on.
+    async fn files(&self, shape: Shape, in_flight: u32) -> anyhow::Result<u64> {
+        match shape {
+            Shape::Create | Shape::Delete | Shape::Aggregate => self.count().await,
+            Shape::SeqWrite | Shape::SeqRead => self.complete_streams(in_flight).await,
+            _ => self.complete_files().await,
+        }
+    }
+
+    async fn make_directories(&self) -> anyhow::Result<()> {
+        try_join_all(self.trees.iter().map(|tree| tree.mkdir(DIRECTORY))).await?;
+        Ok(())
     }
 
     /// Removes the users with all that they have, unless the layout retains them.
@@ -231,18 +293,22 @@ pub(crate) async fn prepare(
     client: Client,
     shape: Shape,
     layout: Layout,
+    calls: Calls,
     in_flight: u32,
     fill_for: Duration,
 ) -> anyhow::Result<Prepared> {
-    dbfs::install(&client).await?;
     let run = Run::new(client, layout).await?;
     if shape.reads() {
         return prepare_reads(run, shape, in_flight).await;
     }
     let mut operations_max = None;
     let operation: Operation = match shape {
-        Shape::Create => create(run.clone()),
+        Shape::Create => {
+            run.make_directories().await?;
+            create(run.clone())
+        }
         Shape::Delete => {
+            run.make_directories().await?;
             operations_max = Some(create_for(&run, in_flight, fill_for).await?);
             delete(run.clone())
         }
@@ -253,17 +319,21 @@ pub(crate) async fn prepare(
         }
         _ => {
             fill(&run).await?;
-            writes(run.clone(), shape)
+            match calls {
+                Calls::Usual => writes(run.clone(), shape),
+                Calls::Paper => writes_of_one_buffer(run.clone(), shape),
+            }
         }
     };
-    let before = u64::try_from(run.count().await?)?;
+    let before = run.files(shape, in_flight).await?;
     let check = move |acknowledged: u64| async move {
         let expected = match shape {
             Shape::Create => before + acknowledged,
             Shape::Delete => before - acknowledged,
             _ => before,
         };
-        expect_equal("files", run.count().await?, expected)?;
+        let found = run.files(shape, in_flight).await?;
+        expect_equal("files", found.try_into()?, expected)?;
         run.remove().await
     };
     let mut prepared = Prepared::new(operation, check);
@@ -278,10 +348,11 @@ async fn prepare_reads(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result
         true => fill_cache(&run, shape, in_flight).await?,
         false => BySource::default(),
     };
-    let before = u64::try_from(run.count().await?)?;
+    let expected = run.layout.users * run.layout.files;
     let counted = run.clone();
     let check = move |_| async move {
-        expect_equal("files", counted.count().await?, before)?;
+        let found = counted.complete_files().await?;
+        expect_equal("files", found.try_into()?, expected)?;
         counted.remove().await
     };
     Ok(Prepared::reading(reads(run, shape), filling, check))
@@ -308,7 +379,7 @@ async fn fill_cache(run: &Run, shape: Shape, in_flight: u32) -> anyhow::Result<B
 
 /// Makes the files whose blocks are written or read.
 async fn fill(run: &Run) -> anyhow::Result<()> {
-    if run.is_filled().await? {
+    if run.layout.retained && run.layout.reuses(run.complete_files().await?) {
         return Ok(());
     }
     let layout = run.layout;
@@ -336,7 +407,7 @@ async fn write_all(tree: &Tree, path: &str, bytes: usize, block: usize) -> anyho
 }
 
 async fn fill_tree(run: &Run) -> anyhow::Result<()> {
-    if run.is_filled().await? {
+    if run.layout.retained && run.layout.reuses(run.count().await?) {
         return Ok(());
     }
     // One user's tree in the papers' query: everything belongs to the first user.
@@ -357,14 +428,14 @@ async fn fill_tree(run: &Run) -> anyhow::Result<()> {
 
 fn create(run: Run) -> Operation {
     operation(async move |n| {
-        let path = format!("/{n}");
+        let path = format!("{DIRECTORY}/{n}");
         run.tree(n).create(&path, Kind::Localized, None).await?;
         Ok(())
     })
 }
 
 fn delete(run: Run) -> Operation {
-    operation(async move |n| Ok(run.tree(n).delete(&format!("/{n}")).await?))
+    operation(async move |n| Ok(run.tree(n).delete(&format!("{DIRECTORY}/{n}")).await?))
 }
 
 /// Makes files 0, 1, 2, ... for some time; returns how many.
@@ -373,7 +444,7 @@ async fn create_for(run: &Run, in_flight: u32, time: Duration) -> anyhow::Result
     let make = async |_| {
         while start.elapsed() < time && next.get() < DELETED_MAX {
             let n = next.replace(next.get() + 1);
-            let path = format!("/{n}");
+            let path = format!("{DIRECTORY}/{n}");
             run.tree(n).create(&path, Kind::Localized, None).await?;
         }
         anyhow::Ok(())
@@ -396,6 +467,26 @@ fn writes(run: Run, shape: Shape) -> Operation {
             .iter()
             .map(|(path, at)| (path.as_str(), *at, &data[..]));
         tree.write_many(&pieces.collect::<Vec<_>>()).await?;
+        Ok(())
+    })
+}
+
+fn writes_of_one_buffer(run: Run, shape: Shape) -> Operation {
+    operation(async move |n| {
+        let layout = run.layout;
+        let tree = run.tree(n);
+        let home = tree.home();
+        let user = tree.user();
+        let places = place(shape, &layout);
+        let parents = vec!["/"; places.len()];
+        let names: Vec<String> = places.iter().map(|(file, _)| file.to_string()).collect();
+        let offset = |(_, block): &(u64, u64)| (*block as usize * layout.block) as i64;
+        let offsets: Vec<i64> = places.iter().map(offset).collect();
+        let buffer = vec![n as u8; layout.block];
+        let blocks = i32::try_from(places.len())?;
+        let params: dbos_client::Params<'_> =
+            &[&home, &user, &parents, &names, &offsets, &buffer, &blocks];
+        run.client.call(home, WRITE_ONE_BUFFER, params).await?;
         Ok(())
     })
 }
@@ -457,7 +548,7 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
         write_all(&tree, &path, bytes, layout.request_bytes()).await
     };
     // A retained layout may have some of the files already.
-    let missing = u32::try_from(run.count().await?)?..in_flight;
+    let missing = u32::try_from(run.complete_streams(in_flight).await?)?..in_flight;
     stream::iter(missing.map(anyhow::Ok))
         .try_for_each_concurrent(FILL_STREAMS, &fill)
         .await?;
@@ -492,8 +583,8 @@ fn aggregate(run: Run) -> Operation {
 
 /// The papers' query over file metadata: all of it is this statement.
 pub const AGGREGATE: &str = include_str!("../sql/aggregate.sql");
-/// Its opponent on a file system: the source of a walk over the tree.
-pub const TREE_WALK: &str = include_str!("peers/tree_walk.rs");
+/// Its opponent on a file system: the source of a walk with the calls of the paper's artifact.
+pub const PAPER_WALK: &str = include_str!("peers/paper_walk.rs");
 
 /// Bytes of all files whose blocks are written or read at random, roughly: of large blocks there
 /// are fewer, but what an operation needs.

@@ -45,6 +45,7 @@ pub enum Kind {
     Fs {
         shape: files::Shape,
         layout: files::Layout,
+        calls: files::Calls,
         /// Bytes of the client's read cache; 0: none. All clients share it, as processes of a machine share a page cache.
         cache_bytes: usize,
     },
@@ -397,8 +398,25 @@ pub(crate) async fn prepare(
         (Kind::Ipc(spec), None, Some(Peer::Tcp)) => {
             tcp::prepare(spec.with_pairs(load.in_flight)).await
         }
-        (Kind::Fs { shape, layout, .. }, Some(client), _) => {
-            files::prepare(client, *shape, *layout, load.in_flight, fill_for(load)).await
+        (
+            Kind::Fs {
+                shape,
+                layout,
+                calls,
+                ..
+            },
+            Some(client),
+            _,
+        ) => {
+            files::prepare(
+                client,
+                *shape,
+                *layout,
+                *calls,
+                load.in_flight,
+                fill_for(load),
+            )
+            .await
         }
         (
             Kind::Txn {
@@ -436,6 +454,7 @@ async fn measure_threads(
     let Kind::Fs {
         shape,
         layout,
+        calls,
         cache_bytes,
     } = &options.kind
     else {
@@ -450,9 +469,16 @@ async fn measure_threads(
             "bindfs does not hand on the fsync of a directory, so that names are not durable: use bindfs:DIR for this"
         );
     }
-    let mut prepared = ext4::prepare(folder, *shape, *layout, load.in_flight, fill_for(&load))
-        .await
-        .context("setting up the benchmark")?;
+    let mut prepared = ext4::prepare(
+        folder,
+        *shape,
+        *layout,
+        *calls,
+        load.in_flight,
+        fill_for(&load),
+    )
+    .await
+    .context("setting up the benchmark")?;
     load.operations_max = prepared.operations_max;
     if load.operations_max.is_some() {
         // What there is to do must not be done before the measurement begins.

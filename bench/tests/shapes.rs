@@ -108,9 +108,14 @@ fn tasks(target: &Target, in_flight: u32) {
 }
 
 fn on_files(shape: files::Shape) -> Kind {
+    on_files_by(files::Calls::Usual, shape)
+}
+
+fn on_files_by(calls: files::Calls, shape: files::Shape) -> Kind {
     Kind::Fs {
         shape,
         layout: files::Layout::of(shape, None),
+        calls,
         cache_bytes: 0,
     }
 }
@@ -146,6 +151,14 @@ fn files_by_system_calls() {
         for (_, shape) in files::Shape::ALL {
             run(&target, on_files(shape), 2);
         }
+    }
+    let target = peer_in("ext4", folder.path());
+    for shape in [
+        files::Shape::Write1x20,
+        files::Shape::Read20x1,
+        files::Shape::Aggregate,
+    ] {
+        run(&target, on_files_by(files::Calls::Paper, shape), 2);
     }
     assert_eq!(entries(folder.path()), 0, "files are removed");
     interrupted("ext4");
@@ -253,6 +266,8 @@ fn every_benchmark(mut target: Target) {
     for (_, shape) in files::Shape::ALL {
         run(target, on_files(shape), 2);
     }
+    let one_buffer = on_files_by(files::Calls::Paper, files::Shape::Write20x1);
+    run(target, one_buffer, 2);
     if target.name != "local-postgres" {
         let cache_bytes = 64 << 20;
         let shape = files::Shape::Read20x1;
@@ -262,6 +277,7 @@ fn every_benchmark(mut target: Target) {
             Kind::Fs {
                 shape,
                 layout,
+                calls: files::Calls::Usual,
                 cache_bytes,
             },
             2,

@@ -263,6 +263,14 @@ mod tests {
         let only = ["table-2".to_string()];
         let points = select(Scale::Smoke, true, &only).unwrap().remove(0).points;
         let series: Vec<&str> = points.iter().map(|point| point.series.as_str()).collect();
-        assert_eq!(series, ["DBOS", "DBOS (base)", "walk over ext4"]);
+        assert_eq!(
+            series,
+            [
+                "DBOS",
+                "DBOS (base)",
+                "ext4, the paper's calls",
+                "ext4, relative calls"
+            ]
+        );
     }
 }

@@ -14,14 +14,32 @@ const CHUNK: usize = 1 << 20;
 /// As many as a parallel file has.
 const FILE_CHUNKS: u64 = 16;
 
-/// `x` writers, each with a file of its own that it writes again and again from its beginning, durable each time, MiB/s.
-pub fn disk(x: f64, duration: Duration) -> Action {
+/// How a writer of the disk's probe writes its file.
+#[derive(Clone, Copy)]
+pub enum Writes {
+    /// It overwrites the file again and again, and syncs after each pass: the disk's bandwidth.
+    Passes,
+    /// It appends, and syncs after each MiB, as a node does with the blocks of a parallel file.
+    Appends,
+}
+
+impl Writes {
+    fn chunks_per_sync(self) -> u64 {
+        match self {
+            Self::Passes => FILE_CHUNKS,
+            Self::Appends => 1,
+        }
+    }
+}
+
+/// The MiB/s of `x` writers, each with its own file.
+pub fn disk(x: f64, writes: Writes, duration: Duration) -> Action {
     Box::new(move |systems| {
         let (folder, start) = (systems.folder(), Instant::now());
         let written: std::io::Result<u64> = std::thread::scope(|scope| {
             let write = |number| {
                 let path = folder.join(format!("probe-{number}"));
-                scope.spawn(move || write_until(&path, start + duration))
+                scope.spawn(move || write_until(&path, writes, start + duration))
             };
             let writers: Vec<_> = (0..x as u32).map(write).collect();
             let join = |writer: ScopedJoinHandle<'_, _>| {
@@ -30,22 +48,27 @@ pub fn disk(x: f64, duration: Duration) -> Action {
             };
             writers.into_iter().map(join).sum()
         });
-        let version = format!("written and fdatasync every {FILE_CHUNKS} MiB");
+        let version = format!(
+            "written and fdatasync every {} MiB",
+            writes.chunks_per_sync()
+        );
         Ok(outcome(x, written?, start.elapsed(), &version))
     })
 }
 
 /// Returns how many chunks have reached the disk.
-fn write_until(path: &Path, end: Instant) -> std::io::Result<u64> {
+fn write_until(path: &Path, writes: Writes, end: Instant) -> std::io::Result<u64> {
     let (mut file, data) = (File::create(path)?, vec![7; CHUNK]);
     let mut chunks = 0;
     while Instant::now() < end {
-        file.rewind()?;
-        for _ in 0..FILE_CHUNKS {
+        if let Writes::Passes = writes {
+            file.rewind()?;
+        }
+        for _ in 0..writes.chunks_per_sync() {
             file.write_all(&data)?;
         }
         file.sync_data()?;
-        chunks += FILE_CHUNKS;
+        chunks += writes.chunks_per_sync();
     }
     std::fs::remove_file(path)?;
     Ok(chunks)

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use tokio::task::yield_now;
 
-use super::tree_walk::aggregate;
-use crate::files::{Layout, RETAINED, Shape, place};
+use super::{fstream, paper_walk, tree_walk};
+use crate::files::{Calls, Layout, RETAINED, Shape, place};
 use crate::load::ThreadOperation;
 
 /// Where the files go.
@@ -43,6 +43,7 @@ struct Root {
     _temporary: Option<tempfile::TempDir>,
     directories: Vec<File>,
     layout: Layout,
+    calls: Calls,
     fsync: bool,
 }
 
@@ -51,10 +52,11 @@ pub(crate) async fn prepare(
     folder: &Folder,
     shape: Shape,
     layout: Layout,
+    calls: Calls,
     threads: u32,
     fill_for: Duration,
 ) -> anyhow::Result<PreparedThreads> {
-    let root = Arc::new(Root::new(folder, layout)?);
+    let root = Arc::new(Root::new(folder, layout, calls)?);
     let mut operations_max = None;
     match shape {
         Shape::Create => {}
@@ -94,7 +96,7 @@ impl PreparedThreads {
 }
 
 impl Root {
-    fn new(folder: &Folder, layout: Layout) -> anyhow::Result<Self> {
+    fn new(folder: &Folder, layout: Layout, calls: Calls) -> anyhow::Result<Self> {
         let (made, temporary) = if layout.retained {
             (folder.path.join(RETAINED).join(layout.key()), None)
         } else {
@@ -114,6 +116,7 @@ impl Root {
             _temporary: temporary,
             directories,
             layout,
+            calls,
             fsync: folder.fsync,
         })
     }
@@ -224,21 +227,32 @@ impl Root {
         blocks: &[(u64, u64)],
         data: &mut [u8],
     ) -> std::io::Result<()> {
-        let at = |block: u64| block * self.layout.block as u64;
-        if reads {
-            let file = File::open(path)?;
-            return blocks
-                .iter()
-                .try_for_each(|(_, block)| file.read_exact_at(data, at(*block)));
-        }
-        let file = OpenOptions::new().write(true).open(path)?;
-        blocks
+        let mut offsets = blocks
             .iter()
-            .try_for_each(|(_, block)| file.write_all_at(data, at(*block)))?;
+            .map(|(_, block)| block * self.layout.block as u64);
+        let file = match self.calls {
+            Calls::Usual => OpenOptions::new().read(reads).write(!reads).open(path)?,
+            Calls::Paper => fstream::open(path)?,
+        };
+        match self.calls {
+            Calls::Usual if reads => {
+                return offsets.try_for_each(|at| file.read_exact_at(data, at));
+            }
+            Calls::Paper if reads => return fstream::read(&file, offsets, data),
+            Calls::Usual => offsets.try_for_each(|at| file.write_all_at(data, at))?,
+            Calls::Paper => fstream::write(&file, offsets, data)?,
+        }
         if self.fsync {
             file.sync_data()?;
         }
         Ok(())
+    }
+
+    fn walk(&self) -> std::io::Result<u64> {
+        match self.calls {
+            Calls::Usual => tree_walk::aggregate(&self.folder),
+            Calls::Paper => paper_walk::aggregate(&self.folder),
+        }
     }
 
     fn operation(self: Arc<Self>, shape: Shape, thread: u32) -> ThreadOperation {
@@ -254,7 +268,7 @@ impl Root {
                     let (reads, path) = (shape == Shape::SeqRead, self.stream(thread));
                     self.file_blocks(reads, &path, &[(0, block)], &mut data)
                 }
-                Shape::Aggregate => aggregate(&self.folder).and_then(|sum| {
+                Shape::Aggregate => self.walk().and_then(|sum| {
                     let files = self.layout.users * self.layout.files;
                     match sum == crate::files::aggregate_sum(files) {
                         true => Ok(()),

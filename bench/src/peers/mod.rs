@@ -11,6 +11,8 @@ pub(crate) mod bindfs;
 pub(crate) mod clients;
 pub mod duckdb;
 pub(crate) mod ext4;
+mod fstream;
+mod paper_walk;
 pub(crate) mod slurm;
 pub(crate) mod tcp;
 pub(crate) mod tree_walk;

@@ -1,4 +1,4 @@
-//! The papers' opponent of the aggregate query: a walk over a tree of files.
+//! A walk over a tree of files, with one `stat` for each entry, relative to the open directory.
 
 use std::fs;
 use std::path::Path;

@@ -5,13 +5,14 @@ use bench::files::{Layout, Shape};
 
 use super::{BEYOND, Figure, Plan, chart, runs};
 use crate::plan::Point;
-use crate::probe;
+use crate::probe::{self, Writes};
 use crate::scale::Scale;
 use crate::systems::Durability::Fsync;
 use crate::systems::System;
 
 const WRITE: &str = "DBOS, write";
-const DISK: &str = "this machine's disk";
+const APPENDS: &str = "disk, a sync for each MiB";
+const PASSES: &str = "disk, a sync for each 16 MiB";
 const WRITERS: u32 = 4;
 
 pub const FIGURE: Figure = Figure {
@@ -21,7 +22,7 @@ pub const FIGURE: Figure = Figure {
     unit: "MiB/s",
     profiled: Some((WRITE, WRITERS as f64)),
     plan,
-    view: |data| chart::swept(data, "writers", &[[WRITE, DISK]]),
+    view: |data| chart::swept(data, "writers", &[[WRITE, APPENDS], [WRITE, PASSES]]),
     ..BEYOND
 };
 
@@ -35,15 +36,20 @@ pub fn large_writes() -> Kind {
 fn plan(scale: Scale) -> Plan {
     let (x, duration) = (f64::from(WRITERS), runs::duration(scale, 1500));
     let load = runs::load(System::one(Fsync), large_writes(), WRITERS, duration);
-    let disk = Point::new(DISK, x, probe::disk(x, duration));
+    let disk = |series, writes| {
+        let point = Point::new(series, x, probe::disk(x, writes, duration));
+        runs::planned(point, duration, 0)
+    };
     let ours = format!(
         "{WRITERS} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
-         one node with fsync. As many threads write files of that size to the same disk, with \
-         an fdatasync after each pass."
+         one node with fsync. In one probe, as many threads append to files on the same disk, and \
+         sync each MiB as the node does. In the other, they overwrite files of 16 MiB, and sync \
+         after each pass."
     );
     let points = vec![
         runs::point(WRITE, x, load, 700),
-        runs::planned(disk, duration, 0),
+        disk(APPENDS, Writes::Appends),
+        disk(PASSES, Writes::Passes),
     ];
     Plan::new(ours, points, 3)
 }

@@ -1,7 +1,7 @@
 //! Loads beyond the paper's figures: reads, message patterns, file blocks, and `dbos bench`.
 
 use bench::Kind;
-use bench::files::{Layout, Shape};
+use bench::files::{Calls, Layout, Shape};
 use bench::messages::{self, Spec};
 
 use super::runs::{self, MEMORY, ONE, POSTGRES, THREE};
@@ -155,6 +155,7 @@ fn plan_clients(scale: Scale) -> Plan {
         let kind = Kind::Fs {
             shape: Shape::Read,
             layout: Layout::of(Shape::Read, None),
+            calls: Calls::Usual,
             cache_bytes: CACHE_BYTES,
         };
         let load = runs::load(

@@ -1,7 +1,5 @@
 //! Memory and rate of one node over ten minutes of each service's load.
 
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -19,7 +17,7 @@ use crate::plan::Point;
 use crate::plot::{Panel, Series, XAxis};
 use crate::record::{Row, Spread};
 use crate::scale::Scale;
-use crate::systems::{System, Systems};
+use crate::systems::{Cluster, System};
 
 /// Series, in the order in which they run on the same node.
 const LOADS: [&str; 3] = [
@@ -27,24 +25,15 @@ const LOADS: [&str; 3] = [
     "DBOS, messages",
     "DBOS, file writes",
 ];
-const BOUND: &str = "sum of the configured limits";
+const BOUND: &str = "memory_bytes_max";
+/// The node's budget. Each load alone makes more data, so the caches have to give way.
+const BUDGET_MIB: u32 = 512;
 /// Parts of the run: memory is read at the end of each.
 const PARTS: u32 = 10;
 const MIB: f64 = (1 << 20) as f64;
-/// MiB of a partition that no setting names: log cache, log that is not committed, log that is not
-/// applied.
-const LOG_MIB: f64 = 16.0 + 64.0 + 64.0;
-/// Parts of its memory that a node counts: their names at `GET /metrics`, and here.
-const COUNTED: [(&str, &str); 6] = [
-    ("dbos_group_tip_bytes", "rows"),
-    ("dbos_state_recent_bytes", "changes for RocksDB"),
-    ("dbos_state_cache_bytes", "state files"),
-    ("dbos_group_reply_bytes", "recorded replies"),
-    ("raft_engine_memory_usage", "index of the log"),
-    ("dbos_request_bytes", "clients' messages"),
-];
-/// A node that is busy answers late.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The node's caches and queues of a MiB or more, as `name=bytes name=bytes`.
+const USES: &str = "SELECT string_agg(name || '=' || bytes::text, ' ' ORDER BY name) AS uses \
+                    FROM dbos.memory_uses WHERE bytes >= 1048576";
 
 pub const FIGURE: Figure = Figure {
     name: "memory",
@@ -80,35 +69,19 @@ fn resident_mib(pids: &[u32]) -> anyhow::Result<f64> {
     Ok(kib / 1024.0)
 }
 
-/// What a node tells Prometheus.
-fn metrics(port: u16) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n")?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    Ok(text)
-}
-
-/// MiB of each of [`COUNTED`], all partitions together.
-fn counted(metrics: &str) -> Vec<(String, f64)> {
-    let bytes = |name: &str| {
-        let value = |line: &str| {
-            let (sample, value) = line.rsplit_once(' ')?;
-            let of = sample.split('{').next()?;
-            (of == name).then_some(value)?.parse::<f64>().ok()
-        };
-        metrics.lines().filter_map(value).sum::<f64>()
+/// The MiB of each use in the result of [`USES`].
+fn counted(uses: &str) -> Vec<(String, f64)> {
+    let parse = |text: &str| {
+        let (name, bytes) = text.split_once('=')?;
+        Some((name.to_string(), bytes.parse::<f64>().ok()? / MIB))
     };
-    let all = COUNTED.iter();
-    all.map(|(name, part)| ((*part).to_string(), bytes(name) / MIB))
-        .collect()
+    uses.split(' ').filter_map(parse).collect()
 }
 
 /// Memory at the end of each part of the load, or of the load if that is earlier.
 fn watch(
+    cluster: &Cluster,
     pids: &[u32],
-    port: u16,
     length: Duration,
     start: Instant,
     over: &AtomicBool,
@@ -118,10 +91,12 @@ fn watch(
         while start.elapsed() < length * part / PARTS && !over.load(Ordering::SeqCst) {
             std::thread::sleep(TIMELINE_STEP);
         }
+        let value = resident_mib(pids)?;
+        // Without an answer the run still counts.
+        let uses = cluster.sql(USES).unwrap_or_default();
         found.push(Row {
-            value: resident_mib(pids)?,
-            // Without an answer the run still counts.
-            memory: metrics(port).map_or_else(|_| Vec::new(), |text| counted(&text)),
+            value,
+            memory: counted(uses["uses"].as_str().unwrap_or_default()),
             ..Row::default()
         });
     }
@@ -150,9 +125,11 @@ fn kinds() -> [Kind; 3] {
 
 fn action(kind: Kind, length: Duration) -> Action {
     Box::new(move |systems| {
-        let cluster = systems.cluster(&node())?;
-        let (pids, port) = (cluster.pids()?, cluster.setting("metrics_port")? as u16);
-        let watch = |start, over: &AtomicBool| watch(&pids, port, length, start, over);
+        let cluster = systems.prepared(&node(), |_, cluster| {
+            cluster.set("memory_bytes_max", BUDGET_MIB << 20)
+        })?;
+        let pids = cluster.pids()?;
+        let watch = |start, over: &AtomicBool| watch(&cluster, &pids, length, start, over);
         let load = runs::load(node(), kind.clone(), 64, length);
         let (run, errors, memory) = load.run_beside(systems, watch)?;
         let steps = (length / PARTS).as_millis() / TIMELINE_STEP.as_millis();
@@ -172,14 +149,8 @@ fn action(kind: Kind, length: Duration) -> Action {
     })
 }
 
-/// The sum of the configured limits of the buffers and caches that these loads can fill.
-fn bound(systems: &mut Systems, length: Duration) -> anyhow::Result<Outcome> {
-    let cluster = systems.cluster(&node())?;
-    let mib = |name| anyhow::Ok(cluster.setting(name)? / MIB);
-    let of_partition = mib("tip_bytes_max")? + mib("reply_bytes_max")? + LOG_MIB;
-    let shared = mib("block_cache_bytes")? + 2.0 * mib("write_buffer_bytes")?;
-    let all = cluster.setting("partitions")? * of_partition + shared + mib("request_bytes_max")?;
-    Ok(runs::outcome(1, minutes(length).map(|x| (x, all)), ""))
+fn bound(length: Duration) -> Outcome {
+    runs::outcome(1, minutes(length).map(|x| (x, BUDGET_MIB.into())), "")
 }
 
 fn plan(scale: Scale) -> Plan {
@@ -187,11 +158,12 @@ fn plan(scale: Scale) -> Plan {
     let loads = LOADS.into_iter().zip(kinds());
     let loads =
         loads.map(|(series, kind)| Point::new(series, 0.0, action(kind, length)).lasting(length));
-    let bound = Point::new(BOUND, 0.0, Box::new(move |systems| bound(systems, length)));
+    let bound = Point::new(BOUND, 0.0, Box::new(move |_| Ok(bound(length))));
     let ours = format!(
         "One durable node runs FIFO scheduling, then messages, then random writes of 4 KiB, each \
-         for {} s with 64 calls in flight. The memory is the process's resident set. The table has \
-         the parts that the node counts, at the end of each load.",
+         for {} s with 64 calls in flight. Its `memory_bytes_max` is {BUDGET_MIB} MiB. The memory is \
+         the process's resident set. The table has the rows of `dbos.memory_uses` at the end of \
+         each load.",
         length.as_secs()
     );
     Plan::new(ours, loads.chain([bound]).map(Point::once).collect(), 60)
@@ -210,7 +182,7 @@ fn view(data: &Data<'_>) -> View {
             points: run.rows.iter().map(rate).collect(),
         });
         let rest = last.value - last.memory.iter().map(|(_, mib)| mib).sum::<f64>();
-        let rest = [("not counted: log cache, allocator".to_string(), rest)];
+        let rest = [("the rest, with the program's own pages".to_string(), rest)];
         let parts = last.memory.iter().chain(&rest);
         rows.extend(parts.map(|(part, mib)| vec![load.into(), part.clone(), rounded(*mib)]));
         let [mib, left] = [last.value, last.count as f64 / first.count.max(1) as f64].map(rounded);
@@ -241,14 +213,12 @@ mod tests {
 
     #[test]
     fn memory_its_parts_and_the_change_of_the_rate_are_reported() {
-        let metrics = "HTTP/1.1 200 OK\r\n\r\n# HELP dbos_group_tip_bytes Bytes of rows\n\
-            dbos_group_tip_bytes{group=\"0\"} 1048576\ndbos_group_tip_bytes{group=\"1\"} 9437184\n\
-            dbos_request_bytes 2097152\ndbos_requests_total 7\n";
+        let uses = "column_cache=10485760 log_cache=2097152";
         let row = |(x, count)| Row {
             x,
             count,
             value: 100.0,
-            memory: counted(metrics),
+            memory: counted(uses),
             ..Row::default()
         };
         let mut run = record(LOADS[1], 0.0, 1, 0.0, 1);
@@ -262,6 +232,6 @@ mod tests {
         assert_eq!(view.panels[1].series[0].points[1].1.median, 5.0);
         let rows = view.table.unwrap().rows;
         let mib: Vec<&str> = rows.iter().map(|row| row[2].as_str()).collect();
-        assert_eq!(mib, ["10", "0", "0", "0", "0", "2", "88"]);
+        assert_eq!(mib, ["10", "2", "88"]);
     }
 }

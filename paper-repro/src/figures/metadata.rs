@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bench::files::{Layout, Shape};
+use bench::files::{Calls, Layout, Shape};
 
 use super::code_size::lines_of_code;
 use super::data::{Data, bars};
@@ -25,7 +25,8 @@ const ONE_USER: &str = "DBOS, one user";
 const CALLS: &str = "ext4, system calls";
 const ONE_DIRECTORY: &str = "ext4, system calls, one directory";
 pub const PROCESSES: &str = "ext4, touch and rm";
-const WALK: &str = "walk over ext4";
+pub const WALK: &str = "ext4, the paper's calls";
+const RELATIVE_WALK: &str = "ext4, relative calls";
 const THREADS: u32 = 40;
 /// The paper's creations and deletions per second, and its rate of either on ext4.
 const PAPER_RATES: [f64; 2] = [304_000.0, 302_000.0];
@@ -42,8 +43,7 @@ pub const CREATE_DELETE: Figure = Figure {
              driven by the commands `touch` and `rm`.",
     why: "`touch` and `rm` start a process for each file, so the ratio depends on how fast a \
           machine starts processes.",
-    differ: "ext4's system calls and the single user are not in the paper, and have no check. The \
-             rate per core counts all cores, which also run the clients. Forty threads queue for \
+    differ: "ext4's system calls are not in the paper, and have no check. The rate per core counts all cores, which also run the clients. Forty threads queue for \
              them, which raises every latency. In DBOS's favour, its procedures set no mode or \
              directory time, as the mount does.",
     unit: "files/s",
@@ -62,10 +62,10 @@ pub const AGGREGATE: Figure = Figure {
             lines.",
     papers: "A query sums the sizes of one user's files of at least 20 KB, among 4,000 files. It \
              competes with a program that walks the same directories on ext4.",
-    why: "The walk here is a Rust function on a warm page cache, not the paper's C++ program, and \
-          a faster walk leaves SQL a smaller lead.",
+    why: "The walk makes the system calls of the paper's program, whose cost depends on the \
+          machine and its Linux.",
     differ: "The walk is written in Rust, and runs inside the load generator on a warm page cache. \
-             The verdict rests on the times alone: the lines of code have no check.",
+             The lines of code and the walk with relative calls have no check.",
     unit: "queries/s",
     profiled: None,
     optional: false,
@@ -120,7 +120,10 @@ fn processes(x: f64, shape: Shape, duration: Duration) -> Action {
 }
 
 fn plan_names(scale: Scale) -> Plan {
-    let (duration, mut points) = (runs::duration(scale, 500), Vec::new());
+    let duration = runs::duration(scale, 500);
+    // Long enough to include the node's flushes.
+    let judged = runs::duration(scale, 5000);
+    let mut points = Vec::new();
     let shapes = [
         (0.0, "create", Shape::Create),
         (1.0, "delete", Shape::Delete),
@@ -128,22 +131,30 @@ fn plan_names(scale: Scale) -> Plan {
     for (x, label, shape) in shapes {
         let papers = Layout::of_papers(shape);
         let one_user = Layout { users: 1, ..papers };
-        for (series, system, layout) in [
+        let mut sides = vec![
             (DBOS, System::one(Memory), papers),
-            (ONE_USER, System::one(Memory), one_user),
             (CALLS, System::Ext4 { fsync: false }, papers),
-            (ONE_DIRECTORY, System::Ext4 { fsync: false }, one_user),
-        ] {
-            let load = runs::load(system, runs::files(shape, layout), THREADS, duration);
-            points.push(runs::point(series, x, load, 700).labelled(label));
+        ];
+        if scale != Scale::Default {
+            sides.push((ONE_USER, System::one(Memory), one_user));
+            sides.push((ONE_DIRECTORY, System::Ext4 { fsync: false }, one_user));
+        }
+        for (series, system, layout) in sides {
+            let length = if series == DBOS { judged } else { duration };
+            let load = runs::load(system, runs::files(shape, layout), THREADS, length);
+            let point = runs::point(series, x, load, 200 + length.as_millis() as u64);
+            points.push(point.labelled(label));
         }
         let point = Point::new(PROCESSES, x, processes(x, shape, duration));
         points.push(runs::planned(point, duration, 0).labelled(label));
     }
     let ours = format!(
-        "{THREADS} clients create or delete empty files of {THREADS} users, or of one user in one \
-         directory. The node has memory durability, and ext4 does not sync. The mean latency is \
-         {THREADS} divided by the rate."
+        "{THREADS} clients create or delete empty files, each in a subdirectory of its own user. The \
+         node has memory durability, and ext4 does not sync. The node's runs last {} s, so that \
+         they include its flushes, and the others {} s. The mean latency is {THREADS} divided by \
+         the rate.",
+        judged.as_secs_f64(),
+        duration.as_secs_f64()
     );
     Plan::new(ours, points, 2)
 }
@@ -157,13 +168,15 @@ fn names_table(data: &Data<'_>) -> Table {
     for ((x, operation), paper) in [(0.0, "create"), (1.0, "delete")].into_iter().zip(paper) {
         let all = [DBOS, PROCESSES, CALLS, ONE_USER, ONE_DIRECTORY];
         for (series, paper) in all.into_iter().zip(paper) {
-            let rate = data.value((series, x));
-            let mean = rate.map(|rate| Spread::exactly(f64::from(THREADS) * 1e6 / rate.median));
+            let Some(rate) = data.value((series, x)) else {
+                continue;
+            };
+            let mean = Spread::exactly(f64::from(THREADS) * 1e6 / rate.median);
             rows.push(vec![
                 operation.into(),
                 series.into(),
-                cell(mean),
-                cell(rate),
+                cell(Some(mean)),
+                cell(Some(rate)),
                 paper.into(),
             ]);
         }
@@ -195,19 +208,21 @@ fn view_names(data: &Data<'_>) -> View {
         let bound = AtLeast(PAPER_RATES[x as usize] / PAPER_CORES);
         Check::ratio(statement, "rate per core", bound, per_core(x)).unit("files/s")
     };
+    let one_user = times(data.ratio((ONE_USER, 0.0), (DBOS, 0.0))).map(|ratio| {
+        format!(" If all clients work for one user, it creates files at {ratio} its rate for 40.")
+    });
     let summary = || {
         Some(format!(
             "DBOS creates files at {} the rate of `touch`, with {} files/s per core. It deletes \
              them at {} the rate of `rm`, with {} per core. Against direct system calls on ext4, \
-             it reaches only {} and {}. If all clients work for one user, it creates files at {} \
-             its rate for 40 users.",
+             it reaches only {} and {}.{}",
             times(ratio(0.0, PROCESSES))?,
             rounded(per_core(0.0)?.median),
             times(ratio(1.0, PROCESSES))?,
             rounded(per_core(1.0)?.median),
             times(ratio(0.0, CALLS))?,
             times(ratio(1.0, CALLS))?,
-            times(data.ratio((ONE_USER, 0.0), (DBOS, 0.0)))?,
+            one_user.unwrap_or_default(),
         ))
     };
     View {
@@ -234,11 +249,12 @@ fn plan_aggregate(scale: Scale) -> Plan {
         ..Layout::of(Shape::Aggregate, None)
     };
     let systems = [
-        (DBOS, System::one(Memory)),
-        (WALK, System::Ext4 { fsync: false }),
+        (DBOS, System::one(Memory), Calls::Usual),
+        (WALK, System::Ext4 { fsync: false }, Calls::Paper),
+        (RELATIVE_WALK, System::Ext4 { fsync: false }, Calls::Usual),
     ];
-    let point = |(series, system)| {
-        let kind = runs::files(Shape::Aggregate, layout);
+    let point = |(series, system, calls)| {
+        let kind = runs::files_by(calls, Shape::Aggregate, layout);
         runs::point(
             series,
             0.0,
@@ -248,8 +264,10 @@ fn plan_aggregate(scale: Scale) -> Plan {
     };
     let ours = format!(
         "{} files in {} directories, of which half have at least 20 KB; one client. The \
-         statement is bench/sql/aggregate.sql, and the walk is bench/src/peers/tree_walk.rs. \
-         Every answer is checked.",
+         statement is bench/sql/aggregate.sql. As in the paper's artifact, the walk \
+         (bench/src/peers/paper_walk.rs) calls `stat` and `opendir` on each entry's whole path. A \
+         second walk makes one `stat` for each entry, relative to the open directory. Every \
+         answer is checked.",
         rounded((layout.users * layout.files) as f64),
         layout.users
     );
@@ -258,21 +276,25 @@ fn plan_aggregate(scale: Scale) -> Plan {
 
 fn view_aggregate(data: &Data<'_>) -> View {
     let sql = lines_of_code(bench::files::AGGREGATE, "--") as f64;
-    let walk = lines_of_code(bench::files::TREE_WALK, "//") as f64;
+    let walk = lines_of_code(bench::files::PAPER_WALK, "//") as f64;
     let ms = |series| {
         data.get((series, 0.0), Metric::P50)
             .map(|us| us.times(1e-3))
     };
     let slower = data.ratio_of(Metric::P50, (WALK, 0.0), (DBOS, 0.0));
+    let summary = || {
+        let relative = data.ratio_of(Metric::P50, (RELATIVE_WALK, 0.0), (DBOS, 0.0));
+        Some(format!(
+            "SQL takes {} ms and {sql} lines. A walk with the paper's calls takes {} as long and \
+             {walk} lines, and one with fewer calls {} as long. The check compares SQL's lead, \
+             because the times themselves depend on the machine.",
+            rounded(ms(DBOS)?.median),
+            times(slower)?,
+            times(relative)?,
+        ))
+    };
     View {
-        summary: ms(DBOS).zip(times(slower)).map(|(ms, slower)| {
-            let ms = rounded(ms.median);
-            format!(
-                "SQL takes {ms} ms and {sql} lines. The walk takes {slower} as long and {walk} \
-                 lines. The check compares SQL's lead over the walk, because the times themselves \
-                 depend on the machine."
-            )
-        }),
+        summary: summary(),
         panels: vec![Panel {
             title: "Median time",
             ..bars(

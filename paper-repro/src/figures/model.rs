@@ -191,7 +191,8 @@ fn plan(scale: Scale) -> Plan {
         points.push(runs::over(Transport::Tcp, point));
     }
     let writers: f64 = 4.0;
-    let disk = Point::new(DISK, writers, probe::disk(writers, duration));
+    let bandwidth = probe::disk(writers, probe::Writes::Passes, duration);
+    let disk = Point::new(DISK, writers, bandwidth);
     points.push(runs::planned(disk, duration, 0));
     let ours = format!(
         "Each operation runs at full load over TCP, while the nodes' CPU time, the loopback's \

@@ -21,13 +21,13 @@ pub const SEAWEEDFS: &str = "SeaweedFS";
 const LOCAL: &str = "local file system";
 /// Each series with the driver's name for its system, and the planned seconds of a turn.
 const SYSTEMS: [(&str, &str, u64); 7] = [
-    (DBOS, "dbos", 8),
-    (WRITE_BACK, "dbos-write-back", 7),
-    (UP, "dbos-up", 16),
-    (MOOSEFS, "moosefs", 12),
-    (UNSYNCED, "moosefs-unsynced", 10),
-    (SEAWEEDFS, "seaweedfs", 22),
-    (LOCAL, "local", 2),
+    (DBOS, "dbos", 25),
+    (WRITE_BACK, "dbos-write-back", 20),
+    (UP, "dbos-up", 60),
+    (MOOSEFS, "moosefs", 35),
+    (UNSYNCED, "moosefs-unsynced", 25),
+    (SEAWEEDFS, "seaweedfs", 60),
+    (LOCAL, "local", 4),
 ];
 
 /// Each label with the driver's name for its measure. The measures in MiB come last.
@@ -45,6 +45,8 @@ const MEASURES: [(&str, &str); 12] = [
     ("large cold read", "cold read, MiB/s"),
     ("large cached read", "cached read, MiB/s"),
 ];
+/// The measures whose content DBOS and the local file system have synced when fsync returns.
+const SYNCED_CONTENT: [&str; 2] = ["create and fsync, files/s", "write and fsync, MiB/s"];
 const MEASURES_PER_PANEL: usize = 3;
 const DIRECTORY_CASES: [&str; 4] = [
     "lookup,\nsmaller",
@@ -57,8 +59,10 @@ pub const PEERS: Figure = Figure {
     name: "mount-peers",
     title: "The mount against MooseFS and SeaweedFS",
     differ: "Each system has one server and one copy of the data, except the default cluster of \
-             `dbos up`, which has three and captures provenance. SeaweedFS does not sync names, \
-             and write-back syncs them at fsync. The peers' caches may be a second stale.",
+             `dbos up`, which has three and captures provenance. MooseFS syncs names before it \
+             responds, but content only afterwards, so its writes with fsync are not durable. The \
+             local file system is their peer. SeaweedFS does not sync names, and write-back syncs \
+             them at fsync. The peers' caches may be a second stale.",
     unit: "files/s or MiB/s",
     optional: true,
     plan: plan_peers,
@@ -80,8 +84,8 @@ pub const DIRECTORY: Figure = Figure {
 fn sizes(scale: Scale) -> [u32; 4] {
     match scale {
         Scale::Smoke => [20, 50, 2, 2],
-        Scale::Default => [300, 1000, 128, 16],
-        Scale::Full => [2000, 5000, 1024, 64],
+        Scale::Default => [3000, 1000, 128, 16],
+        Scale::Full => [5000, 5000, 1024, 64],
     }
 }
 
@@ -113,7 +117,7 @@ fn plan_peers(scale: Scale) -> Plan {
             let rates = rates.collect::<anyhow::Result<Vec<f64>>>()?;
             Ok(runs::outcome(1, (0..).map(f64::from).zip(rates), ""))
         };
-        let seconds = if scale == Scale::Full { 50 } else { seconds };
+        let seconds = if scale == Scale::Full { 100 } else { seconds };
         Point::new(series, 0.0, Box::new(action)).lasting(Duration::from_secs(seconds))
     });
     let ours = format!(
@@ -145,7 +149,12 @@ fn ratios(data: &Data<'_>) -> Table {
             let Some(rate) = data.value((peer, x)) else {
                 continue;
             };
-            let mut row = vec![measure.into(), peer.into(), cell(Some(rate))];
+            let name = if peer == MOOSEFS && SYNCED_CONTENT.contains(&measure) {
+                format!("{peer}, not durable")
+            } else {
+                peer.into()
+            };
+            let mut row = vec![measure.into(), name, cell(Some(rate))];
             row.extend([DBOS, WRITE_BACK, UP].map(|ours| {
                 let ratio = data.ratio((ours, x), (peer, x));
                 ratio.map_or("–".into(), |ratio| ranged(ratio, "×"))

@@ -10,7 +10,7 @@ use bench::files::{Layout, Shape};
 use dbos_client::Transport;
 
 use super::data::{Data, bars, lines};
-use super::view::Bound::{AtLeast, AtMost};
+use super::view::Bound::AtLeast;
 use super::view::{NEARLY, times};
 use super::{Check, Figure, Part, Plan, View, rounded, runs};
 use crate::plan::Point;
@@ -68,12 +68,11 @@ pub const BY_NODES: Figure = Figure {
     title: "Files, more nodes",
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
     papers: "The paper runs the load of Figure 11 on 1 to 8 machines. Here each node gets its own \
-             shaped link, but no further cores. The checks therefore also require a nearly \
-             constant processor time per MiB.",
+             shaped link, but no further cores.",
     why: "The nodes share one machine's cores, and a writer's node forwards the other nodes' \
           blocks over its own link.",
-    differ: "More nodes add links, but no cores. Growth on separate machines also needs a constant \
-             processor time per MiB, so that is checked too. A reader of DBOS asks each block's \
+    differ: "More nodes add links, but no cores. The paper says nothing about processor time, so it \
+             has no check. A reader of DBOS asks each block's \
              node. A writer uses one node, which forwards the other nodes' blocks over the same \
              link. Full links therefore give eight nodes 3.2 × the write rate of two. The \
              drop to two nodes and MooseFS have no check.",
@@ -306,17 +305,23 @@ fn view_nodes(data: &Data<'_>) -> View {
     };
     let both = |[read, write]: [Option<Spread>; 2]| Some([times(read)?, times(write)?]);
     let (rates, costs) = (growth(Metric::Value, DBOS), growth(Metric::Cpu, DBOS));
-    let check = |quantity, bound, measured| {
-        Check::ratio("Almost linear from two nodes on", quantity, bound, measured)
+    let check = |quantity, measured| {
+        let linear = AtLeast(4.0 * NEARLY);
+        Check::ratio(
+            "Almost linear from two nodes on",
+            quantity,
+            linear,
+            measured,
+        )
     };
-    let (linear, constant) = (AtLeast(4.0 * NEARLY), AtMost(NEARLY.recip()));
     let summary = || {
         let ([read, write], [read_cost, write_cost]) = (both(rates)?, both(costs)?);
         let peer = both(growth(Metric::Value, MOOSEFS));
         let peer = peer.map(|[read, write]| format!(" MooseFS grows {read} and {write}."));
         Some(format!(
-            "On links of {} Mbit/s, eight nodes read at {read} and write at {write} the rate of \
-             two, with {read_cost} and {write_cost} the processor time per MiB.{}",
+            "Only links were added, of {} Mbit/s each. Eight nodes read at {read} and write at \
+             {write} the rate of two, with {read_cost} and {write_cost} the processor time per \
+             MiB.{}",
             link_mbit_per_s(data, NODES_MAX),
             peer.unwrap_or_default()
         ))
@@ -332,18 +337,8 @@ fn view_nodes(data: &Data<'_>) -> View {
             panel("Throughput", "MB/s", Metric::Value, MB_PER_OPERATION),
         ],
         checks: vec![
-            check("read throughput of 8 nodes ÷ that of 2", linear, rates[0]),
-            check("write throughput of 8 nodes ÷ that of 2", linear, rates[1]),
-            check(
-                "processor time per MiB read, 8 nodes ÷ 2",
-                constant,
-                costs[0],
-            ),
-            check(
-                "processor time per MiB written, 8 nodes ÷ 2",
-                constant,
-                costs[1],
-            ),
+            check("read throughput of 8 nodes ÷ that of 2", rates[0]),
+            check("write throughput of 8 nodes ÷ that of 2", rates[1]),
         ],
         ..View::default()
     }

@@ -1,10 +1,11 @@
 //! Figure 10: random reads and writes of small blocks, against ext4.
 //!
+//! The checks compare the calls of the paper's artifact on both sides ([`Calls::Paper`]).
 //! No check may pass because ext4 slows down. Writes are therefore divided by ext4's fastest run.
 //! The pair that syncs has no check, because ext4 needs a sync for each file. Nor has the paper's
 //! remark that reads are less far behind across 20 files: ext4's 20 opens alone would make it true.
 
-use bench::files::{Layout, MIX, Shape};
+use bench::files::{Calls, Layout, MIX, Shape};
 
 use super::data::{Data, bars};
 use super::view::Bound::AtLeast;
@@ -17,8 +18,10 @@ use crate::systems::Durability::{Fsync, Memory};
 use crate::systems::System;
 
 pub const DBOS: &str = "DBOS";
-pub const EXT4: &str = "ext4";
-pub const DBOS_SYNCED: &str = "DBOS, fsync";
+pub const EXT4: &str = "ext4, fstream";
+pub const DBOS_BUFFERS: &str = "DBOS, 20 buffers";
+const EXT4_POSITIONED: &str = "ext4, pread and pwrite";
+const DBOS_SYNCED: &str = "DBOS, fsync";
 const EXT4_SYNCED: &str = "ext4, fsync";
 /// A shape's index is its x.
 const SHAPES: [(&str, Shape); 4] = [
@@ -38,11 +41,11 @@ pub const FIGURE: Figure = Figure {
     papers: "Each of 40 users has 100 files of 128 blocks of 2 KB. An operation reads or writes 20 \
              random blocks of one file, or one block in each of 20 files. As in the paper, the \
              checks let neither DBOS nor ext4 sync.",
-    why: "The paper's database has 40 cores and keeps its rows only in memory, while this node \
-          shares its cores with the clients and also writes each block to the disk.",
-    differ: "Reads and synced writes have no check. Across 20 files, ext4 must open or sync each \
-             file, while DBOS runs one transaction. A check would then measure that handicap, and \
-             not the speed of DBOS.",
+    why: "The paper explains its result by ext4's global locks on 40 cores, which a few cores \
+          cannot show. This node also writes each block to the disk.",
+    differ: "Reads have no check. Across 20 files, ext4 must open each file, while DBOS runs one \
+             transaction. A check would then measure that handicap, and not the speed of DBOS. A \
+             faithful repetition needs a machine with 40 cores.",
     unit: "operations of 20 blocks/s",
     profiled: None,
     optional: false,
@@ -60,18 +63,23 @@ fn plan(scale: Scale) -> Plan {
     let mut points = Vec::new();
     for (x, (label, shape)) in (0..).map(f64::from).zip(SHAPES) {
         let mut sides = vec![
-            (DBOS, System::Cached(Memory)),
-            (EXT4, System::Ext4 { fsync: false }),
+            (DBOS, System::Cached(Memory), Calls::Paper),
+            (EXT4, System::Ext4 { fsync: false }, Calls::Paper),
+            (EXT4_POSITIONED, System::Ext4 { fsync: false }, Calls::Usual),
         ];
-        if matches!(shape, Shape::Write1x20 | Shape::Write20x1) {
-            sides.push((DBOS_SYNCED, System::Cached(Fsync)));
-            sides.push((EXT4_SYNCED, System::Ext4 { fsync: true }));
+        let writes = matches!(shape, Shape::Write1x20 | Shape::Write20x1);
+        if writes {
+            sides.push((DBOS_BUFFERS, System::Cached(Memory), Calls::Usual));
         }
-        for (series, system) in sides {
+        if writes && scale != Scale::Default {
+            sides.push((DBOS_SYNCED, System::Cached(Fsync), Calls::Usual));
+            sides.push((EXT4_SYNCED, System::Ext4 { fsync: true }, Calls::Usual));
+        }
+        for (series, system, calls) in sides {
             let load = |shape| {
                 runs::load(
                     system.clone(),
-                    runs::files(shape, layout),
+                    runs::files_by(calls, shape, layout),
                     clients,
                     duration,
                 )
@@ -84,9 +92,10 @@ fn plan(scale: Scale) -> Plan {
     let ours = format!(
         "{clients} clients and users, each with {} files of {} blocks of 2 KB. One node runs an \
          operation as one transaction, without the client's cache. Its caches are larger than the \
-         data, and it keeps no old versions. ext4 gets an open per file and a pread or pwrite per \
-         block, in its page cache. With fsync, the node syncs each transaction and ext4 each file. \
-         A run lasts {} s. It starts after dirty pages are written and the node has settled, and \
+         data, and it keeps no old versions. As in the paper's artifact, a write sends one \
+         buffer for its 20 blocks, and ext4 gets the system calls of C++'s `fstream`: an open per \
+         file, and a seek and a read or write per block, in its page cache. Two further series \
+         have a buffer per block, and a pread or pwrite per block. A run lasts {} s. It starts after dirty pages are written and the node has settled, and \
          the other nodes are paused.",
         layout.files,
         layout.blocks,
@@ -111,7 +120,11 @@ fn panel(data: &Data<'_>, title: &'static str, first: f64) -> Panel {
 
 fn table(data: &Data<'_>) -> Table {
     let mut rows = Vec::new();
-    for (ours, theirs, sync) in [(DBOS, EXT4, "neither"), (DBOS_SYNCED, EXT4_SYNCED, "both")] {
+    for (ours, theirs, case) in [
+        (DBOS, EXT4, "the paper's calls"),
+        (DBOS_BUFFERS, EXT4_POSITIONED, "20 buffers; pwrite"),
+        (DBOS_SYNCED, EXT4_SYNCED, "the same, and both sync"),
+    ] {
         for (x, (label, _)) in (0..).map(f64::from).zip(SHAPES) {
             let Some(paired) = data.paired((ours, x), (theirs, x)) else {
                 continue;
@@ -119,14 +132,14 @@ fn table(data: &Data<'_>) -> Table {
             let iops = |rate: Spread| cell(Some(rate.times(MIX as f64)));
             rows.push(vec![
                 label.into(),
-                sync.into(),
+                case.into(),
                 iops(paired.ours),
                 iops(paired.theirs),
                 ranged(paired.ratio, "×"),
             ]);
         }
     }
-    let head = vec!["Operation", "Syncs", "DBOS, IOPS", "ext4, IOPS", "Ratio"];
+    let head = vec!["Operation", "Case", "DBOS, IOPS", "ext4, IOPS", "Ratio"];
     Table { head, rows }
 }
 
@@ -143,18 +156,18 @@ fn view(data: &Data<'_>) -> View {
         )
     };
     let ratio = |x| times(data.ratio((DBOS, x), (EXT4, x)));
-    let synced = |x| times(data.ratio((DBOS_SYNCED, x), (EXT4_SYNCED, x)));
+    let usual = |x| times(data.ratio((DBOS_BUFFERS, x), (EXT4_POSITIONED, x)));
     let summary = || {
         Some(format!(
-            "Writes run at {} ext4's rate in one file, and {} across 20 files. Reads run at {} and \
-             {}. If both sides sync, writes run at {} and {}. The checks divide by ext4's fastest \
-             run, so their ratios are lower.",
+            "With the paper's calls, writes run at {} ext4's rate in one file, and {} across 20 \
+             files. Reads run at {} and {}. Writes of 20 buffers run at {} and {} the rate of \
+             `pwrite`. The checks divide by ext4's fastest run, so their ratios are lower.",
             ratio(1.0)?,
             ratio(3.0)?,
             ratio(0.0)?,
             ratio(2.0)?,
-            synced(1.0)?,
-            synced(3.0)?,
+            usual(1.0)?,
+            usual(3.0)?,
         ))
     };
     View {

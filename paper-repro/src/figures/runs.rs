@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bench::files::{Layout, Shape};
+use bench::files::{Calls, Layout, Shape};
 use bench::sched::{Policy, Spec};
 use bench::{Kind, Latency, Processors};
 use dbos_client::Transport;
@@ -58,9 +58,14 @@ pub fn load(system: System, kind: Kind, in_flight: u32, duration: Duration) -> L
 }
 
 pub fn files(shape: Shape, layout: Layout) -> Kind {
+    files_by(Calls::Usual, shape, layout)
+}
+
+pub fn files_by(calls: Calls, shape: Shape, layout: Layout) -> Kind {
     Kind::Fs {
         shape,
         layout,
+        calls,
         cache_bytes: 0,
     }
 }

@@ -264,11 +264,11 @@ fn passed(view: &View) -> Vec<bool> {
 
 #[test]
 fn random_blocks_do_not_pass_because_ext4_slows_down() {
-    use random_blocks::{DBOS, DBOS_SYNCED, EXT4, FIGURE};
+    use random_blocks::{DBOS, DBOS_BUFFERS, EXT4, FIGURE};
     let verdict = |ours: f64| {
         let mut records = records(&FIGURE, |series, x| match series {
             DBOS => (ours, 1),
-            DBOS_SYNCED => (1e6, 1),
+            DBOS_BUFFERS => (1e6, 1),
             EXT4 if x == 0.0 => (1e6, 1),
             _ => (10.0, 1),
         });
@@ -297,14 +297,15 @@ fn parallel_files_are_judged_by_the_link_of_the_papers_bandwidth_per_core() {
 }
 
 #[test]
-fn more_nodes_need_growth_at_a_constant_processor_time() {
+fn more_nodes_are_judged_by_growth_and_show_the_processor_time() {
     let [read, write] = parallel_files::DBOS;
     let view = view(&parallel_files::BY_NODES, |series, x| match x {
         8.0 if series == read => (321.0, 126),
         8.0 if series == write => (319.0, 124),
         _ => (100.0, 100),
     });
-    assert_eq!(passed(&view), [true, false, false, true]);
+    assert_eq!(passed(&view), [true, false]);
+    assert!(summary(&view).contains("1.26 × and 1.24 × the processor time"));
 }
 
 #[test]
@@ -322,14 +323,12 @@ fn creating_files_is_judged_by_touch_and_the_rate_per_core() {
 }
 
 #[test]
-fn file_analytics_are_judged_by_speed_alone() {
+fn file_analytics_are_judged_by_the_walk_with_the_papers_calls() {
     let verdict = |walk_us| {
-        let us = |series: &str| {
-            if series == metadata::DBOS {
-                1000
-            } else {
-                walk_us
-            }
+        let us = |series: &str| match series {
+            metadata::DBOS => 1000,
+            metadata::WALK => walk_us,
+            _ => 2000,
         };
         view(&metadata::AGGREGATE, |series, _| (1.0, us(series))).verdict()
     };
@@ -354,13 +353,14 @@ fn analytical_speed_is_the_peers_time_divided_by_ours() {
 #[test]
 fn the_mount_is_compared_with_the_faster_peer_of_each_measure() {
     let view = view(&mount_peers::PEERS, |series, x| match (series, x) {
-        (mount_peers::MOOSEFS, 1.0) | (mount_peers::SEAWEEDFS, 2.0) => (200.0, 1),
+        (mount_peers::MOOSEFS, 1.0 | 9.0) | (mount_peers::SEAWEEDFS, 2.0) => (200.0, 1),
         _ => (100.0, 1),
     });
     let rows = view.table.unwrap().rows;
     for (measure, peer) in [
         ("stat, files/s", "MooseFS"),
         ("rename, files/s", "SeaweedFS"),
+        ("write and fsync, MiB/s", "MooseFS, not durable"),
     ] {
         let row = rows.iter().find(|row| row[0] == measure).unwrap();
         assert_eq!([&row[1], &row[3]], [peer, "0.50 × [0.50–0.50]"]);

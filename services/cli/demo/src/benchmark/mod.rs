@@ -175,6 +175,7 @@ fn fs(args: &BenchArgs, shape: files::Shape) -> Result<Kind> {
     Ok(Kind::Fs {
         shape,
         layout: files::Layout::of(shape, size),
+        calls: files::Calls::Usual,
         cache_bytes: args.cache.unwrap_or(0) as usize,
     })
 }
