@@ -127,6 +127,30 @@ impl RunInfo {
         update.map_or_else(|| self.origin(), Update::origin)
     }
 
+    /// As `origin_of`, but the updates of `among` that share another processor form one phrase:
+    /// "commit 0123 or 4567 (on Other)".
+    pub fn joint_origin_of(&self, experiment: &str, among: &[&str]) -> String {
+        let processor = self
+            .update_of(experiment)
+            .and_then(|update| update.processor.as_ref());
+        let Some(processor) = processor else {
+            return self.origin_of(experiment);
+        };
+        let is_alike = |update: &&Update| {
+            update.processor.as_ref() == Some(processor)
+                && update
+                    .experiments
+                    .iter()
+                    .any(|name| among.contains(&name.as_str()))
+        };
+        let alike = self.updates.iter().filter(is_alike);
+        let commits: Vec<&str> = alike.map(|update| update.commit.as_str()).collect();
+        if commits.len() == 1 {
+            return self.origin_of(experiment);
+        }
+        format!("commit {} (on {processor})", commits.join(" or "))
+    }
+
     /// The report's own run with the experiments that remain of it, and then the updates.
     pub fn runs(&self) -> Vec<Update> {
         let names = self.experiments.iter().map(|of| of.name.clone());

@@ -5,9 +5,9 @@
 //! a table. A view reads nothing but the records, so the published CSV files are enough to render
 //! it again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
 //!
-//! The paper's figures, the costs and those in [`COMPARED`] are published. Together they must run
-//! within 90 minutes, so a new one replaces another. Add a figure only for a claim that a paper or
-//! the manual makes.
+//! The paper's figures, the costs but `aged`, and those in [`COMPARED`] are published. Together
+//! they must run within 90 minutes, so a new one replaces another. Add a figure only for a claim
+//! that a paper or the manual makes.
 //!
 //! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
 //! list it in [`ALL`]. A point may run the load generator or any program, and may give any value,
@@ -255,7 +255,12 @@ impl Figure {
     }
 
     pub fn is_published(&self) -> bool {
-        matches!(self.part, Part::Paper(_) | Part::Cost) || COMPARED.contains(&self.name)
+        match self.part {
+            Part::Paper(_) => true,
+            // It takes longer than any other figure.
+            Part::Cost => self.name != costs::AGE.name,
+            _ => COMPARED.contains(&self.name),
+        }
     }
 
     /// Whether a whole report of this scale has the figure.

@@ -169,7 +169,7 @@ fn plan_clients(scale: Scale) -> Plan {
          does not sync, and its mount bypasses the page cache.",
         file_mib(scale)
     );
-    Plan::new(ours, points, 45)
+    Plan::new(ours, points, 35)
 }
 
 /// A series in MB/s, under another name.
@@ -296,7 +296,7 @@ fn plan_nodes(scale: Scale) -> Plan {
          homes are spread over the nodes. Processor time is that of the servers, and of MooseFS's \
          mount."
     );
-    Plan::new(ours, points, 110)
+    Plan::new(ours, points, 75)
 }
 
 fn view_nodes(data: &Data<'_>) -> View {

@@ -86,7 +86,8 @@ fn plan(scale: Scale) -> Plan {
             };
             let point = runs::settled(scale, runs::point(series, x, load(shape), 900));
             let point = runs::on_loaded(scale, load(Shape::Read1x20), point);
-            points.push(runs::alone(point).labelled(label));
+            let is_detail = series == DBOS_BUFFERS || (series == EXT4_POSITIONED && !writes);
+            points.push(runs::alone(point).labelled(label).detail_if(is_detail));
         }
     }
     let ours = format!(
@@ -157,17 +158,19 @@ fn view(data: &Data<'_>) -> View {
     };
     let ratio = |x| times(data.ratio((DBOS, x), (EXT4, x)));
     let usual = |x| times(data.ratio((DBOS_BUFFERS, x), (EXT4_POSITIONED, x)));
+    let usual = usual(1.0).zip(usual(3.0)).map(|(one, many)| {
+        format!(" Writes of 20 buffers run at {one} and {many} the rate of `pwrite`.")
+    });
     let summary = || {
         Some(format!(
             "With the paper's calls, writes run at {} ext4's rate in one file, and {} across 20 \
-             files. Reads run at {} and {}. Writes of 20 buffers run at {} and {} the rate of \
-             `pwrite`. The checks divide by ext4's fastest run, so their ratios are lower.",
+             files. Reads run at {} and {}.{} The checks divide by ext4's fastest run, so their \
+             ratios are lower.",
             ratio(1.0)?,
             ratio(3.0)?,
             ratio(0.0)?,
             ratio(2.0)?,
-            usual(1.0)?,
-            usual(3.0)?,
+            usual.unwrap_or_default(),
         ))
     };
     View {

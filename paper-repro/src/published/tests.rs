@@ -177,6 +177,17 @@ fn an_update_replaces_only_its_experiments_and_labels_them() {
     let label = "(durability.csv), of commit dddd (2026-04-04, on Other)";
     assert!(details.contains(label), "{details}");
     assert!(read(&root.join(README)).unwrap().contains(", on Other)."));
+
+    later_run(&names[..1], &out, |run| {
+        at("eeee", "2026-05-05")(run);
+        run.machine.processor = "Other".into();
+    });
+    update(&out, root, &names[..1]).unwrap();
+    let readme = read(&root.join(README)).unwrap();
+    assert!(
+        readme.contains("commit dddd or eeee (on Other)"),
+        "{readme}"
+    );
 }
 
 #[test]

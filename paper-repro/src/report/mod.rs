@@ -141,8 +141,11 @@ impl Parts<'_> {
 
     /// Says how often, where and at which commits the figures `shown` were measured.
     fn origin(&self, shown: &[&Shown<'_>]) -> String {
-        let names = shown.iter().map(|of| of.figure.name);
-        let mut commits = markdown::distinct(names.map(|name| self.run.origin_of(name)));
+        let names: Vec<&str> = shown.iter().map(|of| of.figure.name).collect();
+        let origins = names
+            .iter()
+            .map(|name| self.run.joint_origin_of(name, &names));
+        let mut commits = markdown::distinct(origins);
         if commits.is_empty() {
             commits.push(self.run.origin());
         }
