@@ -96,7 +96,7 @@ fn a_released_name_runs_its_figure_on_two_binaries_in_pairs() {
     assert!(ran.status.success(), "{}", text(&ran));
     check(out, "table-2");
     let read = |name| std::fs::read_to_string(out.join(name)).unwrap();
-    assert_eq!(series(&read("csv/table-2.csv")).len(), 3);
+    assert_eq!(series(&read("csv/table-2.csv")).len(), 4);
     for output in [text(&ran), read("summary.md")] {
         let row = output
             .lines()
