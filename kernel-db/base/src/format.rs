@@ -18,6 +18,10 @@ pub enum Format {
     StoreOwner,
     /// The request for a heartbeat that a leader holds in memory.
     Heartbeats,
+    /// A log entry that refers to a segment which was not synced before it.
+    UnsyncedSegments,
+    /// The request whether a node has an open snapshot.
+    OpenSnapshots,
 }
 
 impl Format {
@@ -29,6 +33,8 @@ impl Format {
             Self::ChangeFile => 15,
             Self::StoreOwner => 15,
             Self::Heartbeats => 15,
+            Self::UnsyncedSegments => 15,
+            Self::OpenSnapshots => 15,
         }
     }
 

@@ -116,6 +116,8 @@ pub enum InjectedBug {
     InPlaceUnconfirmed,
     /// The response to a quiet heartbeat renews the lease from its arrival, not from the heartbeat.
     LeaseFromLateEcho,
+    /// An entry does not say that its segment is unsynced, so recovery keeps it without its data.
+    UnsyncedSegmentUnmarked,
 }
 
 /// The bug injected in a replica, if any.
@@ -147,7 +149,7 @@ impl Injection {
 #[cfg(feature = "injected-bugs")]
 impl InjectedBug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(&'static str, InjectedBug); 54] = [
+    pub const ALL: [(&'static str, InjectedBug); 55] = [
         ("lease-without-margin", Self::LeaseWithoutMargin),
         ("ack-before-fsync", Self::AckBeforeFsync),
         ("forgotten-session-write", Self::ForgottenSessionWrite),
@@ -214,6 +216,7 @@ impl InjectedBug {
         ),
         ("in-place-unconfirmed", Self::InPlaceUnconfirmed),
         ("lease-from-late-echo", Self::LeaseFromLateEcho),
+        ("unsynced-segment-unmarked", Self::UnsyncedSegmentUnmarked),
     ];
 
     pub fn named(name: &str) -> Option<Self> {

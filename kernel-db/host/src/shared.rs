@@ -8,6 +8,7 @@ use crossbeam::utils::CachePadded;
 use crate::NodeConfig;
 use crate::disk::change_buffer::ChangeBuffer;
 use crate::disk::holds::HistoryHolds;
+use crate::disk::open_snapshots::OpenSnapshots;
 use crate::monitor::History;
 use crate::peers::versions::StoredVersions;
 use crate::problems::Problems;
@@ -29,6 +30,7 @@ pub struct Shared {
     pub certificates: Option<Arc<Certificates>>,
     pub versions: Arc<StoredVersions>,
     pub holds: HistoryHolds,
+    pub open_snapshots: OpenSnapshots,
     pub changes: Arc<ChangeBuffer>,
     pub journal_indexes: Arc<TermIndexes>,
     pub restart: Restart,
@@ -50,6 +52,7 @@ impl Shared {
             certificates,
             versions: Arc::new(versions),
             holds: HistoryHolds::default(),
+            open_snapshots: OpenSnapshots::default(),
             changes: Arc::new(ChangeBuffer::new(config.backup_buffer_bytes as usize)),
             journal_indexes: Arc::default(),
             restart: Restart::default(),

@@ -14,6 +14,7 @@ use crate::shared::Shared;
 use crate::{Durability, NodeConfig, State};
 use kernel_api::certificates;
 use kernel_base::error::{Error, Result};
+use kernel_base::format::Format;
 use kernel_replication::partition::{self, Input, Now, Output, Replica, ReplicaConfig};
 use kernel_replication::raft::{heartbeat, member_id};
 use kernel_sql::relation_cache;
@@ -21,7 +22,6 @@ use kernel_storage::engine::{EngineLog, EngineLogOptions};
 use kernel_storage::format::Identity;
 use kernel_storage::overflow::OverflowLog;
 use kernel_storage::rocks::RocksShared;
-use kernel_storage::segments::files::DiskSegments;
 use kernel_storage::segments::log::{SegmentLog, SegmentLogOptions};
 use kernel_storage::{LogStore, LogWrite, StateStore};
 
@@ -53,7 +53,8 @@ pub fn open(config: &NodeConfig, dir: &DataDir, open_log: OpenLog<'_>) -> Result
         .map_err(|_| Error::new(sqlstate::CONFIG_FILE_ERROR, "node_id is too large"))?;
     let log = open_log(&dir.log(), Identity { cluster, number })?;
     let rocks = shared(config);
-    let log = with_segments(log, dir, &rocks)?;
+    let node = Arc::new(Shared::new(config, certificates, versions));
+    let log = with_segments(log, &rocks, Arc::clone(&node.versions))?;
     let overflow = with_overflow(log, config, dir)?;
     let log: Arc<dyn LogStore> = overflow.clone();
     let known = dir.topology()?;
@@ -70,7 +71,6 @@ pub fn open(config: &NodeConfig, dir: &DataDir, open_log: OpenLog<'_>) -> Result
             dir.stopped_cleanly();
         }
     }
-    let node = Arc::new(Shared::new(config, certificates, versions));
     node.changes.load(dir.path());
     add_memory_uses(config, &node, &rocks, overflow);
     Ok(Storage {
@@ -292,14 +292,18 @@ const LOG_BYTES_MAX: u64 = 1 << 30;
 /// Adds the segments, which hold the large entries.
 pub(super) fn with_segments(
     log: Arc<dyn LogStore>,
-    dir: &DataDir,
     rocks: &RocksShared,
+    versions: Arc<StoredVersions>,
 ) -> Result<Arc<dyn LogStore>> {
     let options = SegmentLogOptions {
+        allows_unsynced: Box::new(move || {
+            Format::UnsyncedSegments.is_writable(versions.get().active)
+        }),
         placed: rocks.placed(),
         ..SegmentLogOptions::default()
     };
-    let files = DiskSegments::open(&dir.log())?;
+    let files = log.segments();
+    let files = files.ok_or_else(|| Error::internal("this log store has no segments"))?;
     Ok(Arc::new(SegmentLog::open(log, files, options)?))
 }
 

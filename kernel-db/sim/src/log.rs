@@ -12,18 +12,22 @@ pub type Log = SegmentLog<MemLog, MemSegments>;
 
 /// With `has_segments`, about half of the entries go to segments, which take a few entries each.
 pub fn new_log(has_segments: bool, injected: Injection) -> Result<Arc<Log>> {
+    let entry_bytes_min = if has_segments { 100 } else { usize::MAX };
     let options = SegmentLogOptions {
-        entry_bytes_min: if has_segments { 100 } else { usize::MAX },
+        entry_bytes_min,
+        unsynced_entry_bytes_min: entry_bytes_min,
+        allows_unsynced: Box::new(|| true),
         segment_bytes: 2000,
         injected,
         ..SegmentLogOptions::default()
     };
-    Log::open(Arc::default(), MemSegments::default(), options).map(Arc::new)
+    let inner = Arc::new(MemLog::new());
+    let files = Arc::clone(&inner.segments);
+    Log::open(inner, files, options).map(Arc::new)
 }
 
 /// Loses what was not synced, as [`MemLog::crash`] does, and opens the log again.
 pub fn crash(log: &Log, seed: u64) -> Result<LogLoss> {
     let loss = log.inner().crash(seed);
-    log.files().crash();
     log.reload().map(|()| loss)
 }

@@ -28,6 +28,7 @@ use super::log::{Appended, LogStore, LogWrite, check_contiguous};
 use super::log_file::{self, QUEUES};
 use super::memory_log::missing_entries;
 use super::recovery::recover;
+use super::segments::files::DiskSegments;
 use super::spare_files;
 use super::synced::{self, Synced, SyncedFiles};
 use kernel_base::error::{Error, Result};
@@ -135,7 +136,8 @@ impl<F: FileSystem> EngineLog<F> {
             ..Config::default()
         };
         let synced = Arc::new(Synced::open(&dir.join("synced"), identity)?);
-        let files = Arc::new(SyncedFiles::new(files, synced));
+        let segments = Arc::new(DiskSegments::open(dir)?);
+        let files = Arc::new(SyncedFiles::new(files, synced, segments));
         recover(&files, &files_dir)?;
         spare_files::recover(&files_dir)?;
         let engine =
@@ -264,6 +266,18 @@ impl<F: FileSystem + 'static> LogStore for EngineLog<F> {
         self.files.sync_newest().map_err(|error| {
             Error::new(sqlstate::IO_ERROR, format!("cannot sync the log: {error}"))
         })
+    }
+
+    fn seal(&self) -> Result<()> {
+        self.sync()?;
+        self.files.synced.make_durable().map_err(|error| {
+            let message = format!("cannot record the synced position of the log: {error}");
+            Error::new(sqlstate::IO_ERROR, message)
+        })
+    }
+
+    fn segments(&self) -> Option<Arc<DiskSegments>> {
+        Some(Arc::clone(&self.files.segments))
     }
 
     fn load(&self, group: u32) -> Result<(u64, u64, HardState)> {

@@ -1,7 +1,10 @@
 //! The log store: Raft entries and hard states of all groups of a node, in one append and one fdatasync.
 
+use std::sync::Arc;
+
 use raft::eraftpb::{Entry, HardState};
 
+use crate::segments::files::DiskSegments;
 use kernel_base::error::{Error, Result};
 
 /// What one group wants written.
@@ -45,6 +48,14 @@ pub trait LogStore: Send + Sync + 'static {
     /// Makes all earlier appends durable. `try_append` continues meanwhile.
     fn sync(&self) -> Result<()> {
         self.append(Vec::new(), true)
+    }
+    /// As `sync`. No recovery examines the earlier appends again, so their segments may go.
+    fn seal(&self) -> Result<()> {
+        self.sync()
+    }
+    /// The segments on the disk that the log syncs before itself, and verifies after a crash.
+    fn segments(&self) -> Option<Arc<DiskSegments>> {
+        None
     }
     /// First and last index held ((1, 0) when nothing was ever appended) and the last hard state.
     fn load(&self, group: u32) -> Result<(u64, u64, HardState)>;

@@ -65,28 +65,41 @@ impl Header {
         }
     }
 
-    /// The length of the longest prefix of `records` that consists of intact records of file `id`.
-    pub fn intact_bytes(self, id: FileId, records: &[u8]) -> usize {
+    /// The intact records of file `id` that `records` begins with.
+    pub fn intact_records(
+        self,
+        id: FileId,
+        mut records: &[u8],
+    ) -> impl Iterator<Item = Record<'_>> {
         let signature = match self {
             Self::V1 => 0,
             Self::V2 { .. } => id.seq as u32,
         };
-        let mut intact = 0;
-        while let Some(length) = intact_record(&records[intact..], signature) {
-            intact += length;
-        }
-        intact
+        std::iter::from_fn(move || {
+            let record = intact_record(records, signature)?;
+            records = &records[record.length..];
+            Some(record)
+        })
     }
 }
 
-/// The length of the record that `bytes` begins with, if all its checksums match.
-fn intact_record(bytes: &[u8], signature: u32) -> Option<usize> {
+/// A record whose checksums match.
+pub struct Record<'a> {
+    /// Its bytes in the file.
+    pub length: usize,
+    /// Protobuf messages, one after another.
+    pub entries: &'a [u8],
+}
+
+/// The record that `bytes` begins with.
+fn intact_record(bytes: &[u8], signature: u32) -> Option<Record<'_>> {
     let length = usize::try_from(be_u64(bytes, 0)? >> 8).ok()?;
     let footer_offset = usize::try_from(be_u64(bytes, 8)?).ok()?;
     let entries = bytes.get(RECORD_HEADER_BYTES..footer_offset)?;
     let footer = bytes.get(footer_offset..length)?;
     let entries_match = entries.is_empty() || checksum_matches(entries, 0);
-    (entries_match && checksum_matches(footer, signature)).then_some(length)
+    let entries = &entries[..entries.len().saturating_sub(size_of::<u32>())];
+    (entries_match && checksum_matches(footer, signature)).then_some(Record { length, entries })
 }
 
 fn checksum_matches(block: &[u8], signature: u32) -> bool {

@@ -1,12 +1,14 @@
 //! Fake of the log store: what was appended since the last sync may be lost or torn by `crash`.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use protobuf::Message;
 use raft::eraftpb::{Entry, HardState};
 
 use super::log::{LogStore, LogWrite, check_contiguous};
+use super::segments::memory::MemSegments;
+use super::segments::{EntryReference, SegmentFiles};
 use kernel_base::error::{Error, Result};
 
 /// Bytes of a record beside its entries: header, checksum and hard state.
@@ -16,6 +18,8 @@ const RECORD_BYTES: u64 = 32;
 #[derive(Debug, Default)]
 pub struct MemLog {
     inner: Mutex<Inner>,
+    /// They are synced with the log, and crash with it.
+    pub segments: Arc<MemSegments>,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +37,15 @@ enum Change {
 }
 
 impl Change {
+    /// True if it refers to data that a crash has taken from an unsynced segment.
+    fn lacks_data(&self, segments: &MemSegments) -> bool {
+        let Change::Write(write) = self else {
+            return false;
+        };
+        let mut references = write.entries.iter().filter_map(EntryReference::of);
+        references.any(|reference| !reference.is_synced && reference.read(segments).is_err())
+    }
+
     /// Size of its record in the file.
     fn bytes(&self) -> u64 {
         match self {
@@ -79,10 +92,11 @@ impl MemLog {
         let bytes: u64 = changes.iter().map(Change::bytes).sum();
         // Now and then everything had reached the disk.
         let mut left = mixed % (bytes + bytes / 4 + 1);
+        self.segments.crash(mixed >> 32);
         let mut loss = LogLoss::default();
         for change in changes {
             let size = change.bytes();
-            if loss.records == 0 && size <= left {
+            if loss.records == 0 && size <= left && !change.lacks_data(&self.segments) {
                 left -= size;
                 apply(&mut inner.synced, change);
             } else {
@@ -181,6 +195,7 @@ impl LogStore for MemLog {
             inner.unsynced.push(Change::Write(write));
         }
         if sync {
+            self.segments.sync()?;
             let changes = std::mem::take(&mut inner.unsynced);
             changes
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Repairs the end of the log before raft-engine opens it.
 //!
 //! Only the newest file of each queue can hold unsynced data: raft-engine syncs a file before it
-//! begins the next. This module covers three cases that raft-engine's own recovery does not:
+//! begins the next. This module covers four cases that raft-engine's own recovery does not:
 //!
 //! * **The newest file has no header.** A full disk or a crash interrupted the switch to it. After
 //!   a failed switch raft-engine continues in the previous file, whose end may then be torn too.
@@ -9,9 +9,12 @@
 //! * **A torn record is followed by an intact one.** raft-engine verifies the entries of a file's
 //!   last record only. Here every unsynced record is verified, and the file is cut at the first
 //!   bad one.
+//! * **An intact record refers to a torn segment.** The record and the segment reach the disk in any
+//!   order. The file is cut at that record too.
 //! * **An fdatasync failed.** Linux marks the pages clean, so they can still be read but no later
 //!   fdatasync writes them (Rebello et al., "Can Applications Recover from fsync Failures?", ATC
-//!   2020). The unsynced records that are kept are therefore written again and synced.
+//!   2020). The unsynced records that are kept are therefore written again and synced, with
+//!   their data in segments.
 //!
 //! Every cut goes through [`SyncedFiles`], which refuses to drop synced data. Every step can be
 //! repeated after a crash.
@@ -28,6 +31,8 @@ use raft_engine::internals::{FileId, FileNameExt, LogQueue};
 use super::files::{make_dir, sync_dir};
 use super::format::{in_use, io_error, storage_error};
 use super::log_file::{self, Header, QUEUES};
+use super::segments::EntryReference;
+use super::segments::files::DiskSegments;
 use super::synced::SyncedFiles;
 
 /// Repairs the log files in `dir`, and creates `dir` if it is missing. XX001 if synced data is
@@ -113,7 +118,15 @@ fn recover_tail<F: FileSystem>(files: &SyncedFiles<F>, id: FileId, path: &Path) 
         return Ok(());
     }
     let first_record = header.bytes().saturating_sub(synced);
-    let kept = first_record + header.intact_bytes(id, &tail[first_record..]);
+    let recorded = files.synced.recorded(id, &tail) as usize;
+    let mut kept = first_record;
+    for record in header.intact_records(id, &tail[first_record..]) {
+        let was_synced = synced + kept < recorded;
+        if !was_synced && !keep_data(&files.segments, record.entries).map_err(io::Error::other)? {
+            break;
+        }
+        kept += record.length;
+    }
     let handle = Arc::new(files.open(path, Permission::ReadWrite)?);
     if kept < tail.len() {
         handle.truncate(synced + kept)?;
@@ -123,6 +136,18 @@ fn recover_tail<F: FileSystem>(files: &SyncedFiles<F>, id: FileId, path: &Path) 
     writer.write_all(&tail[..kept])?;
     writer.flush()?;
     handle.sync()
+}
+
+/// Writes the data that `entries` have in unsynced segments again. False if some of it is torn.
+fn keep_data(segments: &DiskSegments, entries: &[u8]) -> Result<bool> {
+    let references = EntryReference::all_in(entries);
+    for reference in references.iter().filter(|reference| !reference.is_synced) {
+        match reference.read(segments) {
+            Err(error) if error.sqlstate() == sqlstate::DATA_CORRUPTED => return Ok(false),
+            data => segments.rewrite(reference.extent, &data?)?,
+        }
+    }
+    Ok(true)
 }
 
 fn recovery_error(path: &Path, error: &io::Error) -> Error {

@@ -26,6 +26,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::format::{Identity, io_error, storage_error};
 use super::log_file::{HEADER_BYTES_MAX, Header};
+use super::segments::files::DiskSegments;
 use kernel_base::error::Result;
 
 /// Key of the places in the log's own records.
@@ -175,8 +176,18 @@ impl Synced {
         Ok(())
     }
 
+    /// From now on, no crash makes recovery start before the place that fdatasync has reached.
+    pub fn make_durable(&self) -> io::Result<()> {
+        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        file.write_all_at(&self.reached(LogQueue::Append).encode(self.seed), 0)?;
+        // A commit may need the lock meanwhile.
+        let unlocked = file.try_clone()?;
+        drop(file);
+        unlocked.sync_data()
+    }
+
     /// The furthest place in `id` that records in `bytes` tell of.
-    fn recorded(&self, id: FileId, bytes: &[u8]) -> u64 {
+    pub fn recorded(&self, id: FileId, bytes: &[u8]) -> u64 {
         let places = bytes
             .windows(RECORDED.len() + PLACE_BYTES)
             .filter(|window| window.starts_with(RECORDED))
@@ -198,6 +209,8 @@ fn lost(path: &Path, offset: u64) -> io::Error {
 pub struct SyncedFiles<F: FileSystem> {
     files: Arc<F>,
     pub synced: Arc<Synced>,
+    /// Records may refer to them, so each sync of a file syncs them first.
+    pub segments: Arc<DiskSegments>,
     /// The file that appends go to.
     newest: Mutex<Option<Arc<SyncedHandle<F>>>>,
 }
@@ -205,6 +218,7 @@ pub struct SyncedFiles<F: FileSystem> {
 pub struct SyncedHandle<F: FileSystem> {
     real: Arc<F::Handle>,
     synced: Arc<Synced>,
+    segments: Arc<DiskSegments>,
     path: PathBuf,
     /// None for files that are not in use yet.
     id: Option<FileId>,
@@ -252,6 +266,7 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
         }
         // Before the sync, which may not cover what is appended meanwhile.
         let written = self.written.load(Ordering::Acquire);
+        self.segments.sync_written().map_err(io::Error::other)?;
         self.real.sync().inspect_err(|_| *failed = true)?;
         if let Some(id) = self.id
             && let Err(error) = self.synced.reach(id, written)
@@ -264,10 +279,11 @@ impl<F: FileSystem> Handle for SyncedHandle<F> {
 }
 
 impl<F: FileSystem> SyncedFiles<F> {
-    pub fn new(files: Arc<F>, synced: Arc<Synced>) -> Self {
+    pub fn new(files: Arc<F>, synced: Arc<Synced>, segments: Arc<DiskSegments>) -> Self {
         Self {
             files,
             synced,
+            segments,
             newest: Mutex::new(None),
         }
     }
@@ -293,6 +309,7 @@ impl<F: FileSystem> SyncedFiles<F> {
         SyncedHandle {
             real: Arc::new(real),
             synced: Arc::clone(&self.synced),
+            segments: Arc::clone(&self.segments),
             path: path.to_owned(),
             id: name.and_then(FileId::parse_file_name),
             finished,

@@ -6,6 +6,7 @@ use kernel_db::node::Durability;
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, eventually, query, stamp, state};
+use crate::numbers::scrape;
 use crate::rollback::refused;
 
 /// What the tables of the next test hold at a time: rows, sum, rows of one partition, and a join over partitions.
@@ -260,6 +261,69 @@ async fn what_truncate_took_is_there_in_the_past() {
     query(&client, create).await;
     let sql = format!("SELECT count(*) FROM t AS OF SYSTEM TIME {}", moments[0].0);
     assert_eq!(state(&client, &sql).await, "0A000");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn without_a_window_a_snapshot_of_another_node_keeps_its_old_versions() {
+    let cluster = Cluster::prepare_steady(3, 4, 1, Durability::Memory)
+        .configured(|config| {
+            config.history_window_s = 0;
+            config.statement_timeout_ms = 3_600_000;
+        })
+        .started();
+    let reader = cluster.connect(1).await;
+    let writer = cluster.connect(2).await;
+    cluster.ready(&reader).await;
+    query(&writer, "CREATE TABLE t (k int PRIMARY KEY, v int)").await;
+    query(
+        &writer,
+        "INSERT INTO t SELECT g, 1 FROM generate_series(0, 3) g",
+    )
+    .await;
+    query(&reader, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    assert_eq!(query(&reader, "SELECT v FROM t WHERE k = 0").await, "1");
+    // The leaders ask several times meanwhile.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    query(&writer, "UPDATE t SET v = 2").await;
+    assert_eq!(query(&reader, "SELECT sum(v) FROM t").await, "4");
+    query(&reader, "COMMIT").await;
+}
+
+/// To keep an old version, apply must look it up.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn without_a_window_no_old_version_is_kept_after_the_last_snapshot() {
+    let port = crate::ports::free(1);
+    let cluster = Cluster::prepare_steady(1, 4, 1, Durability::Memory).configured(|config| {
+        config.metrics_port = port;
+        config.history_window_s = 0;
+        config.statement_timeout_ms = 3_600_000;
+    });
+    let mut cluster = cluster.started();
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    let rows = "CREATE TABLE t (k int, n int, v text, PRIMARY KEY (k, n)); \
+                INSERT INTO t SELECT g / 50, g, repeat('x', 500) FROM generate_series(0, 1999) g";
+    query(&client, rows).await;
+    assert_eq!(cluster.stop(1), Some(0));
+    cluster.spawn(1);
+    let client = cluster.connect(1).await;
+    cluster.ready(&client).await;
+    let lookups_of_update = async |key: u32| {
+        let before = scrape(port)["dbos_state_lookups_total"];
+        query(&client, &format!("UPDATE t SET v = 'y' WHERE k = {key}")).await;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        scrape(port)["dbos_state_lookups_total"] - before
+    };
+    let reader = cluster.connect(1).await;
+    query(
+        &reader,
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t",
+    )
+    .await;
+    let mut keys = 0..40;
+    while lookups_of_update(keys.next().expect("no lookups")).await < 50.0 {}
+    query(&reader, "COMMIT").await;
+    while lookups_of_update(keys.next().expect("the lookups go on")).await >= 50.0 {}
 }
 
 /// Rows that are overwritten are kept for those who have begun to read, and for nobody else.

@@ -10,6 +10,7 @@ mod change_file;
 pub mod datadir;
 mod group_commit;
 pub mod holds;
+pub mod open_snapshots;
 pub mod scratch;
 pub mod stalls;
 pub mod threads;

@@ -141,7 +141,8 @@ impl LocalReplicas {
         .boxed_local()
     }
 
-    /// What is overwritten in `group` here from now on is kept until a statement that begins now must have ended.
+    /// What is overwritten in `group` here from now on is kept while any snapshot is open, and at
+    /// most until a statement that begins now must have ended.
     pub(super) fn keep_for_reads(&self, group: u32) {
         if self.config.history_window_s == 0
             && let Some(group) = self.event_loop.group(group)

@@ -23,8 +23,8 @@ use kernel_replication::txn::in_place::LocalLeader;
 use kernel_replication::txn::messages::{Answer, OverlayRequest, OverlayResponse, Work};
 use kernel_replication::txn::shipping::ShippedStatement;
 use kernel_replication::txn_manager::{
-    Config, Env, Far, Fresh, Host, Limits, Page, PageRequest, SnapshotScans, Source, Task,
-    TxnManager, gone,
+    Config, Env, Far, Fresh, Host, Limits, OpenSnapshot, Page, PageRequest, SnapshotScans, Source,
+    Task, TxnManager, gone,
 };
 
 struct NodeEnv {
@@ -99,6 +99,16 @@ impl Env for NodeEnv {
 
     fn keep_for_reads(&self, group: u32) {
         self.cluster.replicas.keep_for_reads(group);
+    }
+
+    fn open_snapshot(&self) -> OpenSnapshot {
+        let open_snapshots = &self.cluster.event_loop.loops().node.open_snapshots;
+        (self.cluster.config.history_window_s == 0).then(|| open_snapshots.open())?
+    }
+
+    fn assume_open_snapshot(&self) {
+        let until = std::time::Instant::now() + self.cluster.config.history_kept();
+        (self.cluster.event_loop.loops().node.open_snapshots).assume_open(until);
     }
 
     fn leader_time(&self) -> partition::Now {

@@ -398,10 +398,20 @@ impl Maintenance {
         if self.oldest_hold().is_some() {
             return;
         }
+        let mut retains = false;
         for group in self.event_loop.groups().values() {
             if group.read_until.get() <= std::time::Instant::now() {
                 group.store.keep_history(false);
+            } else {
+                retains = true;
             }
+        }
+        if retains {
+            spawn_local(super::retention::end_if_unused(
+                Rc::clone(&self.event_loop),
+                Rc::clone(&self.peers),
+                self.config.history_kept(),
+            ));
         }
     }
 

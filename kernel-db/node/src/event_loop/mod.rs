@@ -16,6 +16,7 @@ mod members;
 mod partial_failures;
 mod postponed;
 mod quarantine;
+mod retention;
 mod shrink;
 mod siblings;
 mod streams;

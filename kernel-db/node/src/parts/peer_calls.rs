@@ -91,6 +91,10 @@ impl Calls for Parts {
                 loops.node.holds.release(ts, std::time::Instant::now());
                 empty_reply()
             }
+            Body::HasOpenSnapshot(_) => {
+                let has_any = loops.node.open_snapshots.has_any(std::time::Instant::now());
+                respond(std::future::ready(Ok(vec![u8::from(has_any)])))
+            }
             Body::Purge(request) => self.admin.purges.answer(request),
             Body::Scrub(request) => self.digest(request),
             Body::Ping(_) => self.pong(),

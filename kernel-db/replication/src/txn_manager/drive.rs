@@ -403,6 +403,7 @@ impl TxnManager {
                 ts: at.ts,
                 sources,
                 busy: at.busy.clone(),
+                open: at.open.clone(),
             },
             cancel,
         )

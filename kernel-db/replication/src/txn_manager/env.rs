@@ -51,6 +51,14 @@ pub trait Env {
     /// A read of the local replica of `group` begins without a request.
     fn keep_for_reads(&self, _group: u32) {}
 
+    /// A snapshot is about to be taken. It is open while the result or a clone of it exists.
+    fn open_snapshot(&self) -> super::OpenSnapshot {
+        None
+    }
+
+    /// As `open_snapshot`, for a reader that does not report its end.
+    fn assume_open_snapshot(&self) {}
+
     /// The time as the leaders of this event loop count it.
     fn leader_time(&self) -> Now;
 

@@ -74,6 +74,7 @@ pub(super) struct Snapshot {
     pub taken_us: u64,
     pub sources: Arc<BTreeMap<u32, Source>>,
     pub busy: BusyTables,
+    pub open: super::OpenSnapshot,
     /// Rows to be changed may not have changed after `ts`.
     pub first_updater_wins: bool,
     /// What is looked at must be the same at commit.

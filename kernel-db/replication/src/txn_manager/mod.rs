@@ -64,7 +64,9 @@ pub use rollback::{Rollback, RollbackEvent, RollbackSchema, RollbackScope};
 pub use shipping::{Received, declined};
 pub use short_read::{Pinned, ShortRead, ShortResult};
 pub use slot_copy::{Copied, SlotCopy};
-pub use snapshot::{Far, Fresh, Page, PageRequest, SnapshotScans, Source, has_base, rest};
+pub use snapshot::{
+    Far, Fresh, OpenSnapshot, Page, PageRequest, SnapshotScans, Source, has_base, rest,
+};
 pub use sorted_load::SortedLoad;
 
 use futures::future::LocalBoxFuture;

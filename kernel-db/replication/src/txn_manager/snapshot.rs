@@ -61,12 +61,16 @@ pub trait SnapshotScans: Pushdown + Send {
     fn finish(&mut self) -> Result<()>;
 }
 
+/// While it exists, a cluster without a history window retains old versions. Others need none.
+pub type OpenSnapshot = Option<Arc<()>>;
+
 /// A timestamp that includes everything acknowledged, and where each group is read at it.
 #[derive(Clone)]
 pub struct Fresh {
     pub ts: u64,
     pub sources: BTreeMap<u32, Source>,
     pub busy: BusyTables,
+    pub open: OpenSnapshot,
 }
 
 impl TxnManager {
@@ -76,6 +80,7 @@ impl TxnManager {
         groups: &'a [u32],
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<u64>> {
+        self.env.assume_open_snapshot();
         Box::pin(async move { Ok(self.latest(groups, LargeCommits::Await, deadline).await?.0) })
     }
 
@@ -86,6 +91,7 @@ impl TxnManager {
         ts: u64,
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<BTreeMap<u32, Source>>> {
+        self.env.assume_open_snapshot();
         Box::pin(async move {
             Ok(self
                 .promises(groups, ts, LargeCommits::Await, deadline)
@@ -103,6 +109,7 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Fresh>> {
         Box::pin(async move {
+            let open = self.env.open_snapshot();
             let (ts, mut busy) = self.latest(groups, large, deadline).await?;
             let (sources, later) = self.promises(groups, ts, large, deadline).await?;
             busy.extend(later);
@@ -110,7 +117,12 @@ impl TxnManager {
                 busy.clear();
             }
             let busy = busy.into_iter().collect();
-            Ok(Fresh { ts, sources, busy })
+            Ok(Fresh {
+                ts,
+                sources,
+                busy,
+                open,
+            })
         })
     }
 
@@ -173,12 +185,18 @@ impl TxnManager {
         deadline: Instant,
     ) -> LocalBoxFuture<'a, Result<Snapshot>> {
         Box::pin(async move {
-            let Fresh { ts, sources, busy } = self.fresh(groups, large, deadline).await?;
+            let Fresh {
+                ts,
+                sources,
+                busy,
+                open,
+            } = self.fresh(groups, large, deadline).await?;
             Ok(Snapshot {
                 ts,
                 taken_us: self.env.wall_us().max(ts),
                 sources: Arc::new(sources),
                 busy,
+                open,
                 first_updater_wins: false,
                 validated: false,
             })
@@ -193,7 +211,8 @@ impl TxnManager {
     ) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let groups: Vec<u32> = snapshot.sources.keys().copied().collect();
-            snapshot.sources = Arc::new(self.promised(&groups, snapshot.ts, deadline).await?);
+            let promises = self.promises(&groups, snapshot.ts, LargeCommits::Await, deadline);
+            snapshot.sources = Arc::new(promises.await?.0);
             snapshot.busy = BusyTables::default();
             Ok(())
         })

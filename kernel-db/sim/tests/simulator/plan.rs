@@ -269,7 +269,8 @@ impl Plan {
     pub fn log(&self) -> kernel_base::error::Result<std::sync::Arc<kernel_sim::log::Log>> {
         let has_segments = match self.sought {
             None => self.fault_seed.is_multiple_of(2),
-            Some(bug) => bug == InjectedBug::SegmentNotSynced,
+            Some(InjectedBug::SegmentNotSynced | InjectedBug::UnsyncedSegmentUnmarked) => true,
+            Some(_) => false,
         };
         kernel_sim::log::new_log(
             has_segments,

@@ -9,12 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::reference::{Piece, Reference, is_reference, take_head};
 use crate::Patch;
 use crate::segments::files::DiskSegments;
-use crate::segments::{Extent, Placed, SEGMENT_BYTES, SegmentFiles, damaged};
+use crate::segments::{Extent, Placed, SEGMENT_BYTES, SegmentFiles, checksum, damaged};
 use kernel_base::error::Result;
 use kernel_base::head;
 
@@ -76,7 +75,7 @@ impl Values {
     /// The reference of a new value, with its bytes still as a literal.
     pub(super) fn whole(value: &Bytes) -> Reference {
         Reference {
-            checksum: xxh3_64(value),
+            checksum: checksum(value),
             first_bytes: value.slice(..head::BYTES.min(value.len())),
             pieces: vec![Piece::Literal(value.clone())],
         }
@@ -133,7 +132,11 @@ impl Values {
             });
             match placed {
                 Some((extent, _)) => {
-                    (*piece, adopted) = (Piece::Extent(extent), Some(extent.segment));
+                    if adopted.replace(extent.segment) != Some(extent.segment) {
+                        // Under memory durability, the log may not have synced these bytes yet.
+                        self.files.note_written(extent.segment);
+                    }
+                    *piece = Piece::Extent(extent);
                 }
                 None => unplaced.push((bytes.clone(), piece)),
             }
@@ -180,7 +183,7 @@ impl Values {
             }
         }
         (self.loaded_bytes).fetch_add(value.len() as u64, Ordering::Relaxed);
-        if xxh3_64(&value) != reference.checksum {
+        if checksum(&value) != reference.checksum {
             let first = reference.extents().next();
             let segment = first.map_or(0, |extent: Extent| extent.segment);
             return Err(damaged(segment, "a value fails its checksum"));

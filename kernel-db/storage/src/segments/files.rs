@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, IoSlice, Write as _};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use super::{Extent, SegmentFiles, damaged, joined};
 use crate::files::{paths, remove_file, sync_dir};
 use crate::format::io_error;
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 
 const MAGIC: [u8; 8] = *b"dbos-seg";
 const HEADER_BYTES: u64 = 16;
@@ -31,6 +32,9 @@ const OPEN_MAX: usize = 16;
 pub struct DiskSegments {
     dir: PathBuf,
     state: Mutex<State>,
+    /// Held during a sync, so that a second one does not return before the first. It keeps a
+    /// failure, because a later sync could succeed without writing the same pages.
+    sync_failure: Mutex<Option<Error>>,
 }
 
 #[derive(Default)]
@@ -104,6 +108,7 @@ impl DiskSegments {
         Ok(Self {
             dir: dir.to_path_buf(),
             state: Mutex::new(state),
+            sync_failure: Mutex::default(),
         })
     }
 
@@ -134,6 +139,62 @@ impl DiskSegments {
         drop(state);
         fs::metadata(from).is_ok_and(|theirs| theirs.ino() == stat.ino())
             && self.reader(segment).is_ok_and(|r| r.ranges.is_empty())
+    }
+
+    /// The next sync covers the segment, which another directory has written.
+    pub(crate) fn note_written(&self, segment: u64) {
+        self.state().unsynced.insert(segment);
+    }
+
+    /// Writes bytes of a segment again, so that the next sync covers them even after a failed one.
+    pub(crate) fn rewrite(&self, extent: Extent, bytes: &[u8]) -> Result<()> {
+        let path = self.file(extent.segment);
+        let file = OpenOptions::new().write(true).open(&path);
+        let written = file.and_then(|file| file.write_all_at(bytes, extent.offset));
+        written.map_err(|error| io_error("write", &path, &error))?;
+        let mut state = self.state();
+        state.unsynced.insert(extent.segment);
+        state.has_new_names = true;
+        Ok(())
+    }
+
+    /// As [`SegmentFiles::sync`], but removals alone cost no sync.
+    pub(crate) fn sync_written(&self) -> Result<()> {
+        self.sync_if(|state| !state.unsynced.is_empty())
+    }
+
+    fn sync_if(&self, is_due: fn(&State) -> bool) -> Result<()> {
+        let mut failure = (self.sync_failure.lock()).unwrap_or_else(PoisonError::into_inner);
+        if failure.is_none() && is_due(&self.state()) {
+            *failure = self.sync_files().err();
+        }
+        failure.clone().map_or(Ok(()), Err)
+    }
+
+    fn sync_files(&self) -> Result<()> {
+        let mut state = self.state();
+        let unsynced = std::mem::take(&mut state.unsynced);
+        let has_new_names = std::mem::take(&mut state.has_new_names);
+        drop(state);
+        let each_file = |step: fn(&File) -> io::Result<()>| {
+            for path in unsynced.iter().map(|segment| self.file(*segment)) {
+                match File::open(&path).and_then(|file| step(&file)) {
+                    // It was removed meanwhile.
+                    Err(error) if error.kind() == ErrorKind::NotFound => {}
+                    done => done.map_err(|error| io_error("sync", &path, &error))?,
+                }
+            }
+            Ok::<(), Error>(())
+        };
+        if unsynced.len() > 1 {
+            // The disk then works on all files at once, and the syncs share one journal commit.
+            each_file(start_writeback)?;
+        }
+        each_file(File::sync_data)?;
+        if has_new_names {
+            sync_dir(&self.dir)?;
+        }
+        Ok(())
     }
 
     /// Links all segments into the directory `to`.
@@ -209,6 +270,14 @@ impl DiskSegments {
     }
 }
 
+/// Starts to write a file's dirty pages. The sync that follows reports any failure.
+#[allow(unsafe_code, reason = "no dependency wraps sync_file_range")]
+fn start_writeback(file: &File) -> io::Result<()> {
+    // SAFETY: the descriptor is open, and the call touches no memory of this process.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    Ok(())
+}
+
 impl SegmentFiles for DiskSegments {
     fn create(&self, owner: u16) -> Result<u64> {
         // Random, because a checkpoint brings the segments of another node.
@@ -254,19 +323,7 @@ impl SegmentFiles for DiskSegments {
     }
 
     fn sync(&self) -> Result<()> {
-        let (unsynced, has_new_names) = {
-            let state = &mut *self.state();
-            let names = std::mem::take(&mut state.has_new_names);
-            (std::mem::take(&mut state.unsynced), names)
-        };
-        for path in unsynced.into_iter().map(|segment| self.file(segment)) {
-            let synced = File::open(&path).and_then(|file| file.sync_data());
-            synced.map_err(|error| io_error("sync", &path, &error))?;
-        }
-        match has_new_names {
-            true => sync_dir(&self.dir),
-            false => Ok(()),
-        }
+        self.sync_if(|_| true)
     }
 
     fn read(&self, extent: Extent, out: &mut Vec<u8>) -> Result<()> {

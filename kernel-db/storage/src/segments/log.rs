@@ -1,32 +1,38 @@
 //! A log store that writes the data of large entries to segments.
 //!
-//! The inner log gets an entry with a reference in place of the data. The segment is synced before
-//! that entry is appended, so no crash leaves a reference without its bytes, and the inner log's
-//! recovery needs no change. An append without a sync therefore keeps its entries whole.
+//! The inner log gets an entry with an [`EntryReference`] in place of the data. No crash may leave a
+//! reference without its bytes:
+//!
+//! * An append with a sync syncs the segment first.
+//! * An append without one marks its references as unsynced. The inner log syncs the segments before
+//!   each of its own syncs. After a crash it ends before the first such entry whose data is torn, so
+//!   it is still a prefix of all appends.
 //!
 //! Each group has segments of its own. One is removed when the log is truncated past its entries.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Extent, Placed, SEGMENT_BYTES, SegmentFiles, damaged};
+use super::{EntryReference, Extent, Placed, SEGMENT_BYTES, SegmentFiles, checksum};
 use crate::log::{Appended, LogStore, LogWrite};
 use kernel_base::error::Result;
 use kernel_base::injected_bugs::{InjectedBug, Injection};
 
-/// The `context` of an entry whose data is a reference.
-const REFERENCE: &[u8] = b"segment";
 /// A smaller entry is not worth the segment's sync.
 const ENTRY_BYTES_MIN: usize = 128 << 10;
+/// A smaller entry is not worth a second system call.
+const UNSYNCED_ENTRY_BYTES_MIN: usize = 16 << 10;
 
 pub struct SegmentLogOptions {
-    /// Entries of this size go to segments.
+    /// Entries of this size go to segments, in an append with a sync and in one without.
     pub entry_bytes_min: usize,
+    pub unsynced_entry_bytes_min: usize,
+    /// False while an earlier release, which knows no unsynced references, may open the log.
+    pub allows_unsynced: Box<dyn Fn() -> bool + Send + Sync>,
     pub segment_bytes: u64,
     pub placed: Arc<Placed>,
     pub injected: Injection,
@@ -36,6 +42,8 @@ impl Default for SegmentLogOptions {
     fn default() -> Self {
         Self {
             entry_bytes_min: ENTRY_BYTES_MIN,
+            unsynced_entry_bytes_min: UNSYNCED_ENTRY_BYTES_MIN,
+            allows_unsynced: Box::new(|| false),
             segment_bytes: SEGMENT_BYTES,
             placed: Arc::default(),
             injected: Injection::default(),
@@ -46,9 +54,11 @@ impl Default for SegmentLogOptions {
 /// See the module's documentation.
 pub struct SegmentLog<L: ?Sized, F> {
     inner: Arc<L>,
-    files: F,
+    files: Arc<F>,
     options: SegmentLogOptions,
-    /// Held from the write of a segment until its entries are in the inner log.
+    /// Shared from the write of a segment until its entries are in the inner log.
+    appending: RwLock<()>,
+    /// An event loop takes it, so it is held during I/O only while appends are excluded.
     segments: Mutex<Segments>,
     appended_bytes: AtomicU64,
 }
@@ -65,24 +75,17 @@ fn group_of(segment: u64) -> u32 {
     (segment >> 48) as u32
 }
 
-/// The extent and the checksum of an entry's data, if that is in a segment.
-fn reference_of(entry: &Entry) -> Option<(Extent, u64)> {
-    let mut fields = (entry.context == REFERENCE).then_some(&entry.data[..])?;
-    let mut next = || fields.try_get_u64().ok();
-    let extent = Extent {
-        segment: next()?,
-        offset: next()?,
-        length: next()?,
-    };
-    Some((extent, next()?))
-}
+/// The data that an append has moved to segments, in the order of its entries.
+type Moved = Vec<(Bytes, Extent)>;
 
 impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
-    pub fn open(inner: Arc<L>, files: F, options: SegmentLogOptions) -> Result<Self> {
+    /// `inner` must know `files`, as the module's documentation says.
+    pub fn open(inner: Arc<L>, files: Arc<F>, options: SegmentLogOptions) -> Result<Self> {
         let log = Self {
             inner,
             files,
             options,
+            appending: RwLock::default(),
             segments: Mutex::default(),
             appended_bytes: AtomicU64::new(0),
         };
@@ -96,7 +99,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
             let (_, last, _) = self.inner.load(group_of(segment))?;
             segments.last_index.insert(segment, last);
         }
-        *self.segments() = segments;
+        *self.lock_segments() = segments;
         Ok(())
     }
 
@@ -104,53 +107,92 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         &self.inner
     }
 
-    pub fn files(&self) -> &F {
-        &self.files
-    }
-
-    fn segments(&self) -> MutexGuard<'_, Segments> {
+    fn lock_segments(&self) -> MutexGuard<'_, Segments> {
         self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_large(&self, entry: &Entry) -> bool {
-        entry.data.len() >= self.options.entry_bytes_min && entry.context.is_empty()
+    fn exclude_appends(&self) -> RwLockWriteGuard<'_, ()> {
+        (self.appending.write()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_large(&self, entry: &Entry, sync: bool) -> bool {
+        let options = &self.options;
+        let bytes = entry.data.len();
+        let is_large = if sync {
+            bytes >= options.entry_bytes_min
+        } else {
+            bytes >= options.unsynced_entry_bytes_min && (options.allows_unsynced)()
+        };
+        is_large && entry.context.is_empty()
+    }
+
+    #[inline]
+    fn has_large(&self, writes: &[LogWrite], sync: bool) -> bool {
+        let mut entries = writes.iter().flat_map(|write| &write.entries);
+        entries.any(|entry| self.is_large(entry, sync))
     }
 
     /// The first half of a synced append: it moves the large entries' data to durable segments.
     pub fn write_segments(&self, writes: &mut [LogWrite]) -> Result<()> {
-        self.move_data(&mut self.segments(), writes)
+        self.move_data(writes, true).map(drop)
     }
 
-    fn move_data(&self, segments: &mut Segments, writes: &mut [LogWrite]) -> Result<()> {
+    fn move_data(&self, writes: &mut [LogWrite], sync: bool) -> Result<Moved> {
+        let injected = &self.options.injected;
         let mut moved = Vec::new();
         for write in writes {
-            let group = write.group;
-            for entry in write.entries.iter_mut().filter(|e| self.is_large(e)) {
-                let segment = match segments.newest.get(&group) {
-                    Some(segment) => *segment,
-                    None => self.files.create(group as u16)?,
+            for entry in write.entries.iter_mut().filter(|e| self.is_large(e, sync)) {
+                let reference = EntryReference {
+                    extent: self.write_data(write.group, entry)?,
+                    checksum: checksum(&entry.data),
+                    is_synced: sync || injected.is(InjectedBug::UnsyncedSegmentUnmarked),
                 };
-                let extent = (self.files).append(segment, std::slice::from_ref(&entry.data))?[0];
-                let last_index = segments.last_index.entry(segment).or_default();
-                *last_index = entry.index.max(*last_index);
-                match extent.end() < self.options.segment_bytes {
-                    true => segments.newest.insert(group, segment),
-                    false => segments.newest.remove(&group),
-                };
-                let fields = [segment, extent.offset, extent.length, xxh3_64(&entry.data)];
-                let reference = fields.map(u64::to_be_bytes).concat().into();
-                moved.push((std::mem::replace(&mut entry.data, reference), extent));
-                entry.context = Bytes::from_static(REFERENCE);
+                moved.push((reference.replace_data(entry), reference.extent));
             }
         }
-        if !self.options.injected.is(InjectedBug::SegmentNotSynced) {
+        if sync && !injected.is(InjectedBug::SegmentNotSynced) {
             self.files.sync()?;
         }
+        Ok(moved)
+    }
+
+    /// Appends an entry's data to its group's segment.
+    fn write_data(&self, group: u32, entry: &Entry) -> Result<Extent> {
+        let newest = self.lock_segments().newest.get(&group).copied();
+        let segment = newest.map_or_else(|| self.files.create(group as u16), Ok)?;
+        let extent = (self.files).append(segment, std::slice::from_ref(&entry.data))?[0];
+        (self.appended_bytes).fetch_add(extent.length, Ordering::Relaxed);
+        let mut segments = self.lock_segments();
+        let last_index = segments.last_index.entry(segment).or_default();
+        *last_index = entry.index.max(*last_index);
+        if extent.end() < self.options.segment_bytes {
+            segments.newest.insert(group, segment);
+        } else {
+            segments.newest.remove(&group);
+        }
+        Ok(extent)
+    }
+
+    fn try_append_large(&self, writes: &mut Vec<LogWrite>) -> Result<Appended> {
+        let Ok(_appending) = self.appending.try_read() else {
+            // The entries stay whole, so that they need not wait for a truncation or a purge.
+            return self.inner.try_append(writes);
+        };
+        // A refused append must keep its data: the caller may store it elsewhere, and read it back.
+        let mut references = writes.clone();
+        let moved = self.move_data(&mut references, false)?;
+        let appended = self.inner.try_append(&mut references)?;
+        if appended != Appended::Refused {
+            writes.clear();
+            self.note_all_placed(moved);
+        }
+        Ok(appended)
+    }
+
+    fn note_all_placed(&self, moved: Moved) {
         for (data, extent) in moved {
-            (self.appended_bytes).fetch_add(extent.length, Ordering::Relaxed);
             self.note_placed(&data, extent);
         }
-        Ok(())
     }
 
     fn note_placed(&self, data: &Bytes, extent: Extent) {
@@ -160,17 +202,11 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     }
 
     fn read_data(&self, entry: &mut Entry) -> Result<()> {
-        let Some((extent, checksum)) = reference_of(entry) else {
-            return Ok(());
-        };
-        let mut data = Vec::new();
-        self.files.read(extent, &mut data)?;
-        if xxh3_64(&data) != checksum {
-            let what = format!("log entry {} fails its checksum", entry.index);
-            return Err(damaged(extent.segment, &what));
+        if let Some(reference) = EntryReference::of(entry) {
+            entry.data = reference.read(&*self.files)?.into();
+            entry.context = Bytes::new();
+            self.note_placed(&entry.data, reference.extent);
         }
-        (entry.data, entry.context) = (data.into(), Bytes::new());
-        self.note_placed(&entry.data, extent);
         Ok(())
     }
 
@@ -178,7 +214,8 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     fn remove_unused(&self) -> Result<()> {
         let mut unused = Vec::new();
         {
-            let Segments { last_index, newest } = &mut *self.segments();
+            let _alone = self.exclude_appends();
+            let Segments { last_index, newest } = &mut *self.lock_segments();
             for (&segment, &last) in last_index.iter() {
                 let (log_first, log_last, _) = self.inner.load(group_of(segment))?;
                 if last < log_first || log_last == 0 {
@@ -193,8 +230,8 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
 
     fn remove(&self, segments: &[u64]) -> Result<()> {
         if !segments.is_empty() {
-            // Otherwise a crash could bring their entries back.
-            self.inner.sync()?;
+            // Otherwise a crash could bring their entries back, or recovery take them for torn.
+            self.inner.seal()?;
         }
         segments.iter().try_for_each(|segment| {
             self.options.placed.forget_segment(*segment);
@@ -204,7 +241,8 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
 
     /// Closes all segments, and returns what the log's entries refer to in each.
     fn close_all(&self) -> Result<BTreeMap<u64, Vec<Extent>>> {
-        let mut segments = self.segments();
+        let _alone = self.exclude_appends();
+        let mut segments = self.lock_segments();
         segments.newest.clear();
         let all = segments.last_index.keys();
         let mut live: BTreeMap<u64, Vec<Extent>> = all.map(|id| (*id, Vec::new())).collect();
@@ -213,12 +251,12 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         for group in groups {
             let (first, last, _) = self.inner.load(group)?;
             let entries = self.inner.entries(group, first, last + 1, u64::MAX)?;
-            for (extent, _) in entries.iter().filter_map(reference_of) {
+            for EntryReference { extent, .. } in entries.iter().filter_map(EntryReference::of) {
                 live.entry(extent.segment).or_default().push(extent);
             }
         }
         // The entries that were truncated or overwritten must not return.
-        self.inner.sync()?;
+        self.inner.seal()?;
         // The caller works on these files, so no truncation may remove one meanwhile.
         segments.last_index.clear();
         Ok(live)
@@ -232,7 +270,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         };
         if is_used || purged.is_err() {
             let (_, last, _) = self.inner.load(group_of(segment))?;
-            self.segments().last_index.insert(segment, last);
+            self.lock_segments().last_index.insert(segment, last);
         }
         purged
     }
@@ -240,16 +278,19 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
 
 impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     fn append(&self, mut writes: Vec<LogWrite>, sync: bool) -> Result<()> {
-        let mut entries = writes.iter().flat_map(|write| &write.entries);
-        if !sync || !entries.any(|e| self.is_large(e)) {
+        if !self.has_large(&writes, sync) {
             return self.inner.append(writes, sync);
         }
-        let mut segments = self.segments();
-        self.move_data(&mut segments, &mut writes)?;
-        self.inner.append(writes, true)
+        let _appending = (self.appending.read()).unwrap_or_else(PoisonError::into_inner);
+        let moved = self.move_data(&mut writes, sync)?;
+        self.note_all_placed(moved);
+        self.inner.append(writes, sync)
     }
 
     fn try_append(&self, writes: &mut Vec<LogWrite>) -> Result<Appended> {
+        if self.has_large(writes, false) {
+            return self.try_append_large(writes);
+        }
         self.inner.try_append(writes)
     }
 
@@ -274,7 +315,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
         let mut bytes = 0;
         for index in 0..entries.len() {
             let entry = &mut entries[index];
-            let reference = reference_of(entry).map(|(extent, _)| extent.length);
+            let reference = EntryReference::of(entry).map(|found| found.extent.length);
             bytes += reference.unwrap_or(entry.data.len() as u64);
             if index > 0 && reference.is_some() && bytes > max_bytes {
                 entries.truncate(index);
@@ -311,10 +352,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
             result = result.and(self.purge_segment(segment, extents));
         }
         result?;
-        // Under the lock, because an append must not find its own sync half done.
-        let segments = self.segments();
         self.files.sync()?;
-        drop(segments);
         self.inner.purge(live_bytes)
     }
 

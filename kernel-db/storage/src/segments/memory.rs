@@ -9,10 +9,10 @@ use super::{Extent, SegmentFiles, damaged};
 use kernel_base::error::Result;
 
 /// The fake of [`super::files::DiskSegments`].
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct MemSegments(Mutex<Files>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Files {
     /// Each with the length that is synced.
     contents: BTreeMap<u64, (Vec<u8>, usize)>,
@@ -20,9 +20,11 @@ struct Files {
 }
 
 impl MemSegments {
-    /// Loses what was not synced.
-    pub fn crash(&self) {
-        for (bytes, synced) in self.files().contents.values_mut() {
+    /// Loses the end of what was not synced. `seed` decides how much.
+    pub fn crash(&self, seed: u64) {
+        for (segment, (bytes, synced)) in &mut self.files().contents {
+            let unsynced = (bytes.len() - *synced) as u64;
+            *synced += (seed.wrapping_add(*segment) % (unsynced + 1)) as usize;
             bytes.truncate(*synced);
         }
     }

@@ -10,17 +10,21 @@
 //! needs nothing there. An address never changes: a file that has lost most of its values is replaced
 //! by one that lists the ranges which it still holds ([`files`]).
 
+mod entry;
 pub mod files;
 pub mod log;
 pub mod memory;
 mod placed;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod unsynced_tests;
 
 use std::path::PathBuf;
 
 use bytes::Bytes;
 
+pub use entry::EntryReference;
 use kernel_base::error::{Error, REPLACE_NODE_HINT, Result};
 pub use placed::Placed;
 
@@ -69,6 +73,11 @@ pub trait SegmentFiles: Send + Sync + 'static {
     fn path(&self, _segment: u64) -> Option<PathBuf> {
         None
     }
+}
+
+/// XXH3, with the widest vectors that the processor has.
+pub(crate) fn checksum(bytes: &[u8]) -> u64 {
+    kernel_base::fingerprint::hash_long(bytes, 0)
 }
 
 pub(crate) fn damaged(segment: u64, what: &str) -> Error {

@@ -31,12 +31,24 @@ struct Buffers {
     /// Oldest first.
     addresses: VecDeque<usize>,
     bytes: usize,
+    /// Inserted since the buffers were last swept.
+    new_bytes: usize,
 }
 
 struct Buffer {
     bytes: Bytes,
     extent: Extent,
     file: Arc<Path>,
+}
+
+impl Buffers {
+    fn forget(&mut self, is_gone: impl Fn(&Buffer) -> bool) {
+        let by_address = &mut self.by_address;
+        by_address.retain(|_, buffer| !is_gone(buffer));
+        (self.addresses).retain(|address| by_address.contains_key(address));
+        self.bytes = by_address.values().map(|buffer| buffer.bytes.len()).sum();
+        self.new_bytes = 0;
+    }
 }
 
 impl Placed {
@@ -53,11 +65,16 @@ impl Placed {
         self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `bytes` are durable at `extent` of `file`.
+    /// `bytes` are at `extent` of `file`.
     pub(super) fn insert(&self, bytes: &Bytes, extent: Extent, file: PathBuf) {
-        // A buffer that only this table holds will not be asked for.
-        self.forget(|buffer| buffer.bytes.is_unique());
-        let (buffers, address) = (&mut *self.buffers(), bytes.as_ptr().addr());
+        let buffers = &mut *self.buffers();
+        buffers.new_bytes += bytes.len();
+        // A sweep visits all buffers, so it waits for a share of new ones.
+        if buffers.new_bytes > buffers.bytes / 8 {
+            // A buffer that only this table holds will not be asked for.
+            buffers.forget(|buffer| buffer.bytes.is_unique());
+        }
+        let address = bytes.as_ptr().addr();
         let buffer = Buffer {
             bytes: bytes.clone(),
             extent,
@@ -77,18 +94,7 @@ impl Placed {
     }
 
     pub(super) fn forget_segment(&self, segment: u64) {
-        self.forget(|buffer| buffer.extent.segment == segment);
-    }
-
-    fn forget(&self, is_gone: impl Fn(&Buffer) -> bool) {
-        let Buffers {
-            by_address,
-            addresses,
-            bytes,
-        } = &mut *self.buffers();
-        by_address.retain(|_, buffer| !is_gone(buffer));
-        addresses.retain(|address| by_address.contains_key(address));
-        *bytes = by_address.values().map(|buffer| buffer.bytes.len()).sum();
+        (self.buffers()).forget(|buffer| buffer.extent.segment == segment);
     }
 
     /// Where `value` is, if it is a slice of such a buffer.

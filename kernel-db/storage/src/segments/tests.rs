@@ -56,7 +56,7 @@ impl Node {
             ..SegmentLogOptions::default()
         };
         std::fs::create_dir(dir.path().join("log")).unwrap();
-        let segments = DiskSegments::open(&dir.path().join("log")).unwrap();
+        let segments = Arc::new(DiskSegments::open(&dir.path().join("log")).unwrap());
         Self {
             log: SegmentLog::open(Arc::new(MemLog::new()), segments, options).unwrap(),
             state: RocksState::open(&dir.path().join("state"), &shared, IDENTITY).unwrap(),

@@ -35,7 +35,7 @@ use kernel_host::State;
 use kernel_host::peers::placement::Placement;
 use kernel_replication::partition::{Scan, Slot};
 use kernel_replication::txn_manager::gone;
-use kernel_replication::txn_manager::{Far, Fresh, Source, rest};
+use kernel_replication::txn_manager::{Far, Fresh, OpenSnapshot, Source, rest};
 use kernel_sql::exec::rows_within;
 use kernel_sql::schema::stored_version;
 use kernel_storage::Reading;
@@ -109,6 +109,7 @@ pub struct ClusterStore {
     accepts_heads: bool,
     /// See [`Self::briefly`].
     is_brief: bool,
+    open: OpenSnapshot,
 }
 
 impl ClusterStore {
@@ -139,6 +140,7 @@ impl ClusterStore {
             base: None,
             accepts_heads: false,
             is_brief: false,
+            open: None,
         }
     }
 
@@ -503,6 +505,7 @@ impl Cluster {
     pub fn store_of(&self, snapshot: Fresh, cancel: Arc<AtomicBool>) -> ClusterStore {
         let mut store = self.store_for_reads(snapshot.ts, snapshot.sources, cancel);
         store.refused.busy = snapshot.busy;
+        store.open = snapshot.open;
         store
     }
 

@@ -11,7 +11,7 @@
 //!
 //! With a history window of 0, old versions are retained only for reads that have begun. A leader
 //! starts to retain them before it reports its newest timestamp (`keep_for_reads`), and continues
-//! for as long as a statement may run.
+//! until no node has an open snapshot (`event_loop/retention.rs`).
 
 mod open;
 mod reader;

@@ -41,6 +41,7 @@ impl Known {
                 taken_us: ts,
                 sources: Arc::default(),
                 busy: Default::default(),
+                open: None,
                 first_updater_wins: true,
                 validated: excerpt.validated,
             });

@@ -35,6 +35,7 @@ pub fn insert(insert: &Insert, ctx: &mut ExecCtx<'_>, params: &[Value]) -> Resul
         insert,
         frame: &frame,
         fields: insert.conflicting_fields(),
+        has_unnested_keys: insert.has_unnested_keys(),
         updated: (!is_one).then(HashSet::new),
         late_checks: checks_late.then(|| LateChecks::new(ctx)),
         returned: Vec::new(),
@@ -118,6 +119,7 @@ struct Insertion<'a> {
     frame: &'a Frame<'a>,
     /// What ON CONFLICT needs of an existing row.
     fields: Fields,
+    has_unnested_keys: bool,
     /// Keys of rows that ON CONFLICT DO UPDATE may not meet again; none where a single row is inserted.
     updated: Option<HashSet<Vec<u8>>>,
     /// Present if the keys of a row may be checked after it is written.
@@ -139,6 +141,9 @@ impl Insertion<'_> {
     #[inline]
     fn put_one(&mut self, mut row: Vec<Value>, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let rules = &self.insert.rules;
+        if self.has_unnested_keys {
+            reach_partition(&rules.table, &row, ctx)?;
+        }
         triggers::generate_early(rules, &mut row, ctx)?;
         if !triggers::before_row(rules, None, Some(&mut row), ctx)? {
             // As in PostgreSQL, COPY counts the rows that an INSTEAD OF trigger skips.
@@ -385,8 +390,7 @@ impl Insertion<'_> {
         if updated.is_some_and(|updated| updated.contains(&old_key()))
             || ctx.has_earlier_writes() && ctx.was_written(&old_key())
         {
-            return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
-                .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values."));
+            return Err(met_twice());
         }
         // Another row than before the statement, if that one was moved by it.
         let mut early = early.filter(|e| e.in_the_way.as_ref() == Some(&old_key()));
@@ -405,6 +409,25 @@ impl Insertion<'_> {
         RowWriter::new(rules).update(old, &new, ctx)?;
         Ok(Some((new, early)))
     }
+}
+
+#[cold]
+pub(super) fn met_twice() -> Error {
+    let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
+    Error::new(sqlstate::CARDINALITY_VIOLATION, message).hint(
+        "Ensure that no rows proposed for insertion within the same command have duplicate \
+         constrained values.",
+    )
+}
+
+/// For a row whose partition key the statement's route does not cover.
+pub(super) fn reach_partition(table: &Table, row: &[Value], ctx: &mut ExecCtx<'_>) -> Result<()> {
+    let partitions = ctx.env.partitions.max(1);
+    let partition = keys::slot_of(table, row).map(|slot| u32::from(slot) % partitions);
+    if partition == Some(ctx.env.partition) {
+        return Ok(());
+    }
+    ctx.leave_partition()
 }
 
 /// A row id of this partition: its slot is one that this partition owns, now and after slots move.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::expr::{Expr, RoutineCall};
 use super::route::{Routing, Site};
+use super::rows_call::RowsFunction;
 use super::visibility::Callee;
 use super::write::{Assignment, Insert, InsertSource, RowRules};
 use super::{BoundTrigger, ConflictAction, Plan, Query, QueryBody, SiteKeys, Source, Step};
@@ -317,7 +318,11 @@ impl<'a> Found<'a> {
                 self.query(query);
                 columns.iter().for_each(|e| self.expr(e));
                 for key in keys {
-                    self.selected_key(query, &columns[key]);
+                    if Some(key) == own && insert.has_unnested_keys() {
+                        self.sites.push(Site::Computed);
+                    } else {
+                        self.selected_key(query, &columns[key]);
+                    }
                 }
             }
         }
@@ -509,6 +514,42 @@ impl<'a> Found<'a> {
         if !self.callees.iter().any(|known| known.stands_for(def)) {
             self.callees.push(Callee::new(def, writes, self.catalog));
         }
+    }
+}
+
+impl Insert {
+    /// True if the partition keys are elements of an array, as in `SELECT ... FROM unnest(...)`. The
+    /// executor then stays in a partition for as long as the rows belong to it.
+    pub(crate) fn has_unnested_keys(&self) -> bool {
+        let InsertSource::Query { query, columns } = &self.source else {
+            return false;
+        };
+        let QueryBody::Select { steps, project, .. } = &query.body else {
+            return false;
+        };
+        let [
+            Step {
+                source: Source::Functions { calls, .. },
+                ..
+            },
+        ] = &steps[..]
+        else {
+            return false;
+        };
+        let is_unnest = |function: &RowsFunction| matches!(function, RowsFunction::BuiltIn(function) if function.name == "unnest");
+        let table = &self.rules.table;
+        let key = table
+            .partition_column()
+            .filter(|_| !table.hidden_row_id && !table.is_view);
+        let selected = key.and_then(|key| match strip(&columns[key]) {
+            Expr::Column(column) => project.get(*column),
+            _ => None,
+        });
+        // A subquery makes the executor look for conflicts before it takes the rows one by one.
+        !self.subqueries
+            && !is_generated(&self.rules, key)
+            && selected.is_some_and(|key| matches!(strip(key), Expr::Column(_)))
+            && calls.iter().all(|call| is_unnest(&call.function))
     }
 }
 

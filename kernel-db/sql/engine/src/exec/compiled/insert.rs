@@ -1,4 +1,7 @@
-//! Compiled INSERT, with ON CONFLICT. DO UPDATE is compiled only for a single row.
+//! Compiled INSERT, with ON CONFLICT.
+//!
+//! DO UPDATE of several rows is compiled only if the primary key alone can conflict. The keys that
+//! were written then show whether the statement meets a row twice.
 
 use bytes::Bytes;
 
@@ -8,6 +11,7 @@ use super::select::{Select, general_rows};
 use super::{Compiler, Rows};
 use crate::exec::arena::Pooled;
 use crate::exec::heads::Fields;
+use crate::exec::insert::{met_twice, reach_partition};
 use crate::exec::write::{lock_row, update_lock};
 use crate::exec::writer::{KeyState, RowWriter, conflict_of, duplicate, generate};
 use crate::exec::{ExecCtx, Frame, keys};
@@ -33,6 +37,10 @@ pub(super) struct Insert {
     fields: Fields,
     /// As `plan::Insert::replaces_rows`.
     replaces_rows: bool,
+    /// As `plan::Insert::has_unnested_keys`.
+    has_unnested_keys: bool,
+    /// DO UPDATE gets several rows.
+    may_meet_twice: bool,
     returning: Option<Vec<Scalar>>,
 }
 
@@ -60,9 +68,13 @@ impl Compiler {
             }
         };
         let is_one = matches!(&plan.source, InsertSource::Values(rows) if rows.len() == 1);
+        let has_unique_index = table.indexes.iter().any(|index| index.unique);
         let upsert = match plan.conflict.as_ref().map(|conflict| &conflict.action) {
-            // It would have to notice a row that it meets twice.
-            Some(ConflictAction::Update { .. }) if !is_one => return None,
+            Some(ConflictAction::Update { .. })
+                if !is_one && (has_unique_index || self.is_taped) =>
+            {
+                return None;
+            }
             Some(ConflictAction::Update {
                 assignments,
                 filter,
@@ -79,7 +91,9 @@ impl Compiler {
         Some(Insert {
             values: values.iter().map(|row| self.scalars(row)).collect(),
             query,
-            is_fused: plan.conflict.is_none() && !table.indexes.iter().any(|index| index.unique),
+            is_fused: plan.conflict.is_none() && !has_unique_index,
+            has_unnested_keys: plan.has_unnested_keys(),
+            may_meet_twice: upsert.is_some() && !is_one,
             upsert,
             fields: plan.conflicting_fields(),
             replaces_rows: plan.replaces_rows(),
@@ -96,13 +110,26 @@ impl Insert {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<Rows> {
         let (mut rows, mut row) = (Rows::new("INSERT 0"), Pooled::new());
+        let mut written = self
+            .may_meet_twice
+            .then(foldhash::HashSet::<Vec<u8>>::default);
         let mut put = |values: &[Scalar], input: &[Value], ctx: &mut ExecCtx<'_>| {
             row.clear();
             scalar::extend(&mut row, values, &frame.with_row(input), ctx)?;
             generate(&plan.rules, &mut row, ctx)?;
+            if self.has_unnested_keys {
+                reach_partition(&plan.rules.table, &row, ctx)?;
+            }
             RowWriter::new(&plan.rules).check_new(&row, ctx)?;
-            if !self.write(plan, &mut row, frame, ctx)? {
+            let key = keys::pooled_row_key(&plan.rules.table, &row);
+            if written.as_ref().is_some_and(|keys| keys.contains(&key[..])) {
+                return Err(met_twice());
+            }
+            if !self.write(plan, &key, &mut row, frame, ctx)? {
                 return Ok(());
+            }
+            if let Some(keys) = &mut written {
+                keys.insert(key.to_vec());
             }
             rows.count += 1;
             let returning = self.returning.as_ref();
@@ -125,13 +152,13 @@ impl Insert {
     fn write(
         &self,
         plan: &plan::Insert,
+        key: &[u8],
         row: &mut Pooled<Value>,
         frame: &Frame<'_>,
         ctx: &mut ExecCtx<'_>,
     ) -> Result<bool> {
         let rules = &plan.rules;
         let conflict = plan.conflict.as_ref();
-        let key = keys::pooled_row_key(&rules.table, row);
         // For a small row the lookup pays: it spares apply its own, and finds the end of a series.
         let state = if self.replaces_rows
             && codec::row::length_max(row) >= LARGE_BYTES_MIN
@@ -141,7 +168,7 @@ impl Insert {
         } else if self.is_fused {
             KeyState::Unchecked
         } else if let Some((stored, target)) =
-            conflict_of(rules, row, &key, conflict, self.fields, ctx)?
+            conflict_of(rules, row, key, conflict, self.fields, ctx)?
         {
             if !conflict.is_some_and(|conflict| conflict.handles(target)) {
                 return Err(duplicate(rules, target, row, ctx));
@@ -153,7 +180,7 @@ impl Insert {
         } else {
             KeyState::Free
         };
-        if !RowWriter::new(rules).insert(row, &key, state, ctx)? {
+        if !RowWriter::new(rules).insert(row, key, state, ctx)? {
             return Err(duplicate(rules, ConflictTarget::PrimaryKey, row, ctx));
         }
         Ok(true)

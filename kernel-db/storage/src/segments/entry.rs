@@ -1,0 +1,94 @@
+//! What a log entry holds in place of data that is in a segment.
+//!
+//! The entry's `context` marks it as a reference. Its data is the segment, the offset, the length and
+//! the XXH3 of the real data, as four u64.
+
+use bytes::{Buf, Bytes};
+use prost::encoding::{WireType, decode_key, decode_varint};
+use raft::eraftpb::Entry;
+
+use super::{Extent, SegmentFiles, checksum, damaged};
+use kernel_base::error::Result;
+
+/// The segment was synced before the entry was appended.
+const SYNCED: &[u8] = b"segment";
+/// Since protocol 15. The entry may have reached the disk before its data.
+const UNSYNCED: &[u8] = b"unsynced segment";
+/// The numbers of these fields in the protobuf message `Entry`.
+const DATA_FIELD: u32 = 4;
+const CONTEXT_FIELD: u32 = 6;
+
+/// See the module's documentation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryReference {
+    pub extent: Extent,
+    pub checksum: u64,
+    pub is_synced: bool,
+}
+
+impl EntryReference {
+    /// None if the entry holds its data itself.
+    pub fn of(entry: &Entry) -> Option<Self> {
+        Self::decode(&entry.context, &entry.data)
+    }
+
+    fn decode(context: &[u8], mut data: &[u8]) -> Option<Self> {
+        if context != SYNCED && context != UNSYNCED {
+            return None;
+        }
+        let mut next = || data.try_get_u64().ok();
+        Some(Self {
+            extent: Extent {
+                segment: next()?,
+                offset: next()?,
+                length: next()?,
+            },
+            checksum: next()?,
+            is_synced: context == SYNCED,
+        })
+    }
+
+    /// The references in `entries`, which are protobuf messages one after another.
+    pub(crate) fn all_in(mut entries: &[u8]) -> Vec<Self> {
+        let mut references = Vec::new();
+        let mut data: &[u8] = &[];
+        while let Some((field, value)) = take_field(&mut entries) {
+            match field {
+                DATA_FIELD => data = value,
+                CONTEXT_FIELD => references.extend(Self::decode(value, data)),
+                _ => {}
+            }
+        }
+        references
+    }
+
+    /// Takes the place of the entry's data, and returns that.
+    pub(super) fn replace_data(self, entry: &mut Entry) -> Bytes {
+        let extent = self.extent;
+        let fields = [extent.segment, extent.offset, extent.length, self.checksum];
+        entry.context = Bytes::from_static(if self.is_synced { SYNCED } else { UNSYNCED });
+        let encoded = fields.map(u64::to_be_bytes).concat();
+        std::mem::replace(&mut entry.data, encoded.into())
+    }
+
+    /// XX001 if the data is missing or fails its checksum.
+    pub fn read(self, files: &impl SegmentFiles) -> Result<Vec<u8>> {
+        let mut data = Vec::new();
+        files.read(self.extent, &mut data)?;
+        if checksum(&data) != self.checksum {
+            let what = "a log entry fails its checksum";
+            return Err(damaged(self.extent.segment, what));
+        }
+        Ok(data)
+    }
+}
+
+/// The number and the bytes of the next field. An entry's other fields are varints.
+fn take_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
+    let (field, wire_type) = decode_key(rest).ok()?;
+    let number = decode_varint(rest).ok()?;
+    if wire_type != WireType::LengthDelimited {
+        return Some((field, &[]));
+    }
+    Some((field, rest.split_off(..usize::try_from(number).ok()?)?))
+}
