@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
-use dbfs::{FileSystem, Kind, NewUser, Tree};
+use anyhow::{Context, ensure};
+use dbfs::{BlockWriter, FileSystem, Kind, NewUser, Tree};
 use dbos_client::Client;
 use futures::future::try_join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -43,13 +43,14 @@ pub(crate) const DIRECTORY: &str = "/files";
 const WRITE_ONE_BUFFER: &str =
     "SELECT dbfs_write_many($1, $2, $3, $4, $5, array_fill($6::bytea, ARRAY[$7::int4]))";
 
-/// The calls that make up an operation on random blocks, or a walk over a tree.
+/// The calls that make up an operation on blocks, or a walk over a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Calls {
     /// A database gets a buffer for each block. A file system gets a `pread` or `pwrite` for each
     /// block, and a `stat` relative to the open directory for each entry.
     Usual,
-    /// Those of the paper's artifact. A database gets one buffer for all blocks. A file system
+    /// Those of the paper's artifact. A database gets one buffer for all random blocks, and each
+    /// sequential block in its own partition, so that only a block is atomic. A file system
     /// gets the calls of C++'s `fstream`, and a `stat` and an `opendir` of each entry's whole path.
     Paper,
 }
@@ -302,6 +303,7 @@ pub(crate) async fn prepare(
         return prepare_reads(run, shape, in_flight).await;
     }
     let mut operations_max = None;
+    let writers = Writers::default();
     let operation: Operation = match shape {
         Shape::Create => {
             run.make_directories().await?;
@@ -312,7 +314,14 @@ pub(crate) async fn prepare(
             operations_max = Some(create_for(&run, in_flight, fill_for).await?);
             delete(run.clone())
         }
-        Shape::SeqWrite | Shape::SeqRead => streams(run.clone(), shape, in_flight).await?,
+        Shape::SeqWrite if calls == Calls::Paper => {
+            fill_streams(&run, in_flight).await?;
+            block_writes(&run, in_flight, &writers).await?
+        }
+        Shape::SeqWrite | Shape::SeqRead => {
+            fill_streams(&run, in_flight).await?;
+            streams(run.clone(), shape, in_flight)
+        }
         Shape::Aggregate => {
             fill_tree(&run).await?;
             aggregate(run.clone())
@@ -332,6 +341,8 @@ pub(crate) async fn prepare(
             Shape::Delete => before - acknowledged,
             _ => before,
         };
+        let open = writers.take().into_iter().flatten();
+        try_join_all(open.map(BlockWriter::close)).await?;
         let found = run.files(shape, in_flight).await?;
         expect_equal("files", found.try_into()?, expected)?;
         run.remove().await
@@ -539,7 +550,7 @@ fn check_size(data: &[u8], size: usize) -> anyhow::Result<()> {
 
 /// Parallel files of a fixed length that operations go through from end to end, again and again.
 /// The files are dealt to the users in turn.
-async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Operation> {
+async fn fill_streams(run: &Run, in_flight: u32) -> anyhow::Result<()> {
     let layout = run.layout;
     let fill = async |stream: u32| {
         let (tree, path) = (run.tree(stream.into()), format!("/{stream}"));
@@ -551,7 +562,41 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
     let missing = u32::try_from(run.complete_streams(in_flight).await?)?..in_flight;
     stream::iter(missing.map(anyhow::Ok))
         .try_for_each_concurrent(FILL_STREAMS, &fill)
-        .await?;
+        .await
+}
+
+const STREAMS_EXHAUSTED: &str = "more operations in flight than streams";
+
+/// The writer of each stream, while no operation uses it.
+type Writers = Rc<RefCell<Vec<Option<BlockWriter>>>>;
+
+async fn block_writes(run: &Run, in_flight: u32, writers: &Writers) -> anyhow::Result<Operation> {
+    let layout = run.layout;
+    for stream in 0..in_flight {
+        let writer = run
+            .tree(stream.into())
+            .block_writer(&format!("/{stream}"))
+            .await?;
+        writers.borrow_mut().push(Some(writer));
+    }
+    let writers = Rc::clone(writers);
+    let free = (0..in_flight as usize).map(|stream| (stream, layout.first_block()));
+    let step = async move |n, (stream, block): &mut (usize, u64)| {
+        let at = (*block as usize * layout.block) as i64;
+        *block = (*block + layout.request) % layout.blocks;
+        let writer = writers.borrow_mut()[*stream].take();
+        let mut writer = writer.context("a stream's last write was cancelled")?;
+        let written = writer
+            .write(at, &vec![n as u8; layout.request_bytes()])
+            .await;
+        writers.borrow_mut()[*stream] = Some(writer);
+        Ok(written?)
+    };
+    Ok(on_slots(free.collect(), STREAMS_EXHAUSTED, step))
+}
+
+fn streams(run: Run, shape: Shape, in_flight: u32) -> Operation {
+    let layout = run.layout;
     let free = (0..in_flight).map(|stream| (stream, layout.first_block()));
     let free: Vec<(u32, u64)> = free.collect();
     let step = async move |n, (stream, block): &mut (u32, u64)| {
@@ -565,8 +610,7 @@ async fn streams(run: Run, shape: Shape, in_flight: u32) -> anyhow::Result<Opera
         tree.write(&path, at, &vec![n as u8; bytes]).await?;
         Ok(())
     };
-    let exhausted = "more operations in flight than streams";
-    Ok(on_slots(free, exhausted, step))
+    on_slots(free, STREAMS_EXHAUSTED, step)
 }
 
 fn aggregate(run: Run) -> Operation {

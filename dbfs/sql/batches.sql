@@ -1,4 +1,19 @@
--- The new inodes that a mount with --write-back has collected.
+-- The new inodes and the changes of names that a mount with --write-back has collected.
+
+-- Locks a directory and returns its path, or NULL if it is gone.
+CREATE OR REPLACE FUNCTION fs.lock_folder(in_home int8, in_user text, in_directory int8)
+RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    folder text := '/';
+BEGIN
+    IF in_directory <> -1 THEN
+        SELECT fs.child_path(parent, name) INTO folder FROM directory
+            WHERE home = in_home AND file_id = in_directory AND user_name = in_user AND kind = 0
+              AND NOT starts_with(parent, '~') FOR NO KEY UPDATE;
+    END IF;
+    RETURN folder;
+END
+$$;
 
 -- Creates inodes in their order, with the attributes that programs have seen. Element n of each array up
 -- to in_changed belongs to one inode. The last three arrays describe the directories that existed before:
@@ -25,12 +40,7 @@ BEGIN
     FOR n IN 1 .. cardinality(in_inodes) LOOP
         IF in_directories[n] IS DISTINCT FROM above THEN
             above := in_directories[n];
-            folder := '/';
-            IF above <> -1 THEN
-                SELECT fs.child_path(parent, name) INTO folder FROM directory
-                    WHERE home = in_home AND file_id = above AND user_name = in_user AND kind = 0
-                      AND NOT starts_with(parent, '~') FOR NO KEY UPDATE;
-            END IF;
+            folder := fs.lock_folder(in_home, in_user, above);
         END IF;
         inode := in_inodes[n];
         stored_as := CASE WHEN folder IS NOT NULL THEN in_names[n] END;
@@ -68,5 +78,67 @@ BEGIN
                 WHERE home = in_home AND file_id = above AND user_name = in_user;
         END IF;
     END LOOP;
+END
+$$;
+
+-- Renames and unlinks stored files in their order, and then calls fs.store_batch with the remaining
+-- arguments. The file in_files[n] has the name in_old_names[n] in in_sources[n]. It is unlinked if
+-- in_targets[n] is NULL. Otherwise it gets in_new_names[n] there, which is free or belongs to the file
+-- in_replaced[n]. If the mount has lost its leases, a change may no longer fit. It is then left out, and
+-- its file is returned without a name.
+--
+-- The epoch is read without the tree's lock. That is safe because the mount's claims keep other clients
+-- from opening the files, so each open precedes the read.
+CREATE OR REPLACE FUNCTION fs.store_names_and_batch(
+    in_home int8, in_user text, in_files int8[], in_sources int8[], in_old_names text[], in_targets int8[],
+    in_new_names text[], in_replaced int8[], in_moved_at timestamptz[],
+    in_block_size int4, in_directories int8[], in_names text[], in_inodes int8[], in_modes int4[], in_uids int8[],
+    in_gids int8[], in_devices int8[], in_links int4[], in_versions int8[], in_data bytea[], in_created timestamptz[],
+    in_accessed timestamptz[], in_accessed_ns int4[], in_modified timestamptz[], in_modified_ns int4[],
+    in_changed timestamptz[], in_touched int8[], in_touched_at timestamptz[], in_subdirectories int4[])
+RETURNS TABLE (inode int8, stored_as text) LANGUAGE plpgsql AS $$
+DECLARE
+    current    int8;
+    source     int8;
+    target     int8;
+    folder     text;
+    new_folder text;
+    taken      int8;
+BEGIN
+    SELECT epoch INTO current FROM fs.tree WHERE home = in_home AND user_name = in_user;
+    FOR n IN 1 .. cardinality(in_files) LOOP
+        inode := in_files[n];
+        IF in_sources[n] IS DISTINCT FROM source THEN
+            source := in_sources[n];
+            folder := fs.lock_folder(in_home, in_user, source);
+        END IF;
+        PERFORM 1 FROM directory WHERE home = in_home AND user_name = in_user AND parent = folder
+                                   AND name = in_old_names[n] AND file_id = inode AND kind <> 0 FOR UPDATE;
+        IF NOT FOUND THEN
+            RETURN NEXT;
+            CONTINUE;
+        ELSIF in_targets[n] IS NULL THEN
+            PERFORM fs.remove_name(in_home, in_user, folder, in_old_names[n], current);
+            CONTINUE;
+        ELSIF in_targets[n] IS DISTINCT FROM target THEN
+            target := in_targets[n];
+            new_folder := fs.lock_folder(in_home, in_user, target);
+        END IF;
+        SELECT file_id INTO taken FROM directory
+            WHERE home = in_home AND user_name = in_user AND parent = new_folder AND name = in_new_names[n] FOR UPDATE;
+        IF taken = in_replaced[n] THEN
+            PERFORM fs.remove_name(in_home, in_user, new_folder, in_new_names[n], current);
+        ELSIF taken IS NOT NULL OR new_folder IS NULL THEN
+            RETURN NEXT;
+            CONTINUE;
+        END IF;
+        UPDATE directory SET parent = new_folder, name = in_new_names[n], changed_at = in_moved_at[n],
+                             revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_old_names[n];
+    END LOOP;
+    RETURN QUERY SELECT * FROM fs.store_batch(
+        in_home, in_user, in_block_size, in_directories, in_names, in_inodes, in_modes, in_uids, in_gids, in_devices,
+        in_links, in_versions, in_data, in_created, in_accessed, in_accessed_ns, in_modified, in_modified_ns, in_changed,
+        in_touched, in_touched_at, in_subdirectories);
 END
 $$;

@@ -163,26 +163,25 @@ BEGIN
 END
 $$;
 
--- As fs.store_parallel, for bytes within one block. It touches only that block's partition. Returns
--- the number of new blocks.
-CREATE OR REPLACE FUNCTION fs.store_in_parallel_block(in_inode int8, in_block_size int4, in_start int8, in_data bytea)
-RETURNS int4 LANGUAGE plpgsql AS $$
+-- As fs.store_parallel, for bytes within the one block that has the key in_key. It touches only that
+-- block's partition. Returns the number of new blocks.
+CREATE OR REPLACE FUNCTION fs.store_in_parallel_block(in_key int8, in_inode int8, in_block_size int4, in_start int8,
+                                                      in_data bytea) RETURNS int4 LANGUAGE plpgsql AS $$
 DECLARE
     block int8 := in_start / in_block_size;
-    edge  int8 := dbfs_block_key(in_inode, block);
     at    int4 := in_start % in_block_size;
 BEGIN
     IF octet_length(in_data) = in_block_size THEN
-        UPDATE parallel_file SET data = in_data WHERE block_key = edge AND file_id = in_inode AND block_no = block;
+        UPDATE parallel_file SET data = in_data WHERE block_key = in_key AND file_id = in_inode AND block_no = block;
     ELSE
         UPDATE parallel_file SET data = fs.patched_block(data, at, in_data)
-            WHERE block_key = edge AND file_id = in_inode AND block_no = block;
+            WHERE block_key = in_key AND file_id = in_inode AND block_no = block;
     END IF;
     IF FOUND THEN
         RETURN 0;
     END IF;
     INSERT INTO parallel_file (block_key, file_id, block_no, data)
-        VALUES (edge, in_inode, block, decode(repeat('00', at), 'hex') || in_data);
+        VALUES (in_key, in_inode, block, decode(repeat('00', at), 'hex') || in_data);
     RETURN 1;
 END
 $$;
@@ -200,8 +199,10 @@ DECLARE
     added    int8;
     new_size int8;
     stored   int8;
+    old_size int8;  -- before the last write, if that is postponed
 BEGIN
     SELECT * INTO f FROM fs.lock_content(in_home, in_user, in_inode, in_mount);
+    PERFORM fs.end_claims(in_home, in_user, in_inode);
     IF f.kind = 1 THEN
         -- Access control admits parallel blocks only for a file that is parallel already.
         UPDATE directory SET kind = 2 WHERE home = in_home AND file_id = in_inode AND user_name = in_user;
@@ -221,19 +222,27 @@ BEGIN
         from_key := dbfs_block_key(in_inode, start / f.block_size);
         to_key := dbfs_block_key(in_inode, (stop - 1) / f.block_size);
         IF from_key = to_key THEN
-            added := fs.store_in_parallel_block(in_inode, f.block_size, start, in_data[n]);
+            added := fs.store_in_parallel_block(from_key, in_inode, f.block_size, start, in_data[n]);
         ELSE
             added := to_key - from_key + 1;
             IF stored IS NOT NULL AND start - start % f.block_size < new_size THEN
                 added := added - (SELECT count(*) FROM parallel_file
                                   WHERE block_key BETWEEN from_key AND to_key AND file_id = in_inode);
             END IF;
-            PERFORM fs.store_parallel(in_inode, f.block_size, new_size, start, in_data[n]);
+            IF n < cardinality(in_data) THEN
+                PERFORM fs.store_parallel(in_inode, f.block_size, new_size, start, in_data[n]);
+            ELSE
+                old_size := new_size;
+            END IF;
         END IF;
         stored := stored + added;
         new_size := greatest(new_size, stop);
     END LOOP;
     PERFORM fs.record_content(in_home, in_user, in_inode, 2, new_size, f.block_size, stored, in_modified);
+    -- The blocks come last, because each row that the gateway must fetch restarts the procedure.
+    IF old_size IS NOT NULL THEN
+        PERFORM fs.store_parallel(in_inode, f.block_size, old_size, start, in_data[cardinality(in_data)]);
+    END IF;
 END
 $$;
 
@@ -288,6 +297,8 @@ BEGIN
         RAISE EXCEPTION 'negative size' USING ERRCODE = '22023';
     ELSIF f.size <= in_size THEN
         RETURN true;
+    ELSIF f.kind = 2 THEN
+        PERFORM fs.end_claims(in_home, in_user, in_inode);
     END IF;
     keep := (in_size + f.block_size - 1) / f.block_size;
     tail := in_size % f.block_size;
@@ -331,6 +342,8 @@ BEGIN
     stop := least(in_stop, f.size);
     IF in_start >= stop THEN
         RETURN NULL;
+    ELSIF f.kind = 2 THEN
+        PERFORM fs.end_claims(in_home, in_user, in_inode);
     END IF;
     first := in_start / f.block_size;
     at := in_start % f.block_size;

@@ -201,6 +201,18 @@ BEGIN
 END
 $$;
 
+-- Detaches a file that has no other name. Returns false, with no change, for any other entry.
+CREATE OR REPLACE FUNCTION fs.detach_file(in_home int8, in_user text, in_parent text, in_name text, in_epoch int8)
+RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
+                         revision = coalesce(revision, 0) + 1
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
+          AND kind <> 0 AND coalesce(links, 1) <= 1;
+    RETURN FOUND;
+END
+$$;
+
 -- Removes an existing name, by path. The caller has locked the tree. A file that loses its last name
 -- is detached, and fs.collect deletes it when no mount has it open.
 CREATE OR REPLACE FUNCTION fs.remove_name(in_home int8, in_user text, in_parent text, in_name text, in_epoch int8)
@@ -209,11 +221,7 @@ DECLARE
     f    record;
     heir record;
 BEGIN
-    UPDATE directory SET parent = '~', name = fs.detached_name(in_epoch, file_id), links = 0, changed_at = now(),
-                         revision = coalesce(revision, 0) + 1
-        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
-          AND kind <> 0 AND coalesce(links, 1) <= 1;
-    IF FOUND THEN
+    IF fs.detach_file(in_home, in_user, in_parent, in_name, in_epoch) THEN
         RETURN;
     END IF;
     DELETE FROM directory WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name
@@ -257,6 +265,9 @@ DECLARE
     entry_kind int4;
 BEGIN
     SELECT path INTO folder FROM fs.touch_directory(in_home, in_user, in_directory);
+    IF NOT in_as_directory AND fs.detach_file(in_home, in_user, folder, in_name, current) THEN
+        RETURN;
+    END IF;
     SELECT kind INTO entry_kind FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
     IF NOT FOUND THEN
@@ -348,12 +359,21 @@ BEGIN
         SELECT path INTO new_folder FROM fs.touch_directory(in_home, in_user, in_new_directory);
     END IF;
     PERFORM fs.check_name(new_folder, in_new_name);
+    SELECT kind, file_id INTO target FROM directory
+        WHERE home = in_home AND user_name = in_user AND parent = new_folder AND name = in_new_name FOR UPDATE;
+    IF NOT FOUND AND in_how <> 'exchange' THEN
+        -- A file with one name moves to a free one.
+        UPDATE directory SET parent = new_folder, name = in_new_name, changed_at = now(), revision = coalesce(revision, 0) + 1
+            WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name
+              AND kind <> 0 AND coalesce(links, 1) <= 1;
+        IF FOUND THEN
+            RETURN;
+        END IF;
+    END IF;
     old_path := fs.child_path(folder, in_name);
     new_path := fs.child_path(new_folder, in_new_name);
     SELECT kind, file_id INTO source FROM directory
         WHERE home = in_home AND user_name = in_user AND parent = folder AND name = in_name FOR UPDATE;
-    SELECT kind, file_id INTO target FROM directory
-        WHERE home = in_home AND user_name = in_user AND parent = new_folder AND name = in_new_name FOR UPDATE;
     IF source.kind IS NULL OR (target.kind IS NULL AND in_how = 'exchange') THEN
         RAISE EXCEPTION 'no such file or directory: %', CASE WHEN source.kind IS NULL THEN old_path ELSE new_path END
             USING ERRCODE = '58P01';

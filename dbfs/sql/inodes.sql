@@ -1,4 +1,5 @@
--- Attributes, extended attributes and quotas. Each call is a single-partition transaction.
+-- Attributes, extended attributes and quotas. Each call is a single-partition transaction, unless it
+-- ends a claim of direct.sql.
 
 -- Sets the attributes that are not NULL. in_mode has only permission bits. A file can grow here.
 -- Returns false, with no change, if in_size is below the file's size: call fs.shrink first.
@@ -27,6 +28,8 @@ BEGIN
         RAISE EXCEPTION 'inode % is a directory', in_inode USING ERRCODE = 'FS021';
     ELSIF in_size < f.size THEN
         RETURN false;
+    ELSIF in_size > f.size AND f.kind = 2 THEN
+        PERFORM fs.end_claims(in_home, in_user, in_inode);
     END IF;
     UPDATE directory
         SET mode = coalesce((coalesce(mode, CASE WHEN kind = 0 THEN 16384 ELSE 32768 END) & 61440) | (in_mode & 4095), mode),

@@ -110,6 +110,7 @@ DECLARE
     f      record;  -- of NULLs if dbfs_write has to look
     folder text;
     file   text;
+    stored int8;
 BEGIN
     FOR n IN 1 .. cardinality(in_names) LOOP
         IF n = 1 OR in_names[n] <> file OR in_parents[n] <> folder THEN
@@ -121,6 +122,21 @@ BEGIN
                 RETURNING file_id, size, block_size::int8, revision INTO f;  -- int8, as what it is compared with
             IF f.revision IS NOT NULL THEN
                 PERFORM fs.follow_path_write(in_home, in_user, folder, file);
+            END IF;
+            -- Distinct whole blocks within one file are one statement. Otherwise the loop writes all pieces.
+            IF n = 1 AND in_names[2] = file AND file = ALL (in_names) AND folder = ALL (in_parents)
+               AND cardinality(in_offsets) = cardinality(in_names) THEN
+                BEGIN
+                    INSERT INTO localized_file (home, file_id, block_no, data)
+                        SELECT in_home, f.file_id, p.start / f.block_size, p.data FROM unnest(in_offsets, in_data) p (start, data)
+                        WHERE octet_length(p.data) = f.block_size AND p.start % f.block_size = 0
+                          AND p.start + f.block_size <= f.size
+                        ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+                    GET DIAGNOSTICS stored = ROW_COUNT;
+                    EXIT WHEN stored = cardinality(in_names);
+                EXCEPTION WHEN cardinality_violation THEN
+                    NULL;
+                END;
             END IF;
         END IF;
         -- A whole block within the file changes nothing else.

@@ -155,6 +155,7 @@ BEGIN
     IF FOUND THEN
         RAISE EXCEPTION 'exists already: % in %', in_new_name, in_new_parent USING ERRCODE = '58P02';
     END IF;
+    PERFORM fs.end_claims(in_home, in_user, f.file_id);
     UPDATE directory SET home = in_to_home, user_name = in_to_user, parent = in_new_parent, name = in_new_name,
                          modified_at = CASE WHEN revision IS NULL THEN now() ELSE modified_at END
         WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;

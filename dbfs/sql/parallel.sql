@@ -22,6 +22,7 @@ BEGIN
     IF f.revision IS NOT NULL THEN
         PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
     END IF;
+    PERFORM fs.end_claims(in_home, in_user, f.file_id);
     PERFORM fs.store_parallel(f.file_id, f.block_size, f.size, coalesce(in_offset, f.size - octet_length(in_data)), in_data);
     RETURN f.size;
 END
@@ -67,6 +68,7 @@ BEGIN
     IF NOT FOUND OR f.kind <> 2 THEN
         RAISE EXCEPTION 'no such parallel file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
+    PERFORM fs.end_claims(in_home, in_user, f.file_id);
     keep := (in_size + f.block_size - 1) / f.block_size;
     last := in_size % f.block_size;
     IF in_size < f.size THEN
@@ -112,6 +114,7 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'no such file: % in %', in_name, in_parent USING ERRCODE = '58P01';
     END IF;
+    PERFORM fs.end_claims(in_home, in_user, f.file_id);
     UPDATE directory SET file_id = in_file_id, size = 0, version = version + 1, modified_at = now()
         WHERE home = in_home AND file_id = f.file_id AND user_name = in_user;
     PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
@@ -144,7 +147,7 @@ BEGIN
             WHERE l.home = in_home AND l.file_id = f.file_id ORDER BY l.block_no DESC LIMIT 1;
     ELSE
         from_key := dbfs_block_key(f.file_id, 0);
-        to_key := dbfs_block_key(f.file_id, f.size / f.block_size);
+        to_key := dbfs_block_key(f.file_id, (f.size - 1) / f.block_size);
         SELECT p.block_no INTO last FROM parallel_file p
             WHERE p.block_key BETWEEN from_key AND to_key AND p.file_id = f.file_id ORDER BY p.block_key DESC LIMIT 1;
     END IF;
@@ -159,9 +162,12 @@ $$;
 -- Makes a file in_size bytes long that has no blocks behind them (dbfs_written) and that nobody writes to: none are looked for.
 CREATE OR REPLACE FUNCTION dbfs_shorten(in_home int8, in_user text, in_parent text, in_name text, in_size int8) RETURNS void
 LANGUAGE plpgsql AS $$
+DECLARE
+    f record;
 BEGIN
     UPDATE directory SET size = in_size, version = version + 1, modified_at = now()
-        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name;
+        WHERE home = in_home AND user_name = in_user AND parent = in_parent AND name = in_name RETURNING file_id INTO f;
+    PERFORM fs.end_claims(in_home, in_user, f.file_id);
     PERFORM fs.follow_path_write(in_home, in_user, in_parent, in_name);
 END
 $$;
@@ -198,6 +204,7 @@ BEGIN
         END LOOP;
         DELETE FROM localized_file WHERE home = in_home AND file_id = f.file_id;
     ELSE
+        PERFORM fs.end_claims(in_home, in_user, f.file_id);
         from_key := dbfs_block_key(f.file_id, 0);
         to_key := dbfs_block_key(f.file_id, f.size / f.block_size);
         FOR b IN SELECT p.block_no, p.data FROM parallel_file p

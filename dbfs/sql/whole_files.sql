@@ -57,7 +57,7 @@ BEGIN
             USING ERRCODE = '54000', HINT = 'read it in ranges with dbfs_read';
     END IF;
     from_key := dbfs_block_key(f.file_id, 0);
-    to_key := dbfs_block_key(f.file_id, f.size / f.block_size);
+    to_key := dbfs_block_key(f.file_id, (f.size - 1) / f.block_size);
     -- Each block is preceded by the zeros of the hole before it. An empty block marks the end.
     RETURN (
         WITH part AS (

@@ -14,7 +14,13 @@ pub const ACCESS: Service = Service {
     tables: &["fs.access", "fs.parallel_home", "fs.proof_key"],
     migrations: &[
         sql_file!("access/0001_tables.sql"),
-        sql_file!("access/0002_policies.sql"),
+        (
+            "dbfs/sql/access/0002_policies.sql",
+            concat!(
+                include_str!("../sql/access/0002_policies.sql"),
+                include_str!("../sql/access/block_claims.sql"),
+            ),
+        ),
         sql_file!("access/0003_watch.sql"),
     ],
     procedures: &[

@@ -276,7 +276,7 @@ pub(crate) fn too_large(bytes: usize, most: usize) -> Error {
         .hint("write it in several pieces")
 }
 
-fn wrong_kind(path: &str) -> Error {
+pub(crate) fn wrong_kind(path: &str) -> Error {
     Error::request(format!("{path} is a directory")).sqlstate_is(sqlstate::WRONG_OBJECT_TYPE)
 }
 

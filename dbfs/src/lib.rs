@@ -8,6 +8,7 @@
 //!
 //! * [`FileSystem`]: users. [`Tree`]: one user's directories and files.
 //! * [`posix::Volume`]: the same tree by inode number, with modes, owners, links and locks.
+//! * [`BlockWriter`]: faster overwrites of a parallel file, which are atomic only for each block.
 //! * [`ACCESS`]: owners and sharing, for a database with several roles.
 //! * Block size is data: an UPDATE of `fs_user.block_size` holds for files made by trees opened afterwards, one of `directory.block_size` for
 //!   an empty file. For a file with content it is refused (23514): [`Tree::set_block_size`] cuts that anew.
@@ -22,6 +23,7 @@ macro_rules! sql_file {
 }
 
 mod access;
+mod block_writer;
 mod cached;
 mod content;
 mod many;
@@ -34,6 +36,7 @@ mod tree;
 use dbos_client::{Client, Error, PartitionKey, Result, field, first_field};
 
 pub use access::{ACCESS, Identity, Right, Share, identity, install_access};
+pub use block_writer::BlockWriter;
 pub use content::{PARALLEL_BLOCKS_MAX, WRITE_MAX};
 pub use path::{NAME_BYTES_MAX, hidden_name, is_hidden_name};
 pub use step::StepHook;
@@ -50,6 +53,8 @@ pub const FILES: [(&str, &str); 4] = [
         concat!(
             include_str!("../sql/parallel.sql"),
             include_str!("../sql/0003_posix.sql"),
+            include_str!("../sql/0006_block_claims.sql"),
+            include_str!("../sql/direct.sql"),
             include_str!("../sql/entries.sql"),
             include_str!("../sql/inodes.sql"),
             include_str!("../sql/blocks.sql"),
@@ -79,6 +84,8 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         "fs.handle",
         "fs.file_lock",
         "fs.quota",
+        "fs.block_claim",
+        "fs.block_permit",
     ],
     migrations: &[
         FILES[0],
@@ -86,6 +93,13 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("0003_posix.sql"),
         sql_file!("0004_mount_procedures.sql"),
         sql_file!("0005_branches.sql"),
+        (
+            "dbfs/sql/0006_block_claims.sql",
+            concat!(
+                include_str!("../sql/0006_block_claims.sql"),
+                include_str!("../sql/access/block_claims.sql"),
+            ),
+        ),
     ],
     procedures: &[
         dbos_client::WAIT_FOR_CHANGE,
@@ -96,6 +110,7 @@ pub const SERVICE: dbos_client::Service = dbos_client::Service {
         sql_file!("inodes.sql"),
         sql_file!("blocks.sql"),
         sql_file!("buffered.sql"),
+        sql_file!("direct.sql"),
         sql_file!("batches.sql"),
         sql_file!("mounts.sql"),
         sql_file!("whole_files.sql"),

@@ -3,11 +3,13 @@
 use std::time::SystemTime;
 
 use dbfs::posix::{Inode, Write, WriteEffects};
+use fuser::WriteFlags;
 
 /// One transaction rewrites blocks of at most this many bytes, and at most `BLOCKS_MAX` blocks.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 const BLOCKS_MAX: usize = 1024;
-const LONG_RUN_BYTES: usize = 512 << 10;
+/// A run of writes of this length gets the room for a whole transaction, so that it moves no more.
+const LONG_RUN_BYTES: usize = 128 << 10;
 
 /// Writes in their order. One transaction stores all of them.
 #[derive(Default)]
@@ -20,6 +22,8 @@ pub(crate) struct Buffer {
     /// As in [`WriteEffects`].
     pub drops_capability: bool,
     pub drops_set_id: bool,
+    /// The bytes of the last request.
+    last_length: usize,
 }
 
 impl Buffer {
@@ -37,6 +41,11 @@ impl Buffer {
         })
     }
 
+    /// The buffer's write, if it has one of at least `bytes_min` bytes and no other.
+    pub fn only_write(&self, bytes_min: usize) -> Option<&Write> {
+        (self.writes.first()).filter(|_| self.writes.len() == 1 && self.bytes >= bytes_min)
+    }
+
     /// The most that a write can add to the bytes that a quota counts, which are whole blocks.
     pub fn growth_max(&self, offset: Option<i64>, length: usize, block_size: i32) -> i64 {
         let continues = self.writes.last().is_some_and(|last| end(last) == offset);
@@ -48,16 +57,29 @@ impl Buffer {
         length as i64 + edges
     }
 
+    /// As [`Buffer::push`], for a request of the current caller.
+    pub fn push_write(&mut self, offset: Option<i64>, flags: WriteFlags, data: &[u8]) {
+        self.push(offset, data);
+        self.writer = crate::callers::current();
+        // With direct I/O, Linux leaves both to the file system.
+        self.drops_capability |= !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        self.drops_set_id |= flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
+    }
+
     /// Adds bytes at an offset, or at the end of the file.
-    pub fn push(&mut self, offset: Option<i64>, data: &[u8]) {
+    fn push(&mut self, offset: Option<i64>, data: &[u8]) {
         match self.writes.last_mut() {
             Some(last) if end(last) == offset => {
-                // A long run gets the room for a whole transaction, so that it is moved only once.
-                if last.data.len() + data.len() > LONG_RUN_BYTES {
+                if last.data.len() + data.len() >= LONG_RUN_BYTES {
                     let room = dbfs::WRITE_MAX.saturating_sub(last.data.len());
                     last.data.reserve_exact(room);
                 }
                 last.data.extend_from_slice(data);
+            }
+            None if data.len() >= LONG_RUN_BYTES => {
+                let mut run = Vec::with_capacity(dbfs::WRITE_MAX);
+                run.extend_from_slice(data);
+                self.writes.push(Write { offset, data: run });
             }
             _ => self.writes.push(Write {
                 offset,
@@ -65,7 +87,30 @@ impl Buffer {
             }),
         }
         self.bytes += data.len();
+        self.last_length = data.len();
         self.modified = Some(crate::write_back::now());
+    }
+
+    /// Takes the bytes after the last block boundary out of a long run. Its successor then starts
+    /// with a whole block. An append and a short request stay in one piece.
+    pub fn split_tail(&mut self, block_size: i32) -> Self {
+        let [run] = &mut self.writes[..] else {
+            return Self::default();
+        };
+        let stop = end(run).unwrap_or(0);
+        let length = (stop % i64::from(block_size)) as usize;
+        if length == 0 || length >= run.data.len() || self.last_length < LONG_RUN_BYTES {
+            return Self::default();
+        }
+        let data = run.data.split_off(run.data.len() - length);
+        let offset = Some(stop - length as i64);
+        self.bytes -= length;
+        Self {
+            writes: vec![Write { offset, data }],
+            bytes: length,
+            last_length: 0,
+            ..*self
+        }
     }
 
     /// True if the buffer must be stored before it takes `more` bytes.
@@ -124,6 +169,26 @@ fn end(write: &Write) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_long_request_at_an_offset_is_split_at_a_block_boundary() {
+        for (offset, length, tail) in [
+            (Some(100), LONG_RUN_BYTES, 100),
+            (Some(4096), LONG_RUN_BYTES, 0),
+            (None, LONG_RUN_BYTES + 100, 0),
+            (Some(100), 8192, 0),
+        ] {
+            let mut buffer = Buffer::default();
+            buffer.push(offset, &vec![1; length]);
+            let rest = buffer.split_tail(4096);
+            assert_eq!((buffer.bytes, rest.bytes), (length - tail, tail));
+            assert!(
+                rest.writes
+                    .iter()
+                    .all(|write| write.offset == end(&buffer.writes[0]))
+            );
+        }
+    }
 
     #[test]
     fn adjacent_writes_merge_and_scattered_ones_fill_the_buffer() {

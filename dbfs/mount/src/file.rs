@@ -8,17 +8,20 @@ use dbfs::Kind;
 use dbfs::posix::{FILE_SIZE_MAX, Handle, Inode, Volume, Write};
 use fuser::asynchronous::Result;
 use fuser::{Errno, FopenFlags, WriteFlags};
+use futures::FutureExt;
 use futures::future::join_all;
-use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
+use tokio::sync::Semaphore;
 
 use crate::buffer::Buffer;
-use crate::callers::{self, Caller, acting};
+use crate::callers::{self, Caller};
 use crate::leased::{Outcome, Touched};
 use crate::lock;
 use crate::locks::HeldLocks;
 use crate::page_cache::Shrinking;
 use crate::read_ahead::ReadAhead;
 use crate::state::State;
+use crate::storing::Storing;
+use crate::stream::{BUFFERS_MAX, Portion, Stream};
 
 /// A writer waits while the mount has more bytes than this that are not stored.
 const DIRTY_BYTES_MAX: usize = 64 << 20;
@@ -29,11 +32,14 @@ const DIRTY_POLL: Duration = Duration::from_millis(2);
 pub(crate) struct OpenFile {
     pub number: i64,
     pub buffer: Mutex<Buffer>,
-    /// Held exclusively while writes are on their way to the database.
-    pub storing: Arc<RwLock<()>>,
+    pub storing: Storing,
+    /// It is locked before `buffer`.
+    pub stream: Mutex<Stream>,
+    /// One permit for each buffer that may be on its way.
+    pub room: Arc<Semaphore>,
     pub locks: Mutex<HeldLocks>,
     pub shrinking: Arc<Shrinking>,
-    block_size: i32,
+    pub block_size: i32,
     kind: Mutex<Kind>,
     /// How many transactions have failed, and the error of the last.
     failures: Mutex<(u64, Errno)>,
@@ -59,13 +65,17 @@ impl OpenFile {
     /// True if writes are buffered or on their way to the database.
     pub fn is_dirty(&self) -> bool {
         self.storing
-            .try_read()
-            .map_or(true, |_settled| lock(&self.buffer).bytes > 0)
+            .try_settled()
+            .is_none_or(|_settled| lock(&self.buffer).bytes > 0)
     }
 
-    /// True if closing a descriptor has nothing to store and no lock to release.
+    /// True if closing a descriptor has nothing to store, and no lock or claim to release.
     pub fn is_idle(&self) -> bool {
-        !self.is_dirty() && lock(&self.locks).fence().is_none()
+        !self.is_dirty() && lock(&self.locks).fence().is_none() && !lock(&self.stream).has_claim()
+    }
+
+    pub fn kind(&self) -> Kind {
+        *lock(&self.kind)
     }
 
     pub fn note_failure(&self, error: Errno) {
@@ -74,7 +84,7 @@ impl OpenFile {
     }
 
     /// Stores writes in one transaction, or adds them to the batch. The caller holds `storing`.
-    async fn store(&self, state: &State, buffer: &Buffer) -> Result<()> {
+    pub async fn store(&self, state: &State, buffer: &Buffer) -> Result<()> {
         let Some(effects) = buffer.effects() else {
             return Ok(());
         };
@@ -170,7 +180,9 @@ impl State {
                 let file = OpenFile {
                     number: inode.number,
                     buffer: Mutex::default(),
-                    storing: Arc::default(),
+                    storing: Storing::default(),
+                    stream: Mutex::default(),
+                    room: Arc::new(Semaphore::new(BUFFERS_MAX)),
                     locks: Mutex::default(),
                     shrinking: Arc::default(),
                     block_size: inode.block_size,
@@ -209,6 +221,7 @@ impl State {
         let descriptor = self.descriptor(handle)?;
         let file = &descriptor.file;
         self.flush(file).await;
+        self.end_claim(file).await;
         let unlocked = self.unlock_descriptor(file, handle).await;
         self.remove_descriptor(handle, file);
         unlocked
@@ -241,6 +254,49 @@ impl State {
         if offset.saturating_add(data.len() as u64) > FILE_SIZE_MAX as u64 {
             return Err(Errno::EFBIG);
         }
+        let mut at = (!append).then_some(offset as i64);
+        for piece in data.chunks(Write::bytes_max(file.block_size)) {
+            if !self.buffer_write(descriptor, at, flags, piece).await? {
+                self.flush(file).await;
+                self.end_claim(file).await;
+                descriptor.check()?;
+                let mut alone = Buffer::default();
+                alone.push_write(at, flags, piece);
+                let _run = file.storing.begin_run().await;
+                file.store(self, &alone).await?;
+            }
+            at = at.map(|at| at + piece.len() as i64);
+        }
+        Ok(())
+    }
+
+    /// As [`State::write`], if a program continues its writes and need not wait. False if nothing
+    /// was written.
+    pub fn write_now(
+        self: &Arc<Self>,
+        descriptor: &Descriptor,
+        (offset, append): (u64, bool),
+        flags: WriteFlags,
+        data: &[u8],
+    ) -> bool {
+        let file = &descriptor.file;
+        let is_plain = offset.saturating_add(data.len() as u64) <= FILE_SIZE_MAX as u64
+            && (1..=Write::bytes_max(file.block_size)).contains(&data.len())
+            && lock(&file.buffer).bytes > 0;
+        let at = (!append).then_some(offset as i64);
+        is_plain
+            && (self.buffer_write(descriptor, at, flags, data)).now_or_never() == Some(Ok(true))
+    }
+
+    /// Adds bytes to the buffer, as its last step. False if they may exceed the quota.
+    async fn buffer_write(
+        self: &Arc<Self>,
+        descriptor: &Descriptor,
+        at: Option<i64>,
+        flags: WriteFlags,
+        data: &[u8],
+    ) -> Result<bool> {
+        let file = &descriptor.file;
         while self.dirty_bytes.load(Ordering::SeqCst) + data.len() > DIRTY_BYTES_MAX {
             self.start_flushing();
             tokio::time::sleep(DIRTY_POLL).await;
@@ -248,37 +304,33 @@ impl State {
         if let Some(node) = lock(&self.nodes).get_mut(&file.number) {
             node.cached_version = None;
         }
-        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let push = |buffer: &mut Buffer, at, piece: &[u8]| {
-            buffer.push(at, piece);
-            buffer.writer = callers::current();
-            // With direct I/O, Linux leaves both to the file system.
-            buffer.drops_capability |= !is_mapped;
-            buffer.drops_set_id |= flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
-        };
-        let mut at = (!append).then_some(offset as i64);
-        for piece in data.chunks(Write::bytes_max(file.block_size)) {
-            let is_closed =
-                |own: &Buffer| own.is_foreign() || own.is_full(piece.len(), file.block_size);
-            while is_closed(&lock(&file.buffer)) {
-                self.start_storing(file, file.storing.clone().write_owned().await);
-            }
-            // No program waits for the write-back of a mapping, so an early error would be lost.
-            if is_mapped || self.fits_quota(file, at, piece.len()).await? {
-                descriptor.check()?;
-                self.dirty_bytes.fetch_add(piece.len(), Ordering::SeqCst);
-                push(&mut lock(&file.buffer), at, piece);
+        let is_closed =
+            |buffer: &Buffer| buffer.is_foreign() || buffer.is_full(data.len(), file.block_size);
+        let mut was_sent = false;
+        while is_closed(&lock(&file.buffer)) {
+            let portion = if was_sent {
+                Portion::All
             } else {
-                self.flush(file).await;
-                descriptor.check()?;
-                let mut alone = Buffer::default();
-                push(&mut alone, at, piece);
-                let _storing = file.storing.write().await;
-                file.store(self, &alone).await?;
-            }
-            at = at.map(|at| at + piece.len() as i64);
+                Portion::WholeBlocks
+            };
+            self.start_storing(file, portion).await;
+            was_sent = true;
         }
-        Ok(())
+        // A tail may have kept the buffer from becoming empty, which would have refreshed the quota.
+        if was_sent && lock(&file.buffer).bytes > 0 {
+            self.refresh_quota().await?;
+        }
+        // No program waits for the write-back of a mapping, so an early error would be lost.
+        let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        if !is_mapped && !self.fits_quota(file, at, data.len()).await? {
+            return Ok(false);
+        }
+        // Under the buffer's lock, so that a failure cannot come between the check and the push.
+        let mut buffer = lock(&file.buffer);
+        descriptor.check()?;
+        self.dirty_bytes.fetch_add(data.len(), Ordering::SeqCst);
+        buffer.push_write(at, flags, data);
+        Ok(true)
     }
 
     async fn fits_quota(&self, file: &OpenFile, at: Option<i64>, length: usize) -> Result<bool> {
@@ -289,37 +341,18 @@ impl State {
         Ok(self.reserve_quota(growth))
     }
 
-    /// Sends the buffered writes, and does not wait for the result.
-    fn start_storing(&self, file: &Arc<OpenFile>, storing: OwnedRwLockWriteGuard<()>) {
-        let buffer = std::mem::take(&mut *lock(&file.buffer));
-        let Some(state) = self.shared.upgrade().filter(|_| buffer.bytes > 0) else {
-            return;
-        };
-        let file = file.clone();
-        tokio::spawn(async move {
-            if let Err(error) = acting(buffer.writer, file.store(&state, &buffer)).await {
-                // Later writes would leave a hole where these were.
-                let later = std::mem::take(&mut *lock(&file.buffer));
-                state.dirty_bytes.fetch_sub(later.bytes, Ordering::SeqCst);
-                file.note_failure(error);
-            }
-            state.dirty_bytes.fetch_sub(buffer.bytes, Ordering::SeqCst);
-            drop(storing);
-        });
-    }
-
     /// Starts to store the buffer of each file. A file whose earlier writes wait delays no other.
     pub fn start_flushing(self: &Arc<Self>) {
         for file in self.open_files() {
             let is_buffered = lock(&file.buffer).bytes > 0;
-            if is_buffered && file.storing.try_read().is_ok() {
+            if is_buffered && file.storing.try_settled().is_some() {
                 let state = self.clone();
                 tokio::spawn(async move { state.flush(&file).await });
             }
         }
     }
 
-    fn open_files(&self) -> Vec<Arc<OpenFile>> {
+    pub fn open_files(&self) -> Vec<Arc<OpenFile>> {
         let files = lock(&self.files);
         files.values().map(|(file, _)| file.clone()).collect()
     }
@@ -328,9 +361,9 @@ impl State {
     pub async fn flush(&self, file: &Arc<OpenFile>) -> bool {
         let failures = lock(&file.failures).0;
         if lock(&file.buffer).bytes > 0 {
-            self.start_storing(file, file.storing.clone().write_owned().await);
+            self.start_storing(file, Portion::All).await;
         }
-        drop(file.storing.read().await);
+        drop(file.storing.settled().await);
         failures == lock(&file.failures).0
     }
 
@@ -344,6 +377,7 @@ impl State {
     pub async fn settle(&self, number: i64) -> Option<i64> {
         let file = self.open_file(number)?;
         self.flush(&file).await;
+        self.end_claim(&file).await;
         lock(&file.locks).fence()
     }
 
@@ -366,6 +400,8 @@ impl State {
         self.flush(&descriptor.file).await;
         if clears {
             self.store_batch().await;
+        } else {
+            self.end_claim(&descriptor.file).await;
         }
         let result = descriptor.check();
         if clears {

@@ -33,6 +33,8 @@ mod read_ahead;
 mod reply;
 mod shortcut;
 mod state;
+mod storing;
+mod stream;
 mod write_back;
 
 use std::io;
@@ -125,10 +127,11 @@ impl Mount {
                     .map_err(io::Error::other)?,
             ),
         };
+        let is_migrated = volume.has_direct_writes().await.map_err(io::Error::other)?;
         let (recalls, recalled) = hook();
         // Without the hook, a lease would be given back while it is in use.
         let leases = (volume.range_leases()).filter(|_| volume.before_giving_back(recalls));
-        let state = State::new((volume, leases), session, top, options);
+        let state = State::new((volume, leases), session, top, options, is_migrated);
         let _ = recalled.set(Arc::downgrade(&state));
         let adapter = shortcut::Shortcut::new(state.clone());
         let at = path.clone();
@@ -208,6 +211,7 @@ fn start_tasks(state: &Arc<State>) -> JoinSet<()> {
         loop {
             tokio::time::sleep(FLUSH).await;
             flushed.start_flushing();
+            flushed.end_idle_claims();
             flushed.promises.sweep();
             flushed.callers.sweep();
             lock(&flushed.listings).sweep();

@@ -255,7 +255,7 @@ impl AsyncFilesystem for Operations {
                 (self.0.number(new_parent), &*new_name),
             );
             let exchanges = how == Rename::Exchange;
-            if !exchanges && self.0.rename_locally(from, to).await.is_some() {
+            if !exchanges && self.0.rename_locally(from, to, how).await.is_some() {
                 return Ok(());
             }
             let touched = Touched {
@@ -360,8 +360,7 @@ impl AsyncFilesystem for Operations {
         _: Option<LockOwner>,
     ) -> Result<u32> {
         let descriptor = self.0.descriptor(handle.0)?;
-        let is_mapped = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let append = flags.0 & libc::O_APPEND != 0 && !is_mapped;
+        let append = appends(write_flags, flags);
         let write = self
             .0
             .write(&descriptor, (offset, append), write_flags, &data);
@@ -599,6 +598,11 @@ impl Operations {
             .changing_entries(Touched::entries(&entries), change, |()| Outcome::Removed)
             .await
     }
+}
+
+/// The pages of a mapping go to their offsets, whatever the descriptor's flags are.
+pub(crate) fn appends(write_flags: WriteFlags, flags: OpenFlags) -> bool {
+    flags.0 & libc::O_APPEND != 0 && !write_flags.contains(WriteFlags::FUSE_WRITE_CACHE)
 }
 
 fn new_inode(state: &State, kind: FileType, mode: Mode, owner: Owner) -> NewInode<'static> {

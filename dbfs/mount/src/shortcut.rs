@@ -21,7 +21,7 @@ use crate::callers::acting_now;
 use crate::file::Descriptor;
 use crate::killable::killable_for;
 use crate::lock;
-use crate::operations::Operations;
+use crate::operations::{Operations, appends};
 use crate::reply::stored_name;
 use crate::state::State;
 
@@ -78,7 +78,7 @@ impl Shortcut {
         let Some(file) = self.state.open_file(number) else {
             return read();
         };
-        let _settled = file.storing.try_read().ok()?;
+        let _settled = file.storing.try_settled()?;
         let mut inode = read()?;
         lock(&file.buffer).apply_to(&mut inode);
         Some(inode)
@@ -272,6 +272,43 @@ impl Filesystem for Shortcut {
         }
     }
 
+    /// A write that goes straight into the buffer is copied once less.
+    fn write(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        data: &[u8],
+        write_flags: WriteFlags,
+        flags: OpenFlags,
+        owner: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
+        let state = &self.state;
+        let is_buffered = |descriptor: Arc<Descriptor>| {
+            let _entered = self.runtime.enter();
+            let place = (offset, appends(write_flags, flags));
+            acting_now(state.user_of(&descriptor, request.pid()), || {
+                state.write_now(&descriptor, place, write_flags, data)
+            })
+        };
+        if flags.0 & libc::O_DSYNC == 0 && state.descriptor(handle.0).is_ok_and(is_buffered) {
+            return reply.written(data.len() as u32);
+        }
+        (self.rest).write(
+            request,
+            ino,
+            handle,
+            offset,
+            data,
+            write_flags,
+            flags,
+            owner,
+            reply,
+        );
+    }
+
     fn open(
         &self,
         request: &Request,
@@ -365,8 +402,6 @@ impl Filesystem for Shortcut {
         rename(parent: INodeNo, name: &OsStr, new_parent: INodeNo, new_name: &OsStr,
             flags: RenameFlags, owner: Option<Owner>, reply: ReplyEmpty);
         link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);
-        write(ino: INodeNo, handle: FileHandle, offset: u64, data: &[u8], write_flags: WriteFlags,
-            flags: OpenFlags, owner: Option<LockOwner>, reply: ReplyWrite);
         fsync(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,
             pid: u32, reply: ReplyLock);

@@ -34,6 +34,8 @@ pub(crate) struct State {
     /// It is locked before `nodes` and the promises.
     pub known: Arc<Mutex<Known>>,
     pub write_back: Option<WriteBack>,
+    /// As [`Volume::has_direct_writes`], when the mount began.
+    pub is_migrated: bool,
     /// See [`crate::Options::owner`].
     pub owner: Option<(u32, u32)>,
     pub observed: Option<crate::Observed>,
@@ -88,6 +90,7 @@ impl State {
         session: Option<Session>,
         top: &Inode,
         options: crate::Options,
+        is_migrated: bool,
     ) -> Arc<Self> {
         let known = Arc::<Mutex<Known>>::default();
         // The mount of a sandbox has an owner, and its login names its only job.
@@ -99,6 +102,7 @@ impl State {
             contents: Contents::new(callers.clone(), known.clone()),
             callers,
             write_back: (options.write_back && session.is_some()).then(WriteBack::default),
+            is_migrated,
             owner: options.owner,
             observed: options.observes.then(Default::default),
             known,
@@ -206,7 +210,7 @@ impl State {
             return self.stored(number).await;
         };
         // No write is on its way meanwhile, so each is either stored or in the buffer.
-        let _settled = file.storing.read().await;
+        let _settled = file.storing.settled().await;
         let mut inode = self.stored(number).await?;
         lock(&file.buffer).apply_to(&mut inode);
         Ok(inode)

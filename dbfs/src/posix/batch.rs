@@ -1,4 +1,4 @@
-//! New inodes that a client has made in its own memory, and stores together.
+//! New inodes and changes of names that a client has made in its own memory, and stores together.
 
 use std::time::{Duration, SystemTime};
 
@@ -14,6 +14,19 @@ pub struct Unstored {
     pub directory: i64,
     pub inode: Inode,
     pub data: Vec<u8>,
+}
+
+/// A rename or an unlink of a stored file that has one name.
+#[derive(Clone, Debug)]
+pub struct NameChange {
+    /// The file before the change.
+    pub file: Inode,
+    pub directory: i64,
+    /// The new directory and name. None for an unlink.
+    pub target: Option<(i64, String)>,
+    /// The stored file that has the new name.
+    pub replaced: Option<i64>,
+    pub time: SystemTime,
 }
 
 impl Unstored {
@@ -87,6 +100,27 @@ impl Volume {
         new: &[Unstored],
         touched: &[(Inode, i32)],
     ) -> Result<Vec<(i64, Option<String>)>> {
+        self.store_names_and_batch(&[], new, touched).await
+    }
+
+    /// As [`Volume::store_batch`], after `changes` in their order. A change that no longer fits is left
+    /// out, and its file is returned without a name.
+    pub async fn store_names_and_batch(
+        &self,
+        changes: &[NameChange],
+        new: &[Unstored],
+        touched: &[(Inode, i32)],
+    ) -> Result<Vec<(i64, Option<String>)>> {
+        let targets = || changes.iter().map(|change| change.target.as_ref());
+        let of_changes: Params<'_> = &[
+            &Vec::from_iter(changes.iter().map(|change| change.file.number)),
+            &Vec::from_iter(changes.iter().map(|change| change.directory)),
+            &Vec::from_iter(changes.iter().map(|change| &change.file.name[..])),
+            &Vec::from_iter(targets().map(|target| Some(target?.0))),
+            &Vec::from_iter(targets().map(|target| Some(&target?.1[..]))),
+            &Vec::from_iter(changes.iter().map(|change| change.replaced)),
+            &Vec::from_iter(changes.iter().map(|change| change.time)),
+        ];
         macro_rules! each {
             ($inode:ident => $value:expr) => {
                 Vec::from_iter(new.iter().map(|Unstored { inode: $inode, .. }| $value))
@@ -114,10 +148,15 @@ impl Volume {
             &Vec::from_iter(touched.iter().map(|(inode, _)| inode.changed)),
             &Vec::from_iter(touched.iter().map(|(_, subdirectories)| *subdirectories)),
         ];
+        let (procedure, args) = if changes.is_empty() {
+            ("store_batch", args.to_vec())
+        } else {
+            ("store_names_and_batch", [of_changes, args].concat())
+        };
         // As with buffered writes, the programs cannot repeat their calls.
         let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
         let rows = self
-            .retrying_on(&full, || self.call("store_batch", args))
+            .retrying_on(&full, || self.call(procedure, &args))
             .await?;
         rows.iter()
             .map(|row| Ok((field(row, 0)?, field(row, 1)?)))

@@ -4,9 +4,9 @@
 //! has its own snapshot, so concurrent changes make steps disagree. A disagreement between steps is
 //! therefore reported only after a further read has confirmed it.
 //!
-//! Left out: the blocks of a file that changes during the check are not verified.
+//! Left out: the blocks of a file that changes during the check, or has a claim, are not verified.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use dbos_client::{Client, Params, Result, Row, field, first_field};
 
@@ -54,6 +54,7 @@ struct File {
     size: i64,
     block_size: i32,
     blocks: Option<i64>,
+    /// Grows with each change, and with each claim.
     version: i64,
 }
 
@@ -88,11 +89,14 @@ pub async fn check(client: &Client) -> Result<Vec<Problem>> {
     for tree in 0..checker.trees.len() {
         checker.check_tree(tree).await?;
     }
+    let claimed = claimed_inodes(client).await?;
     for table in &BLOCK_TABLES {
         checker.count_blocks(table).await?;
     }
     for file in std::mem::take(&mut checker.files) {
-        checker.check_blocks(&file).await?;
+        checker
+            .check_blocks(&file, claimed.contains(&file.number))
+            .await?;
     }
     for table in &BLOCK_TABLES {
         checker.check_orphans(table).await?;
@@ -104,6 +108,16 @@ pub async fn check(client: &Client) -> Result<Vec<Problem>> {
         checker.report(field(&row, 0)?, path, text);
     }
     Ok(checker.problems.into_iter().collect())
+}
+
+/// The files that may have unrecorded blocks.
+async fn claimed_inodes(client: &Client) -> Result<HashSet<i64>> {
+    if !super::direct::is_migrated(client).await? {
+        return Ok(HashSet::new());
+    }
+    let sql = "SELECT inode FROM fs.block_claim WHERE first_unrecorded IS NOT NULL";
+    let rows = client.read_all(sql, &[]).await?;
+    rows.iter().map(|row| field(row, 0)).collect()
 }
 
 /// Finds the trees by skipping from each to the next, because a damaged tree may have no user.
@@ -224,7 +238,7 @@ impl Checker<'_> {
     }
 
     /// Compares an inode with the blocks that were found.
-    async fn check_blocks(&mut self, file: &File) -> Result<()> {
+    async fn check_blocks(&mut self, file: &File, is_claimed: bool) -> Result<()> {
         let (mut count, mut faults) = (0, Vec::new());
         if let Some(stored) = self.stored.get_mut(&(file.kind, file.number)) {
             (stored.has_inode, count) = (true, stored.count);
@@ -237,7 +251,7 @@ impl Checker<'_> {
                 "{blocks} blocks are counted, but {count} are stored"
             ));
         }
-        if faults.is_empty() {
+        if faults.is_empty() || is_claimed {
             return Ok(());
         }
         let (home, user) = self.trees[file.tree].clone();

@@ -45,7 +45,7 @@ pub struct Content {
     pub is_unchanged: bool,
 }
 
-pub(super) fn check_size(size: i64) -> Result<()> {
+pub(crate) fn check_size(size: i64) -> Result<()> {
     match size > FILE_SIZE_MAX {
         true => {
             Err(Error::request("a file may have at most 16 TiB")

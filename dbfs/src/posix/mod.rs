@@ -8,6 +8,7 @@
 mod batch;
 mod check;
 mod content;
+mod direct;
 mod entries;
 mod inode;
 mod leases;
@@ -25,9 +26,11 @@ use std::sync::Arc;
 use dbos_client::{Error, Params, Result, Row, ServerKind, ToSql};
 
 use crate::Tree;
-pub use batch::Unstored;
+pub use batch::{NameChange, Unstored};
 pub use check::{Problem, check};
+pub(crate) use content::check_size;
 pub use content::{Content, FILE_SIZE_MAX, Write, WriteEffects};
+pub use direct::{BlockClaim, end_idle_claims};
 pub use entries::{NewInode, Rename};
 pub use inode::{Changes, Inode, ROOT};
 pub use leases::LeasedDirectory;

@@ -8,9 +8,11 @@ use std::time::Duration;
 use dbos_client::{Error, Params, Result, field, first_field};
 use tokio::task::JoinHandle;
 
-use super::{Inode, Volume, call_text, fresh_number};
+use super::{Inode, Volume, call_text, end_idle_claims, fresh_number};
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
+/// A session looks for the claims of dead writers once in so many heartbeats.
+const HEARTBEATS_PER_CLAIM_SWEEP: u64 = 30;
 /// After this much silence other mounts expire a session, so waiting longer would gain nothing.
 const LEAVE_WAIT: Duration = Duration::from_secs(10);
 
@@ -96,7 +98,7 @@ impl Session {
         left.map_err(|_| {
             Error::environment("the database does not answer, so the mount's locks expire later")
         })??;
-        volume.collect().await
+        volume.collect_detached().await
     }
 }
 
@@ -160,9 +162,14 @@ impl State {
     }
 
     async fn collect(self: Arc<Self>) {
-        loop {
+        for round in 1_u64.. {
             tokio::time::sleep(HEARTBEAT).await;
-            if let Err(error) = self.volume.collect().await {
+            let collected = if round % HEARTBEATS_PER_CLAIM_SWEEP == 0 {
+                self.volume.collect().await
+            } else {
+                self.volume.collect_detached().await
+            };
+            if let Err(error) = collected {
                 tracing::warn!(%error, "deleted files could not be freed");
             }
         }
@@ -170,8 +177,16 @@ impl State {
 }
 
 impl Volume {
-    /// Deletes the detached inodes that no session holds.
+    /// Deletes the detached inodes that no session holds, and the unrecorded blocks of dead writers.
     pub async fn collect(&self) -> Result<()> {
+        self.collect_detached().await?;
+        if self.is_read_only() {
+            return Ok(());
+        }
+        end_idle_claims(&self.tree.client).await
+    }
+
+    async fn collect_detached(&self) -> Result<()> {
         let any =
             "SELECT 1 FROM directory WHERE home = $1 AND user_name = $2 AND parent = '~' LIMIT 1";
         if self.is_read_only() || self.query(any, &[]).await?.is_empty() {

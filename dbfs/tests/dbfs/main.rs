@@ -4,6 +4,7 @@ mod access;
 mod at_once;
 mod cached;
 mod concurrent;
+mod direct;
 mod files;
 mod migrations;
 mod parallel;

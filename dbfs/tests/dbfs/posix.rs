@@ -63,8 +63,8 @@ async fn only_procedures_that_reach_other_keys_leave_the_fast_path() {
                 WHERE arguments LIKE 'in_home%' AND partition_parameter IS NULL";
     assert_eq!(
         query(&engine.connect().await.unwrap(), slow).await,
-        "dbfs_delete_parallel dbfs_give dbfs_read_parallel dbfs_set_block_size dbfs_truncate_parallel \
-         dbfs_write_parallel dbfs_written erase_blocks punch shrink write_buffered_parallel write_parallel"
+        "claim_blocks dbfs_delete_parallel dbfs_give dbfs_read_parallel dbfs_set_block_size \
+         dbfs_truncate_parallel dbfs_write_parallel dbfs_written erase_blocks punch shrink write_buffered_parallel write_parallel"
     );
 }
 

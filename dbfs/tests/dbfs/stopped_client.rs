@@ -65,7 +65,7 @@ impl Change {
 }
 
 /// Stops the client before its step number `stop`, from 0, and at all later ones.
-fn stop_at(stop: u32) -> (StepHook, Arc<AtomicU32>) {
+pub fn stop_at(stop: u32) -> (StepHook, Arc<AtomicU32>) {
     let steps = Arc::new(AtomicU32::new(0));
     let counted = steps.clone();
     let hook = StepHook::new(move || {

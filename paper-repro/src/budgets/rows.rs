@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use bench::messages::Shape::PingPong;
 use bench::messages::{self, Shape};
-use bench::{Kind, queues};
+use bench::{Kind, files, queues};
 
 use crate::figures::runs;
 use crate::systems::Durability::{self, Fsync, Memory};
@@ -151,6 +151,17 @@ fn queue(name: &'static str, shape: queues::Shape) -> Row {
     }
 }
 
+/// As in Figure 10.
+fn blocks(name: &'static str, shape: files::Shape, instructions_max: u64) -> Row {
+    let layout = files::Layout::of(shape, None);
+    let work = alone(runs::files_by(files::Calls::Paper, shape, layout));
+    Row {
+        units: files::MIX as u32,
+        instructions_max,
+        ..Row::new(name, "block", work, 200)
+    }
+}
+
 pub fn all() -> Vec<Row> {
     let pgbench = |name, protocol| Row {
         durability: Fsync,
@@ -225,6 +236,8 @@ pub fn all() -> Vec<Row> {
             instructions_max: 2_780_000,
             ..Row::new("mixed", "transaction", Work::Script(MIXED), 100)
         },
+        blocks("write-1x20", files::Shape::Write1x20, 0),
+        blocks("write-20x1", files::Shape::Write20x1, 0),
         replicated("leader-1", Side::Leader, 1, 95_000),
         replicated("leader-64", Side::Leader, 64, 43_000),
         replicated("follower-1", Side::Follower, 1, 37_000),

@@ -1,7 +1,7 @@
 //! The share of the disk's bandwidth that durable writes of parallel files reach.
 
 use bench::Kind;
-use bench::files::{Layout, Shape};
+use bench::files::{Calls, Layout, Shape};
 
 use super::{BEYOND, Figure, Plan, chart, runs};
 use crate::plan::Point;
@@ -26,11 +26,11 @@ pub const FIGURE: Figure = Figure {
     ..BEYOND
 };
 
-/// Writes of one block of a MiB.
+/// Writes of one block of a MiB, each straight to its partition.
 pub fn large_writes() -> Kind {
     let mut layout = Layout::of(Shape::SeqWrite, None);
     layout.retained = true;
-    runs::files(Shape::SeqWrite, layout)
+    runs::files_by(Calls::Paper, Shape::SeqWrite, layout)
 }
 
 fn plan(scale: Scale) -> Plan {
@@ -42,7 +42,8 @@ fn plan(scale: Scale) -> Plan {
     };
     let ours = format!(
         "{WRITERS} clients each write a parallel file of 16 blocks of 1 MiB, again and again, on \
-         one node with fsync. In one probe, as many threads append to files on the same disk, and \
+         one node with fsync. A block goes straight to its partition, and a second transaction \
+         records it. In one probe, as many threads append to files on the same disk, and \
          sync each MiB as the node does. In the other, they overwrite files of 16 MiB, and sync \
          after each pass."
     );

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bench::files::{Layout, Shape};
+use bench::files::{Calls, Layout, Shape};
 use dbos_client::Transport;
 
 use super::data::{Data, bars, lines};
@@ -48,8 +48,7 @@ pub const BY_CLIENTS: Figure = Figure {
              all partitions. The server's network link is limited, or shaped, to the paper's \
              bandwidth per core. The distributed file system MooseFS stands in for the paper's, \
              which is Lustre.",
-    why: "The clients, the network and its encryption all use the server's cores here, and each \
-          write must also commit on several partitions.",
+    why: "The clients, the network and its encryption all use the server's cores here.",
     differ: "In the paper, Lustre also fills the network with writes, and reaches 70 % with 16 \
              readers. MooseFS has no check. Unlike the paper's, the clients and the network use \
              the server's cores, and DBOS encrypts its traffic. The share of an unshaped loopback, \
@@ -69,12 +68,10 @@ pub const BY_NODES: Figure = Figure {
     claim: "Throughput drops from one node to two, then grows almost linearly to eight.",
     papers: "The paper runs the load of Figure 11 on 1 to 8 machines. Here each node gets its own \
              shaped link, but no further cores.",
-    why: "The nodes share one machine's cores, and a writer's node forwards the other nodes' \
-          blocks over its own link.",
+    why: "The nodes and the clients share one machine's cores.",
     differ: "More nodes add links, but no cores. The paper says nothing about processor time, so it \
-             has no check. A reader of DBOS asks each block's \
-             node. A writer uses one node, which forwards the other nodes' blocks over the same \
-             link. Full links therefore give eight nodes 3.2 × the write rate of two. The \
+             has no check. A client of DBOS reads and writes each block at that block's \
+             node. The \
              drop to two nodes and MooseFS have no check.",
     plan: plan_nodes,
     view: view_nodes,
@@ -106,7 +103,7 @@ impl Bed {
                 retained: true,
                 ..Layout::of(shape, Some(PAPER_BLOCK))
             };
-            let kind = runs::files(shape, layout);
+            let kind = runs::files_by(Calls::Paper, shape, layout);
             runs::load(self.system.clone(), kind, clients, self.duration)
         };
         let [read, write] = self.sides;
@@ -165,7 +162,9 @@ fn plan_clients(scale: Scale) -> Plan {
     let ours = format!(
         "One server is in a network namespace. `tc tbf` limits its link to the paper's 625 Mbit/s \
          for each core, in each direction. Each client reads or writes its own file of {} MiB, a \
-         MiB per request. DBOS has blocks of 8 KB, memory durability and no old versions. MooseFS \
+         MiB per request. DBOS has blocks of 8 KB, memory durability and no old versions. As in \
+         the paper, each block goes to its own partition, and only a block is written atomically. \
+         A write then records the file's new version, which the paper's does not. MooseFS \
          does not sync, and its mount bypasses the page cache.",
         file_mib(scale)
     );

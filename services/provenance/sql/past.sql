@@ -126,7 +126,9 @@ BEGIN
     selector := jsonb_build_object('file_id', entry->'file_id')
                 || CASE entry->>'kind' WHEN '1' THEN jsonb_build_object('home', entry->'home') ELSE '{}' END;
     SELECT array_agg((b.key->>'block_no')::int8 * (entry->>'block_size')::int8), array_agg((b.content->>'data')::bytea)
-        INTO starts, parts FROM provenance.table_as_of('public.' || blocks, moment, selector) b;
+        INTO starts, parts FROM provenance.table_as_of('public.' || blocks, moment, selector) b
+        -- A direct write stores its blocks before it extends the file.
+        WHERE (b.key->>'block_no')::int8 * (entry->>'block_size')::int8 < size;
     IF array_position(parts, NULL) IS NOT NULL THEN
         RAISE EXCEPTION 'the content of % has changed since %, and its data was not captured', path, moment
             USING ERRCODE = '55000',

@@ -51,6 +51,7 @@ const RENEWAL: Service = Service {
     migrations: &[
         sql_file!("0001_accesses.sql"),
         sql_file!("0002_procedures.sql"),
+        sql_file!("0003_unrecorded_blocks.sql"),
     ],
     ..SERVICE
 };

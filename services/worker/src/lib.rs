@@ -230,7 +230,7 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
         ended = both => ended,
         never = sponsor_tasks(&worker.client) => match never {},
         never = storage_quotas::watch(&worker.client, &worker.options.target), if is_first => match never {},
-        never = sweep_branches(&worker.task_client) => match never {},
+        never = sweep(&worker.task_client) => match never {},
         never = usage::watch(&worker.task_client, &worker.options), if role != Role::Foreground => match never {},
         () = signals => return Err(Failure::interrupted()),
         never = alerts::watch(&worker.client, &worker.options.target), if role != Role::Foreground => match never {},
@@ -245,14 +245,18 @@ async fn run_as(urls: Vec<String>, options: Options, role: Role) -> Result<Total
     })
 }
 
-async fn sweep_branches(client: &Client) -> std::convert::Infallible {
-    const INTERVAL: std::time::Duration = std::time::Duration::from_secs(15);
-    let mut writes = client.writes(Duration::ZERO);
+/// Cleans up after branches, and after the writers of files that have died.
+async fn sweep(client: &Client) -> std::convert::Infallible {
+    const INTERVAL: Duration = Duration::from_secs(15);
+    /// A claim on a file counts as idle after this time.
+    const AFTERMATH: Duration = Duration::from_secs(30);
+    let mut writes = client.writes(AFTERMATH);
     loop {
         tokio::time::sleep(INTERVAL).await;
-        match branches::sweep(client).await {
+        let branches = branches::sweep(client).await;
+        match branches.and(dbfs::posix::end_idle_claims(client).await) {
             Ok(()) => writes.wait().await,
-            Err(error) => tracing::debug!(%error, "cannot clean up after branches"),
+            Err(error) => tracing::debug!(%error, "cannot clean up after branches and writers"),
         }
     }
 }

@@ -1,9 +1,10 @@
-//! The new inodes that a mount has not stored yet, and the claims that hide their absence.
+//! The new inodes and the changes of names that a mount has not stored yet, and the claims that
+//! hide their absence.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-use dbfs::posix::{Inode, Unstored};
+use dbfs::posix::{Inode, NameChange, Unstored};
 use dbos_client::{Lease, LeaseId};
 
 /// These keep the transaction short, and within one log entry.
@@ -16,6 +17,10 @@ const CLAIM_MARGIN: Duration = Duration::from_millis(500);
 pub(crate) struct Batch {
     /// Each with its place in the order of creation.
     inodes: HashMap<i64, (usize, Unstored)>,
+    /// Of stored files, in their order. They precede the new inodes, which may take the freed names.
+    changes: Vec<NameChange>,
+    /// The files that they rename, unlink or replace.
+    changed: HashSet<i64>,
     added: usize,
     /// One transaction has one job in provenance, so all changes are this caller's.
     pub caller: Option<crate::callers::Caller>,
@@ -25,6 +30,13 @@ pub(crate) struct Batch {
     touched: HashMap<i64, (Inode, i32)>,
     /// By directory.
     claims: HashMap<i64, Lease>,
+}
+
+/// The arguments of `Volume::store_names_and_batch`.
+pub(super) struct Contents {
+    pub changes: Vec<NameChange>,
+    pub new: Vec<Unstored>,
+    pub touched: Vec<(Inode, i32)>,
 }
 
 impl Batch {
@@ -44,7 +56,9 @@ impl Batch {
 
     /// True if the database may not have the present state of this inode, or of its entries.
     pub fn involves(&self, number: i64) -> bool {
-        self.claims.contains_key(&number) || self.inodes.contains_key(&number)
+        self.claims.contains_key(&number)
+            || self.inodes.contains_key(&number)
+            || self.changed.contains(&number)
     }
 
     pub fn claim(&self, directory: i64) -> Option<Lease> {
@@ -82,6 +96,13 @@ impl Batch {
             .insert(unstored.inode.number, (self.added, unstored));
     }
 
+    pub fn add_change(&mut self, change: NameChange) {
+        self.added += 1;
+        self.changed.insert(change.file.number);
+        self.changed.extend(change.replaced);
+        self.changes.push(change);
+    }
+
     pub fn remove(&mut self, number: i64) -> Option<Unstored> {
         self.inodes.remove(&number).map(|(_, unstored)| unstored)
     }
@@ -102,11 +123,14 @@ impl Batch {
         }
     }
 
-    /// The arguments of `Volume::store_batch`.
-    pub fn contents(&self) -> (Vec<Unstored>, Vec<(Inode, i32)>) {
+    pub(super) fn contents(&self) -> Contents {
         let mut inodes: Vec<_> = self.inodes.values().collect();
         inodes.sort_unstable_by_key(|(place, _)| *place);
         let inodes = inodes.into_iter().map(|(_, unstored)| unstored.clone());
-        (inodes.collect(), self.touched.values().cloned().collect())
+        Contents {
+            changes: self.changes.clone(),
+            new: inodes.collect(),
+            touched: self.touched.values().cloned().collect(),
+        }
     }
 }

@@ -46,51 +46,6 @@ impl State {
         Some(inode)
     }
 
-    /// Drops a file that was never stored, unless it is open.
-    pub async fn remove_locally(&self, (directory, name): (i64, &str)) -> Option<()> {
-        self.unstored_file(&mut lock(&self.known), (directory, name))?;
-        let _gate = self.enter().await?;
-        let mut known = lock(&self.known);
-        let number = self.unstored_file(&mut known, (directory, name))?;
-        // An open that has not got this far will not find the row.
-        if self.session.as_ref()?.holds(number) {
-            return None;
-        }
-        let above = known.row(directory)?;
-        self.set_entry(&mut known, (above, name), None, now());
-        known.batch.remove(number);
-        known.remove_row(number);
-        self.promises.withdraw_attributes(self.ino(number));
-        Some(())
-    }
-
-    /// Moves a file that is not stored yet to a free name.
-    pub async fn rename_locally(&self, from: (i64, &str), to: (i64, &str)) -> Option<()> {
-        self.unstored_file(&mut lock(&self.known), from)?;
-        let _gate = self.enter().await?;
-        free_name(&mut lock(&self.known), to)?;
-        self.claim(to.0).await?;
-        let (mut known, time) = (lock(&self.known), now());
-        let (source, target) = (known.row(from.0)?, free_name(&mut known, to)?);
-        let number = self.unstored_file(&mut known, from)?;
-        let mut moved = known.batch.remove(number)?;
-        moved.directory = to.0;
-        let inode = &mut moved.inode;
-        (inode.parent, inode.name, inode.changed) = (target.path(), to.1.into(), time);
-        self.set_entry(&mut known, (source, from.1), None, time);
-        self.set_entry(&mut known, (target, to.1), Some(&moved.inode), time);
-        known.batch.add(moved);
-        self.promises
-            .follow_rename([from, to].map(|(directory, name)| {
-                (
-                    self.ino(directory),
-                    known.any_ticket(directory).map(|ticket| ticket.lease),
-                    name,
-                )
-            }));
-        self.publish(&mut known, number)
-    }
-
     pub async fn change_locally(&self, number: i64, changes: Changes) -> Option<()> {
         let fits = changes.size.is_none_or(|size| size <= FILE_BYTES_MAX);
         self.update(number, |unstored| {
@@ -161,7 +116,7 @@ impl State {
     }
 
     /// Gives a name of the claimed directory `above` to an inode, or frees it.
-    fn set_entry(
+    pub(super) fn set_entry(
         &self,
         known: &mut Known,
         (mut above, name): (Inode, &str),
@@ -185,17 +140,8 @@ impl State {
         self.promises.withdraw_attributes(self.ino(number));
     }
 
-    /// The number of the entry, if it is in the batch and is no directory.
-    fn unstored_file(&self, known: &mut Known, (directory, name): (i64, &str)) -> Option<i64> {
-        let entry = known
-            .batch
-            .is_claimed(directory)
-            .then(|| known.child(directory, name))???;
-        (known.batch.get(entry.number).is_some() && !entry.is_directory()).then_some(entry.number)
-    }
-
     /// Makes room in the batch, and keeps it from being stored while the guard exists.
-    async fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
+    pub(super) async fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
         let write_back = self.write_back.as_ref()?;
         // Only the database can refuse a change that does not fit into a quota.
         self.refresh_quota().await.ok()?;
@@ -220,7 +166,7 @@ impl State {
     }
 
     /// Returns the claim on a directory that may take another change. The caller has [entered](Self::enter).
-    async fn claim(&self, directory: i64) -> Option<LeaseId> {
+    pub(super) async fn claim(&self, directory: i64) -> Option<LeaseId> {
         let lease = {
             let mut known = lock(&self.known);
             if let Some(claim) = known.batch.claim(directory) {
@@ -241,7 +187,7 @@ impl State {
 }
 
 /// The row of the directory, if the name is known to be free in it.
-fn free_name(known: &mut Known, (directory, name): (i64, &str)) -> Option<Inode> {
+pub(super) fn free_name(known: &mut Known, (directory, name): (i64, &str)) -> Option<Inode> {
     let above = known.live(directory)?;
     let is_free = above.name(name) == Name::Absent && above.path.len() < PATH_BYTES_MAX;
     is_free.then(|| known.row(directory))?

@@ -1,7 +1,8 @@
-//! `--write-back`: new files and directories are collected here, and stored in one transaction.
+//! `--write-back`: new inodes and changes of names are collected here, and stored in one transaction.
 //!
 //! The mount creates an inode in its own memory if its lease on the directory shows that the name is free.
-//! Small writes, attributes, a rename and the removal of that inode stay there too (`local`). Before its
+//! Small writes, attributes, a rename and the removal of that inode stay there too (`local`). So do
+//! the rename and the unlink of a stored file that has one name (`names`). Before its
 //! first such change in a directory, the mount takes a **claim** on it. The database then holds back every
 //! reader of the directory, and recalls the claim, so no other client can see that an entry is missing.
 //!
@@ -10,18 +11,20 @@
 
 mod batch;
 mod local;
+mod names;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use dbfs::posix::{Inode, Unstored};
+use dbfs::posix::{NameChange, Unstored};
 use fuser::Errno;
 use fuser::asynchronous::Result;
 use futures::future::{join, join_all};
 use tokio::sync::{Notify, RwLock};
 
 pub(crate) use batch::Batch;
+use batch::Contents;
 pub(crate) use local::now;
 
 use crate::errno::errno;
@@ -94,15 +97,15 @@ impl State {
         };
         let _gate = write_back.gate.write().await;
         let mut passing = Passing::new(self);
-        let (claims, (new, touched)) = {
+        let (claims, contents) = {
             let mut known = lock(&self.known);
             let claims: Vec<_> = known.batch.claims().collect();
             claims
                 .iter()
                 .for_each(|(directory, _)| passing.add(&mut known, *directory));
-            let (new, touched) = known.batch.contents();
-            let directories = touched.iter().map(|(inode, _)| inode);
-            for inode in directories.chain(new.iter().map(|new| &new.inode)) {
+            let contents = known.batch.contents();
+            let directories = contents.touched.iter().map(|(inode, _)| inode);
+            for inode in directories.chain(contents.new.iter().map(|new| &new.inode)) {
                 passing.add_covers(&mut known, inode);
                 // The row was read again after its directory had stopped answering.
                 if known
@@ -115,13 +118,13 @@ impl State {
             }
             (
                 Vec::from_iter(claims.into_iter().map(|(_, id)| id)),
-                (new, touched),
+                contents,
             )
         };
         passing.leases.extend(&claims);
         let caller = lock(&self.known).batch.caller.flatten();
-        passing.has_ended = touched.is_empty()
-            || crate::callers::acting(caller, self.send(&passing, &new, &touched)).await;
+        passing.has_ended = contents.touched.is_empty()
+            || crate::callers::acting(caller, self.send(&passing, &contents)).await;
         if !passing.has_ended {
             *lock(&write_back.paused_until) = Some(Instant::now() + PAUSE);
         }
@@ -131,22 +134,27 @@ impl State {
     }
 
     /// False if the database does not have exactly what the mount has shown.
-    async fn send(
-        &self,
-        passing: &Passing<'_>,
-        new: &[Unstored],
-        touched: &[(Inode, i32)],
-    ) -> bool {
-        let evictions = join_all(touched.iter().map(|(inode, _)| self.volume.evict(inode)));
-        let strays = match join(evictions, passing.volume().store_batch(new, touched))
-            .await
-            .1
-        {
+    async fn send(&self, passing: &Passing<'_>, contents: &Contents) -> bool {
+        let Contents {
+            changes,
+            new,
+            touched,
+        } = contents;
+        let directories = touched.iter().map(|(inode, _)| inode);
+        let rows = directories.chain(changes.iter().map(|change| &change.file));
+        let evictions = join_all(rows.map(|inode| self.volume.evict(inode)));
+        let volume = passing.volume();
+        let stored = volume.store_names_and_batch(changes, new, touched);
+        let strays = match join(evictions, stored).await.1 {
             Ok(strays) => strays,
             Err(error) => {
-                tracing::warn!(%error, files = new.len(), "new files could not be stored");
+                let files = new.len() + changes.len();
+                tracing::warn!(%error, files, "new files and names could not be stored");
                 let error = errno(error);
                 new.iter().for_each(|lost| self.note_lost(lost, error));
+                changes
+                    .iter()
+                    .for_each(|lost| self.note_lost_change(lost, error));
                 return false;
             }
         };
@@ -160,8 +168,24 @@ impl State {
                 );
                 self.note_lost(stray, Errno::EIO);
             }
+            for stray in changes
+                .iter()
+                .filter(|change| change.file.number == *number)
+            {
+                let path = stray.file.path();
+                tracing::warn!(?path, "another client has prevented a rename or an unlink");
+                self.note_lost_change(stray, Errno::EIO);
+            }
         }
         strays.is_empty()
+    }
+
+    fn note_lost_change(&self, lost: &NameChange, error: Errno) {
+        if let Some(write_back) = &self.write_back {
+            let target = lost.target.iter().map(|(directory, _)| *directory);
+            let directories = target.chain([lost.directory]);
+            lock(&write_back.failures).extend(directories.map(|directory| (directory, error)));
+        }
     }
 
     fn note_lost(&self, lost: &Unstored, error: Errno) {

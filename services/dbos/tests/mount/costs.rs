@@ -13,7 +13,6 @@ const SIZE: usize = 64 << 20;
 /// From the SQL port of a local cluster's node.
 const METRICS_PORT_OFFSET: u16 = 150;
 
-/// Under memory durability the log holds a copy of each value.
 fn durable() -> Option<FileSystem> {
     can_mount().then(|| FileSystem::with_flags(&["--nodes", "1", "--durability", "fsync"]))
 }
@@ -50,6 +49,21 @@ fn captured() -> Option<FileSystem> {
 
 /// The bytes, the entries and the syncs of the node's log during `work`, divided by `count`.
 fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] {
+    let names = [
+        "dbos_log_written_bytes_total",
+        "dbos_group_commit_index",
+        "raft_engine_sync_log_duration_seconds_count",
+    ];
+    growth(system, names, count, work)
+}
+
+/// The growth of these metrics during `work`, divided by `count`.
+fn growth<const N: usize>(
+    system: &FileSystem,
+    names: [&str; N],
+    count: usize,
+    work: impl FnOnce(),
+) -> [f64; N] {
     let url = system.cluster.url(1);
     let port = url.rsplit(':').next().unwrap().split('/').next().unwrap();
     let port = port.parse::<u16>().unwrap() + METRICS_PORT_OFFSET;
@@ -59,12 +73,7 @@ fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] 
         stream.write_all(request).unwrap();
         let mut text = String::new();
         stream.read_to_string(&mut text).unwrap();
-        [
-            "dbos_log_written_bytes_total",
-            "dbos_group_commit_index",
-            "raft_engine_sync_log_duration_seconds_count",
-        ]
-        .map(|name| {
+        names.map(|name| {
             let lines = text.lines().filter(|line| line.starts_with(name));
             let values = lines.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
             values.reduce(|sum, value| sum + value).unwrap()
@@ -73,7 +82,7 @@ fn log_cost(system: &FileSystem, count: usize, work: impl FnOnce()) -> [f64; 3] 
     let before = counters();
     work();
     let after = counters();
-    [0, 1, 2].map(|n| (after[n] - before[n]) / count as f64)
+    std::array::from_fn(|n| (after[n] - before[n]) / count as f64)
 }
 
 #[test]
@@ -168,6 +177,38 @@ fn a_large_file_is_written_once_and_restored_in_one_pass() {
     });
     assert!(read < 2.0, "{read}");
     assert_same(&fs::read(mount.join("f")).unwrap(), &content);
+}
+
+#[test]
+fn a_large_file_is_written_once_under_memory_durability_and_without_restarts() {
+    if !can_mount() {
+        return;
+    }
+    let system = FileSystem::with_flags(&["--nodes", "1", "--durability", "memory"]);
+    let mount = system.mount();
+    let content = pattern(SIZE);
+    let mut file = File::create(mount.join("f")).unwrap();
+    // The first transactions make the file parallel.
+    file.write_all(&content[..8 << 20]).unwrap();
+    file.sync_all().unwrap();
+    let mut counts = [0.0; 2];
+    let (_, written) = cost(&system, SIZE, || {
+        let names = ["dbos_statement_runs_total", "dbos_group_commit_index"];
+        counts = growth(&system, names, SIZE >> 22, || {
+            file.write_all(&content).unwrap();
+            file.sync_all().unwrap();
+        });
+    });
+    assert!((1.0..1.1).contains(&written), "{written}");
+    // For 4 MiB: the blocks of four partitions and their record. The gateway runs only the claim,
+    // and the record that completes a block.
+    let [runs, entries] = counts;
+    assert!(
+        runs < 2.0 && entries < 7.0,
+        "{runs} runs, {entries} entries"
+    );
+    drop(file);
+    assert_same(&fs::read(mount.join("f")).unwrap()[8 << 20..], &content);
 }
 
 #[test]

@@ -145,6 +145,11 @@ impl Transaction {
         Self { client, runtime }
     }
 
+    pub fn query(&self, sql: &str) -> String {
+        self.runtime
+            .block_on(testkit::sql::query(&self.client, sql))
+    }
+
     pub fn commit(self) {
         let committed = self.runtime.block_on(self.client.batch_execute("COMMIT"));
         committed.unwrap();

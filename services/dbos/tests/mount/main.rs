@@ -8,6 +8,7 @@ mod caching;
 mod coherence;
 mod commands;
 mod costs;
+mod direct;
 mod failures;
 mod habits;
 mod harness;

@@ -155,3 +155,33 @@ fn write_back_stores_many_files_with_one_statement() {
     assert_eq!(system.sql(stored), [format!("{FILES},{}", FILES * 4096)]);
     system.check();
 }
+
+#[test]
+fn write_back_renames_and_unlinks_many_stored_files_with_one_statement() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let mount = system.mount_with(&["--write-back"]);
+    let path = |name: &str, n: usize| mount.join(format!("a/b/c/{name}{n}"));
+    let each = |change: &dyn Fn(usize)| {
+        let mut took = Duration::ZERO;
+        let [requests, statements] = cost(&system, &mount, FILES, || {
+            let start = Instant::now();
+            (0..FILES).for_each(change);
+            took = start.elapsed();
+        });
+        let of_batches = 3.0 * took.as_secs_f64() / 0.05 / FILES as f64;
+        [requests, statements - of_batches.min(0.9)]
+    };
+    assert_budgets([("rename", [5.5, 0.1]), ("remove", [4.5, 0.1])], || {
+        empty_directory(&mount);
+        create_files(&mount);
+        [
+            each(&|n| fs::rename(path("", n), path("r", n)).unwrap()),
+            each(&|n| fs::remove_file(path("r", n)).unwrap()),
+        ]
+    });
+    let left = "SELECT count(*) FROM directory WHERE parent = '/a/b/c'";
+    assert_eq!(system.sql(left), ["0"]);
+    system.check();
+}

@@ -1,7 +1,7 @@
 //! `--write-back`: other clients see the new files at once, and an fsync makes them durable.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -166,5 +166,65 @@ fn a_quota_still_refuses_the_write_itself() {
     let mut file = File::create(own.join("large")).unwrap();
     assert_errno(file.write_all(&[1; 20_000]), Errno::DQUOT);
     assert_eq!(read(own.join("small")), "fits");
+    system.check();
+}
+
+#[test]
+fn renames_and_unlinks_of_stored_files_keep_their_order() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    let mount = mount(&system);
+    let other = system.mount();
+    fs::create_dir(mount.join("d")).unwrap();
+    for name in ["a", "b", "c", "e", "open", "d/x"] {
+        fs::write(mount.join(name), name).unwrap();
+    }
+    let mut open = File::open(mount.join("open")).unwrap();
+    open.sync_all().unwrap();
+    let rename = |from, to| fs::rename(mount.join(from), mount.join(to)).unwrap();
+    rename("a", "swap");
+    rename("b", "a");
+    rename("swap", "b");
+    rename("c", "d/x");
+    fs::write(mount.join("c"), "new c").unwrap();
+    fs::write(mount.join("temporary"), "new e").unwrap();
+    rename("temporary", "e");
+    fs::remove_file(mount.join("open")).unwrap();
+    fs::create_dir(mount.join("new")).unwrap();
+    rename("a", "new/a");
+
+    for view in [&other, &mount] {
+        assert_eq!(names(view.root()), ["b", "c", "d", "e", "new"]);
+        let contents = ["b", "c", "d/x", "e", "new/a"].map(|name| read(view.join(name)));
+        assert_eq!(contents, ["a", "new c", "c", "new e", "b"]);
+    }
+    let mut content = String::new();
+    open.read_to_string(&mut content).unwrap();
+    assert_eq!(content, "open");
+    File::open(mount.root()).unwrap().sync_all().unwrap();
+    system.check();
+}
+
+#[test]
+fn a_paused_mount_unlinks_no_file_that_has_taken_the_name_meanwhile() {
+    let Some(system) = FileSystem::mountable(1) else {
+        return;
+    };
+    system.put("/f", b"old");
+    let mount = mount(&system);
+    let directory = File::open(mount.root()).unwrap();
+    assert_eq!(names(mount.root()), ["f"]);
+    // The batch waits for this lock until the mount's leases have ended.
+    let locking = Transaction::begin(&system, "SELECT 1 FROM fs.root FOR SHARE");
+    fs::remove_file(mount.join("f")).unwrap();
+    mount.signal(Signal::STOP);
+    sleep(Duration::from_millis(1500));
+    system.sql("SELECT dbfs_empty(home, user_name, '/', 'f', 'old', 77) FROM fs_user");
+    locking.commit();
+    mount.signal(Signal::CONT);
+
+    assert_errno(directory.sync_all(), Errno::IO);
+    assert_eq!(names(mount.root()), ["f", "old"]);
     system.check();
 }

@@ -1,0 +1,199 @@
+//! Sends the blocks of a parallel file straight to their partitions. `sql/direct.sql` describes the
+//! protocol.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use dbos_client::{Client, Params, PartitionKey, Result, field, first_field};
+use futures::future::join_all;
+use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
+
+use super::{Volume, WriteEffects, fresh_number};
+use crate::parallel::block_key;
+
+const IS_MIGRATED: &str = "SELECT to_regclass('fs.block_claim') IS NOT NULL";
+
+/// The right to store blocks of one file directly. Any other change of its content ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockClaim {
+    inode: i64,
+    id: i64,
+    permits: u16,
+    /// Of the file, when the claim was taken.
+    pub size: i64,
+    pub block_size: i32,
+}
+
+impl BlockClaim {
+    /// How many of the bytes at `offset` precede the first block boundary.
+    fn head_length(&self, offset: i64, data: &[u8]) -> usize {
+        let length = (-offset).rem_euclid(self.block_size.into());
+        data.len().min(length as usize)
+    }
+}
+
+/// The blocks of one write that belong to one partition.
+#[derive(Debug, Default)]
+struct Share<'a> {
+    keys: Vec<i64>,
+    numbers: Vec<i64>,
+    data: BlockData<'a>,
+}
+
+/// An array of `bytea` that reserves its room, so that a growing buffer does not copy it again.
+#[derive(Debug, Default)]
+struct BlockData<'a>(Vec<&'a [u8]>);
+
+impl ToSql for BlockData<'_> {
+    fn to_sql(
+        &self,
+        of: &Type,
+        out: &mut BytesMut,
+    ) -> std::result::Result<IsNull, Box<dyn std::error::Error + Sync + Send>> {
+        /// For the array's header and the end of the request.
+        const SPARE_BYTES: usize = 256;
+        let elements = self.0.iter().map(|block| size_of::<i32>() + block.len());
+        out.reserve(elements.sum::<usize>() + SPARE_BYTES);
+        self.0.to_sql(of, out)
+    }
+
+    fn accepts(of: &Type) -> bool {
+        *of == Type::BYTEA_ARRAY
+    }
+
+    to_sql_checked!();
+}
+
+/// Ends the claims of writers that have died, in all trees that the client may write. That deletes
+/// their unrecorded blocks.
+pub async fn end_idle_claims(client: &Client) -> Result<()> {
+    if is_migrated(client).await? {
+        // It may run twice. With a request id, a call that finds nothing would be a log entry.
+        while first_field(&client.read_all("SELECT fs.end_idle_claim()", &[]).await?)? {}
+    }
+    Ok(())
+}
+
+pub(super) async fn is_migrated(client: &Client) -> Result<bool> {
+    first_field(&client.read_all(IS_MIGRATED, &[]).await?)
+}
+
+impl Volume {
+    /// False if the service is still that of an earlier release. It then has neither claims nor
+    /// [`Volume::store_names_and_batch`].
+    pub async fn has_direct_writes(&self) -> Result<bool> {
+        is_migrated(&self.tree.client).await
+    }
+
+    /// Claims what lies beyond the end of a file. None if the file is not parallel, or does not end at
+    /// `start`, or is in a branch.
+    pub async fn claim_end(&self, inode: i64, start: Option<i64>) -> Result<Option<BlockClaim>> {
+        self.claim_blocks(inode, true, start).await
+    }
+
+    /// Claims the blocks that a file has. None if it has holes, and otherwise as [`Self::claim_end`].
+    pub(crate) async fn claim_content(&self, inode: i64) -> Result<Option<BlockClaim>> {
+        self.claim_blocks(inode, false, None).await
+    }
+
+    async fn claim_blocks(
+        &self,
+        inode: i64,
+        extends: bool,
+        start: Option<i64>,
+    ) -> Result<Option<BlockClaim>> {
+        let id = fresh_number();
+        let permits = self.tree.client.topology().leaders.len().max(1) as u16;
+        let args: Params<'_> = &[&inode, &id, &i32::from(permits), &extends, &start];
+        let Some(row) = self.call("claim_blocks", args).await?.pop() else {
+            return Ok(None);
+        };
+        Ok(Some(BlockClaim {
+            inode,
+            id,
+            permits,
+            size: field(&row, 0)?,
+            block_size: field(&row, 1)?,
+        }))
+    }
+
+    /// Stores the bytes of a write from its first block boundary on.
+    ///
+    /// If this returns false, the caller must make the write as one transaction. That removes what
+    /// has arrived, and reports any error that lasts.
+    pub async fn put_blocks(&self, claim: &BlockClaim, offset: i64, data: &[u8]) -> bool {
+        let head_length = claim.head_length(offset, data);
+        let first = (offset + head_length as i64) / i64::from(claim.block_size);
+        let mut shares = BTreeMap::<i64, Share<'_>>::new();
+        for (number, block) in (first..).zip(data[head_length..].chunks(claim.block_size as usize))
+        {
+            let key = block_key(claim.inode, number);
+            let permit = PartitionKey::Int(key).slot() % claim.permits;
+            let share = shares.entry(permit.into()).or_default();
+            share.keys.push(key);
+            share.numbers.push(number);
+            share.data.0.push(block);
+        }
+        let puts = shares
+            .iter()
+            .map(|(permit, share)| self.put_share(claim, *permit, share));
+        join_all(puts).await.into_iter().all(|stored| {
+            stored
+                .inspect_err(|error| tracing::debug!(%error, "blocks could not be stored directly"))
+                .unwrap_or(false)
+        })
+    }
+
+    async fn put_share(&self, claim: &BlockClaim, permit: i64, share: &Share<'_>) -> Result<bool> {
+        self.tree.hook.before()?;
+        let sql = "SELECT fs.put_blocks($1, $2, $3, $4, $5, $6)";
+        let params: Params<'_> = &[
+            &permit,
+            &claim.id,
+            &claim.inode,
+            &share.keys,
+            &share.numbers,
+            &share.data,
+        ];
+        let rows = self.tree.client.call_rows(permit, sql, params).await?;
+        rows.field(0, 0)
+    }
+
+    /// Makes a write at the end of the file visible, after [`Self::put_blocks`]. The last arguments
+    /// are those of [`Self::write_buffered`]. False if the caller must call that instead.
+    pub async fn record_extension(
+        &self,
+        claim: &BlockClaim,
+        offset: i64,
+        data: &[u8],
+        effects: WriteEffects,
+        fence: Option<i64>,
+    ) -> Result<bool> {
+        let args: Params<'_> = &[
+            &claim.inode,
+            &fence,
+            &claim.id,
+            &offset,
+            &(offset + data.len() as i64),
+            &&data[..claim.head_length(offset, data)],
+            &effects.written,
+            &effects.drops_capability,
+            &effects.drops_set_id,
+        ];
+        let full = [sqlstate::CONFIGURATION_LIMIT_EXCEEDED];
+        let recorded = self.retrying_on(&full, || self.call("record_extension", args));
+        first_field(&recorded.await?)
+    }
+
+    /// False if the claim has ended, so that the blocks may be gone.
+    pub(crate) async fn record_overwrite(&self, claim: &BlockClaim) -> Result<bool> {
+        let args: Params<'_> = &[&claim.inode, &claim.id];
+        first_field(&self.call("record_overwrite", args).await?)
+    }
+
+    /// Ends a claim, and deletes its unrecorded blocks.
+    pub async fn end_claim(&self, claim: &BlockClaim) -> Result<()> {
+        let args: Params<'_> = &[&claim.inode, &claim.id];
+        self.call("end_claim", args).await.map(drop)
+    }
+}

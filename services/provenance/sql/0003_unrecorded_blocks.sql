@@ -1,0 +1,1 @@
+-- This migration renews provenance.file_as_of, which leaves out the blocks beyond the end of a file.
