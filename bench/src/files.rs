@@ -587,7 +587,7 @@ async fn block_writes(run: &Run, in_flight: u32, writers: &Writers) -> anyhow::R
         let writer = writers.borrow_mut()[*stream].take();
         let mut writer = writer.context("a stream's last write was cancelled")?;
         let written = writer
-            .write(at, &vec![n as u8; layout.request_bytes()])
+            .write(at, vec![n as u8; layout.request_bytes()].into())
             .await;
         writers.borrow_mut()[*stream] = Some(writer);
         Ok(written?)

@@ -5,8 +5,10 @@ CREATE TABLE IF NOT EXISTS fs.block_claim (
     user_name        text        NOT NULL,
     inode            int8        NOT NULL,
     claim_id         int8        NOT NULL,
-    permits          int4        NOT NULL,  -- its rows in fs.block_permit have the keys 0 to permits - 1
-    first_unrecorded int8,                  -- the first block beyond the end; NULL if the claim overwrites
+    -- Its rows in fs.block_permit have the keys 0 to permits - 1.
+    permits          int4        NOT NULL CHECK (permits BETWEEN 1 AND 1024),
+    -- The first block beyond the end of the file. NULL if the claim overwrites.
+    first_unrecorded int8 CHECK (first_unrecorded BETWEEN 0 AND 4611686018427387904),
     used_at          timestamptz NOT NULL DEFAULT now(),
     PRIMARY KEY (home, user_name, inode, claim_id)
 );

@@ -6,7 +6,8 @@
 -- 3. It ends the claim (fs.end_claim).
 --
 -- A claim either extends the file or overwrites it. Blocks beyond the end are invisible until they are
--- recorded, so an extension is atomic. An overwrite is atomic for each block.
+-- recorded, so an extension is atomic. They must lie within 65,536 blocks of the end. An overwrite is
+-- atomic for each block.
 --
 -- Any other change of the file's content or size ends its claims first (fs.end_claims). That deletes
 -- the unrecorded blocks, so no hole shows them. It also deletes the permits, so a late block is
@@ -38,11 +39,13 @@ BEGIN
     END IF;
     FOR p IN DELETE FROM fs.block_permit
              WHERE permit_key IN (SELECT generate_series(0, c.permits - 1)::int8) AND claim_id = in_claim
+               AND inode = in_inode
              RETURNING last_block
     LOOP
         last := greatest(last, p.last_block);
     END LOOP;
     low := c.first_unrecorded;
+    last := least(last, low + 65535);
     -- In steps of 48 blocks, as in fs.erase_blocks.
     WHILE low <= last LOOP
         DELETE FROM parallel_file
@@ -76,7 +79,7 @@ BEGIN
     IF current_setting('dbos.branch', true) <> '' THEN
         RETURN false;
     END IF;
-    SELECT * INTO c FROM fs.block_claim WHERE used_at <= now() - in_idle LIMIT 1;
+    SELECT * INTO c FROM fs.block_claim WHERE used_at <= now() - in_idle LIMIT 1 FOR UPDATE SKIP LOCKED;
     IF NOT FOUND THEN
         RETURN false;
     END IF;
@@ -95,9 +98,6 @@ DECLARE
     f    record;
     span int8;
 BEGIN
-    IF (in_permits BETWEEN 1 AND 1024) IS NOT TRUE THEN
-        RAISE EXCEPTION 'a claim has 1 to 1024 permits' USING ERRCODE = '22023';
-    END IF;
     SELECT * INTO f FROM fs.lock_content(in_home, in_user, in_inode, NULL);
     span := (f.size + f.block_size - 1) / f.block_size;
     -- An overwrite would fill holes without counting their blocks.

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use dbos_client::Result;
 
 use crate::content::{range, too_large, wrong_kind};
@@ -50,7 +51,7 @@ impl Tree {
 
 impl BlockWriter {
     /// Writes at `offset`, at most [`Write::bytes_max`] bytes. FS116 if the file is gone.
-    pub async fn write(&mut self, offset: i64, data: &[u8]) -> Result<()> {
+    pub async fn write(&mut self, offset: i64, data: Bytes) -> Result<()> {
         let bytes_max = Write::bytes_max(self.block_size);
         if data.len() > bytes_max {
             return Err(too_large(data.len(), bytes_max));
@@ -58,7 +59,7 @@ impl BlockWriter {
             return Err(range("negative offset"));
         }
         check_size(offset.saturating_add(data.len() as i64))?;
-        if data.is_empty() || self.write_directly(offset, data).await? {
+        if data.is_empty() || self.write_directly(offset, &data).await? {
             return Ok(());
         }
         // This transaction ends the claim, so no earlier block can arrive after it.
@@ -82,7 +83,7 @@ impl BlockWriter {
     }
 
     /// False if the write needs a transaction.
-    async fn write_directly(&mut self, offset: i64, data: &[u8]) -> Result<bool> {
+    async fn write_directly(&mut self, offset: i64, data: &Bytes) -> Result<bool> {
         let is_eligible = self.can_claim && self.kind == Kind::Parallel;
         if self.claim.is_none() && is_eligible && self.has_blocks(offset, data) {
             self.claim = self.volume.claim_content(self.inode).await?;

@@ -23,6 +23,7 @@ mod leased;
 mod listings;
 mod locks;
 mod mountpoint;
+mod names;
 mod observed;
 mod operations;
 mod page_cache;

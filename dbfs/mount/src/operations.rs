@@ -10,23 +10,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Rename, Volume, fresh_number};
+use dbfs::posix::{FILE_SIZE_MAX, Inode, Lock, NewInode, Volume, fresh_number};
 use fuser::asynchronous::{
     AsyncFilesystem, AttrResponse, EntryResponse, LockResponse, OpenResponse, ReadResponse,
     RequestContext, Result, SetAttr, StatfsResponse, WriteData,
 };
 use fuser::{
     Errno, FallocateFlags, FileHandle, FileType, FopenFlags, INodeNo, InitFlags, KernelConfig,
-    LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, WriteFlags, XattrFlags,
+    LockOwner, LockType, Mode, OpenFlags, Owner, WriteFlags, XattrFlags,
 };
 
+use crate::acl;
 use crate::attributes::xattr_name;
 use crate::callers::acting;
 use crate::killable::killable;
 use crate::leased::{Outcome, Touched};
 use crate::reply::{statfs, stored_name, type_bits};
 use crate::state::State;
-use crate::{acl, lock};
 
 pub(crate) struct Operations(pub Arc<State>);
 
@@ -215,63 +215,6 @@ impl AsyncFilesystem for Operations {
             let inode = Inode { links: 1, ..inode };
             let entry = self.0.entry(&inode);
             Ok((entry, opened(self.0.open(&inode, held, flags.0))))
-        })
-        .await
-    }
-
-    async fn unlink(&self, context: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.serve(context, self.remove(parent, name, false)).await
-    }
-
-    async fn rmdir(&self, context: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
-        self.serve(context, self.remove(parent, name, true)).await
-    }
-
-    async fn rename(
-        &self,
-        context: &RequestContext,
-        parent: INodeNo,
-        name: &OsStr,
-        new_parent: INodeNo,
-        new_name: &OsStr,
-        flags: RenameFlags,
-        _: Option<Owner>,
-    ) -> Result<()> {
-        self.serve(context, async {
-            let how = match flags.bits() {
-                0 => Rename::Replace,
-                libc::RENAME_NOREPLACE => Rename::Refuse,
-                libc::RENAME_EXCHANGE => Rename::Exchange,
-                _ => return Err(Errno::EINVAL),
-            };
-            let (name, new_name) = (stored_name(name)?, stored_name(new_name)?);
-            // A file that replaces another must not lack the bytes that were written before the rename.
-            if !lock(&self.0.files).is_empty() {
-                let source = self.0.child(self.0.number(parent), &name).await?;
-                self.0.settle_whole(source.number).await?;
-            }
-            let (from, to) = (
-                (self.0.number(parent), &*name),
-                (self.0.number(new_parent), &*new_name),
-            );
-            let exchanges = how == Rename::Exchange;
-            if !exchanges && self.0.rename_locally(from, to, how).await.is_some() {
-                return Ok(());
-            }
-            let touched = Touched {
-                inode: None,
-                entries: &[from, to],
-                exchanges,
-            };
-            let change = |volume: Volume| async move { volume.rename(from, to, how).await };
-            let outcome = |(): &()| {
-                if exchanges {
-                    Outcome::Unknown
-                } else {
-                    Outcome::Moved
-                }
-            };
-            self.0.changing_entries(touched, change, outcome).await
         })
         .await
     }
@@ -584,19 +527,6 @@ impl Operations {
     ) -> Result<Inode> {
         let entry = (self.0.number(parent), Some(&*stored_name(name)?));
         self.0.create_in(entry, new, umask.bits().into()).await
-    }
-
-    async fn remove(&self, parent: INodeNo, name: &OsStr, as_directory: bool) -> Result<()> {
-        let entry = (self.0.number(parent), &*stored_name(name)?);
-        if !as_directory && self.0.remove_locally(entry).await.is_some() {
-            return Ok(());
-        }
-        let change =
-            |volume: Volume| async move { volume.unlink(entry.0, entry.1, as_directory).await };
-        let entries = [entry];
-        self.0
-            .changing_entries(Touched::entries(&entries), change, |()| Outcome::Removed)
-            .await
     }
 }
 

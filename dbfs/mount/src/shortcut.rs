@@ -17,7 +17,7 @@ use fuser::*;
 use futures::FutureExt;
 
 use crate::attributes::xattr_name;
-use crate::callers::acting_now;
+use crate::callers::{acting, acting_now};
 use crate::file::Descriptor;
 use crate::killable::killable_for;
 use crate::lock;
@@ -49,6 +49,36 @@ impl Shortcut {
         if (&mut request).now_or_never().is_none() {
             self.runtime.spawn(request);
         }
+    }
+
+    /// Begins a change of names here. With `--write-back`, it usually ends here too.
+    fn change_names(
+        &self,
+        request: &Request,
+        reply: ReplyEmpty,
+        change: impl Future<Output = Result<(), Errno>> + Send + 'static,
+    ) {
+        let caller = self.state.callers.of(request.pid());
+        self.run_here_first(async move {
+            match acting(caller, change).await {
+                Ok(()) => reply.ok(),
+                Err(error) => reply.error(error),
+            }
+        });
+    }
+
+    fn remove(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        as_directory: bool,
+        reply: ReplyEmpty,
+    ) {
+        let state = self.state.clone();
+        let name = name.to_owned();
+        let removal = async move { state.remove(parent, &name, as_directory).await };
+        self.change_names(request, reply, removal);
     }
 
     /// The descriptor, if closing it waits for nothing.
@@ -272,6 +302,36 @@ impl Filesystem for Shortcut {
         }
     }
 
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.remove(request, parent, name, false, reply);
+    }
+
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.remove(request, parent, name, true, reply);
+    }
+
+    fn rename(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        new_parent: INodeNo,
+        new_name: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+        reply: ReplyEmpty,
+    ) {
+        let state = self.state.clone();
+        let name = name.to_owned();
+        let new_name = new_name.to_owned();
+        let rename = async move {
+            state
+                .rename(parent, &name, new_parent, &new_name, flags)
+                .await
+        };
+        self.change_names(request, reply, rename);
+    }
+
     /// A write that goes straight into the buffer is copied once less.
     fn write(
         &self,
@@ -397,10 +457,6 @@ impl Filesystem for Shortcut {
             owner: Owner, reply: ReplyCreate);
         tmpfile(parent: INodeNo, mode: u32, umask: u32, flags: i32, kill: bool, owner: Owner,
             reply: ReplyCreate);
-        unlink(parent: INodeNo, name: &OsStr, reply: ReplyEmpty);
-        rmdir(parent: INodeNo, name: &OsStr, reply: ReplyEmpty);
-        rename(parent: INodeNo, name: &OsStr, new_parent: INodeNo, new_name: &OsStr,
-            flags: RenameFlags, owner: Option<Owner>, reply: ReplyEmpty);
         link(ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry);
         fsync(ino: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty);
         getlk(ino: INodeNo, handle: FileHandle, owner: LockOwner, start: u64, end: u64, kind: i32,

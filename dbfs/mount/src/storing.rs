@@ -42,9 +42,12 @@ impl Storing {
 
     pub async fn begin_run(&self) -> Run {
         let _waiter = self.begin_wait();
-        let run = Arc::new(Arc::clone(&self.lock).write_owned().await);
-        *lock(&self.run) = Arc::downgrade(&run);
-        run
+        Arc::new(Arc::clone(&self.lock).write_owned().await)
+    }
+
+    /// Lets further buffers join a run.
+    pub fn offer_run(&self, run: &Run) {
+        *lock(&self.run) = Arc::downgrade(run);
     }
 
     /// None if there is no run, or if it must end.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use dbfs::Kind;
 use dbfs::posix::{BlockClaim, Volume};
 use fuser::asynchronous::Result;
@@ -56,9 +57,18 @@ struct Tail {
 
 /// A buffer on its way.
 struct Sent {
-    buffer: Buffer,
+    buffer: Arc<Buffer>,
     position: Option<Position>,
     predecessor: Option<oneshot::Receiver<bool>>,
+}
+
+/// Shares the bytes of a buffer that has one write.
+struct OnlyWrite(Arc<Buffer>);
+
+impl AsRef<[u8]> for OnlyWrite {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.writes[0].data
+    }
 }
 
 /// Which bytes of a buffer are sent.
@@ -112,6 +122,7 @@ impl State {
                 let run = file.storing.begin_run().await;
                 let mut stream = lock(&file.stream);
                 stream.newest = None;
+                file.storing.offer_run(&run);
                 (take_buffer(file, &mut stream, portion), run)
             }
         };
@@ -143,7 +154,8 @@ impl State {
         let mut is_put = false;
         if let Some(Position { claim, offset }) = &sent.position {
             let volume = self.callers.volume();
-            is_put = (volume.put_blocks(claim, *offset, &buffer.writes[0].data)).await;
+            let data = Bytes::from_owner(OnlyWrite(Arc::clone(buffer)));
+            is_put = (volume.put_blocks(claim, *offset, &data)).await;
         }
         if let Some(predecessor) = sent.predecessor.take()
             && predecessor.await != Ok(true)
@@ -235,7 +247,7 @@ fn take_buffer(
     let (report, result) = oneshot::channel();
     let sent = Sent {
         position: stream.place(&buffer),
-        buffer,
+        buffer: Arc::new(buffer),
         predecessor: stream.newest.replace(result),
     };
     Some((sent, report))

@@ -8,7 +8,9 @@ BEGIN
     END IF;
     ALTER TABLE fs.block_claim ENABLE ROW LEVEL SECURITY;
     DROP POLICY IF EXISTS writes ON fs.block_claim;
-    CREATE POLICY writes ON fs.block_claim USING (fs.may(home, user_name, 'write'));
+    -- An administrator's sweep deletes the blocks that a claim names.
+    CREATE POLICY writes ON fs.block_claim USING (fs.may(home, user_name, 'write'))
+        WITH CHECK (fs.may(home, user_name, 'write') AND fs.may_parallel(inode, 'write'));
     ALTER TABLE fs.block_permit ENABLE ROW LEVEL SECURITY;
     DROP POLICY IF EXISTS writes ON fs.block_permit;
     CREATE POLICY writes ON fs.block_permit USING (fs.may_parallel(inode, 'write'));

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::BytesMut;
+use bytes::Bytes;
 use dbos_client::{Client, Params, PartitionKey, Result, field, first_field};
 use futures::future::join_all;
-use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
 use super::{Volume, WriteEffects, fresh_number};
 use crate::parallel::block_key;
@@ -34,34 +33,10 @@ impl BlockClaim {
 
 /// The blocks of one write that belong to one partition.
 #[derive(Debug, Default)]
-struct Share<'a> {
+struct Share {
     keys: Vec<i64>,
     numbers: Vec<i64>,
-    data: BlockData<'a>,
-}
-
-/// An array of `bytea` that reserves its room, so that a growing buffer does not copy it again.
-#[derive(Debug, Default)]
-struct BlockData<'a>(Vec<&'a [u8]>);
-
-impl ToSql for BlockData<'_> {
-    fn to_sql(
-        &self,
-        of: &Type,
-        out: &mut BytesMut,
-    ) -> std::result::Result<IsNull, Box<dyn std::error::Error + Sync + Send>> {
-        /// For the array's header and the end of the request.
-        const SPARE_BYTES: usize = 256;
-        let elements = self.0.iter().map(|block| size_of::<i32>() + block.len());
-        out.reserve(elements.sum::<usize>() + SPARE_BYTES);
-        self.0.to_sql(of, out)
-    }
-
-    fn accepts(of: &Type) -> bool {
-        *of == Type::BYTEA_ARRAY
-    }
-
-    to_sql_checked!();
+    data: Vec<Bytes>,
 }
 
 /// Ends the claims of writers that have died, in all trees that the client may write. That deletes
@@ -121,10 +96,10 @@ impl Volume {
     ///
     /// If this returns false, the caller must make the write as one transaction. That removes what
     /// has arrived, and reports any error that lasts.
-    pub async fn put_blocks(&self, claim: &BlockClaim, offset: i64, data: &[u8]) -> bool {
+    pub async fn put_blocks(&self, claim: &BlockClaim, offset: i64, data: &Bytes) -> bool {
         let head_length = claim.head_length(offset, data);
         let first = (offset + head_length as i64) / i64::from(claim.block_size);
-        let mut shares = BTreeMap::<i64, Share<'_>>::new();
+        let mut shares = BTreeMap::<i64, Share>::new();
         for (number, block) in (first..).zip(data[head_length..].chunks(claim.block_size as usize))
         {
             let key = block_key(claim.inode, number);
@@ -132,7 +107,7 @@ impl Volume {
             let share = shares.entry(permit.into()).or_default();
             share.keys.push(key);
             share.numbers.push(number);
-            share.data.0.push(block);
+            share.data.push(data.slice_ref(block));
         }
         let puts = shares
             .iter()
@@ -144,7 +119,7 @@ impl Volume {
         })
     }
 
-    async fn put_share(&self, claim: &BlockClaim, permit: i64, share: &Share<'_>) -> Result<bool> {
+    async fn put_share(&self, claim: &BlockClaim, permit: i64, share: &Share) -> Result<bool> {
         self.tree.hook.before()?;
         let sql = "SELECT fs.put_blocks($1, $2, $3, $4, $5, $6)";
         let params: Params<'_> = &[
@@ -153,10 +128,9 @@ impl Volume {
             &claim.inode,
             &share.keys,
             &share.numbers,
-            &share.data,
         ];
-        let rows = self.tree.client.call_rows(permit, sql, params).await?;
-        rows.field(0, 0)
+        let stored = (self.tree.client).call_with_array(permit, sql, params, &share.data);
+        stored.await?.field(0, 0)
     }
 
     /// Makes a write at the end of the file visible, after [`Self::put_blocks`]. The last arguments

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use dbfs::posix::{BlockClaim, Changes, Volume, WriteEffects};
 use dbfs::{FileSystem, Kind, NewUser, Tree};
 use dbos_client::{Client, first_field};
@@ -13,6 +14,7 @@ use crate::stopped_client::stop_at;
 const BLOCK: i32 = 16;
 const OLD: [u8; 40] = [1; 40];
 const NEW: [u8; 200] = [9; 200];
+static NEW_BYTES: Bytes = Bytes::from_static(&NEW);
 const END_ALL: &str = "SELECT fs.end_idle_claim('0 seconds')";
 
 /// The parallel file `/f` of a new user, with the content `OLD`.
@@ -89,7 +91,7 @@ async fn extensions_become_visible_in_their_order() {
         );
         let claim = file.claim_end().await;
         for offset in [440, 240, 40] {
-            assert!(file.volume.put_blocks(&claim, offset, &NEW).await);
+            assert!(file.volume.put_blocks(&claim, offset, &NEW_BYTES).await);
         }
         assert_eq!(file.content().await, OLD);
         assert_eq!(dbfs::posix::check(&client).await.unwrap(), []);
@@ -136,12 +138,12 @@ async fn changes_that_keep_blocks(
         let user = format!("{round}{number}");
         let file = File::create(client, &user).await;
         let claim = file.claim_end().await;
-        assert!(file.volume.put_blocks(&claim, 40, &NEW).await);
+        assert!(file.volume.put_blocks(&claim, 40, &NEW_BYTES).await);
         let call = (change.replace("$H", &file.tree.home().to_string()))
             .replace("$U", &format!("'{user}'"))
             .replace("$I", &file.inode.to_string());
         query(&sql, &format!("SELECT {call}")).await;
-        if file.volume.put_blocks(&claim, 240, &NEW).await
+        if file.volume.put_blocks(&claim, 240, &NEW_BYTES).await
             || record(&file.volume, &claim, 40).await.unwrap_or(false)
             || file.new_blocks().await > 0
         {
@@ -183,7 +185,7 @@ async fn a_writer_that_dies_at_any_step_leaves_all_or_nothing_and_no_block() {
             let mut is_recorded = false;
             let mut has_ended = false;
             if let Ok(Some(claim)) = dying.claim_end(file.inode, Some(40)).await {
-                is_recorded = dying.put_blocks(&claim, 40, &NEW).await
+                is_recorded = dying.put_blocks(&claim, 40, &NEW_BYTES).await
                     && record(&dying, &claim, 40).await.is_ok();
                 has_ended = dying.end_claim(&claim).await.is_ok();
             }
@@ -243,7 +245,7 @@ async fn a_quota_and_an_expired_mount_refuse_the_record() {
         let client = installed(&engine).await;
         let file = File::create(&client, "u").await;
         let claim = file.claim_end().await;
-        assert!(file.volume.put_blocks(&claim, 40, &NEW).await);
+        assert!(file.volume.put_blocks(&claim, 40, &NEW_BYTES).await);
         let effects = WriteEffects {
             written: SystemTime::now(),
             drops_capability: false,
@@ -287,7 +289,7 @@ async fn a_block_writer_writes_what_a_transaction_would() {
         for (byte, (offset, length, direct)) in (2..).zip(writes) {
             let version = file.tree.stat("/f").await.unwrap().version;
             writer
-                .write(offset as i64, &vec![byte; length])
+                .write(offset as i64, vec![byte; length].into())
                 .await
                 .unwrap();
             expected.resize(expected.len().max(offset + length), 0);
@@ -298,7 +300,7 @@ async fn a_block_writer_writes_what_a_transaction_would() {
         }
         // The writer does not know that its claim has ended.
         file.tree.truncate("/f", 10).await.unwrap();
-        writer.write(64, &[8; 16]).await.unwrap();
+        writer.write(64, vec![8; 16].into()).await.unwrap();
         assert_eq!(
             file.content().await,
             [&expected[..10], &[0; 54], &[8; 16]].concat()

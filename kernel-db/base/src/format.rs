@@ -22,6 +22,9 @@ pub enum Format {
     UnsyncedSegments,
     /// The request whether a node has an open snapshot.
     OpenSnapshots,
+    /// A call for one partition that inserts keys from `unnest`. The previous release would store
+    /// the rows of other partitions there too.
+    UnnestedKeys,
 }
 
 impl Format {
@@ -35,6 +38,7 @@ impl Format {
             Self::Heartbeats => 15,
             Self::UnsyncedSegments => 15,
             Self::OpenSnapshots => 15,
+            Self::UnnestedKeys => 15,
         }
     }
 

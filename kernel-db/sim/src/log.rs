@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel_base::error::Result;
-use kernel_base::injected_bugs::Injection;
+use kernel_base::injected_bugs::{InjectedBug, Injection};
 use kernel_storage::memory::{LogLoss, MemLog};
 use kernel_storage::segments::log::{SegmentLog, SegmentLogOptions};
 use kernel_storage::segments::memory::MemSegments;
@@ -22,12 +22,18 @@ pub fn new_log(has_segments: bool, injected: Injection) -> Result<Arc<Log>> {
         ..SegmentLogOptions::default()
     };
     let inner = Arc::new(MemLog::new());
-    let files = Arc::clone(&inner.segments);
+    // The inner log syncs the segments that it knows, which would hide this bug.
+    let files = if injected.is(InjectedBug::SegmentNotSynced) {
+        Arc::default()
+    } else {
+        Arc::clone(&inner.segments)
+    };
     Log::open(inner, files, options).map(Arc::new)
 }
 
 /// Loses what was not synced, as [`MemLog::crash`] does, and opens the log again.
 pub fn crash(log: &Log, seed: u64) -> Result<LogLoss> {
     let loss = log.inner().crash(seed);
+    log.files().crash(0);
     log.reload().map(|()| loss)
 }

@@ -128,7 +128,8 @@ impl Member {
     }
 
     pub fn truncate(&mut self, index: u64) -> Result<()> {
-        self.log.truncate(self.config.group, index)
+        self.log.truncate(self.config.group, index)?;
+        self.log.remove_unused()
     }
 
     /// As the I/O layer makes one, but at once.

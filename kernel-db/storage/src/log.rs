@@ -66,6 +66,10 @@ pub trait LogStore: Send + Sync + 'static {
     /// Drops entries before `index`, but never the last one, so that the log knows where it ends (I10 is the caller's to
     /// keep).
     fn truncate(&self, group: u32, index: u64) -> Result<()>;
+    /// Removes the segments that a truncation has left unused. It waits for a sync, but appends do not.
+    fn remove_unused(&self) -> Result<()> {
+        Ok(())
+    }
     /// Bytes on disk held by all groups.
     fn size_bytes(&self) -> u64;
     /// Bytes appended since the log was opened, if the store counts them.

@@ -295,9 +295,11 @@ impl LogStore for OverflowLog {
     }
 
     fn truncate(&self, group: u32, index: u64) -> Result<()> {
-        let _slow = self.begin_slow_call();
+        let slow = self.begin_slow_call();
         self.catch_up()?;
-        self.log.truncate(group, index)
+        self.log.truncate(group, index)?;
+        drop(slow);
+        self.log.remove_unused()
     }
 
     fn size_bytes(&self) -> u64 {

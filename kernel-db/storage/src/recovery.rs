@@ -121,7 +121,8 @@ fn recover_tail<F: FileSystem>(files: &SyncedFiles<F>, id: FileId, path: &Path) 
     let recorded = files.synced.recorded(id, &tail) as usize;
     let mut kept = first_record;
     for record in header.intact_records(id, &tail[first_record..]) {
-        let was_synced = synced + kept < recorded;
+        // A purge copies only entries whose segments were synced, and may have compacted those.
+        let was_synced = id.queue == LogQueue::Rewrite || synced + kept < recorded;
         if !was_synced && !keep_data(&files.segments, record.entries).map_err(io::Error::other)? {
             break;
         }

@@ -76,6 +76,12 @@ BEGIN
 END
 $$;
 
+-- A branch ends the claims on a file that it changes. The trunk's writer may have ended them too.
+CREATE OR REPLACE FUNCTION dbos_branch.resolve_claim(in_base jsonb, in_ours jsonb, in_theirs jsonb)
+RETURNS jsonb LANGUAGE sql IMMUTABLE AS $$
+    SELECT CASE WHEN in_theirs IS NULL AND (in_ours IS NULL OR in_ours = in_base) THEN '{}'::jsonb END
+$$;
+
 -- dbfs_delete looks for hard links only in a tree that has this row.
 CREATE OR REPLACE FUNCTION dbos_branch.finish_tree(in_old jsonb, in_new jsonb) RETURNS text
 LANGUAGE plpgsql AS $$

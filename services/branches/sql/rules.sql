@@ -19,6 +19,7 @@ LANGUAGE sql STABLE AS $$
         ('fs.tree', 'empty', NULL, 'fs.mount fs.handle fs.file_lock'),
         ('fs.tree', 'resolve', 'resolve_directory', 'public.directory'),
         ('fs.tree', 'resolve', 'resolve_root', 'fs.root'),
+        ('fs.block_claim', 'resolve', 'resolve_claim', 'fs.block_claim fs.block_permit'),
         ('fs.tree', 'finish', 'finish_entry', 'public.directory'),
         ('fs.tree', 'finish', 'finish_tree', 'fs.tree'),
         ('fs.tree', 'substitute', 'check_directory', 'public.dbfs_check_directory'),

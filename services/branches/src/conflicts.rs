@@ -5,7 +5,12 @@ use std::fmt;
 use serde_json::{Value, json};
 
 /// The conflict of such a row repeats that of its file.
-const BLOCK_TABLES: [&str; 2] = ["public.localized_file", "public.parallel_file"];
+const BLOCK_TABLES: [&str; 4] = [
+    "public.localized_file",
+    "public.parallel_file",
+    "fs.block_claim",
+    "fs.block_permit",
+];
 
 /// A JSON object with `database`, `table`, `key` and `reason`, and for a file with `user` and `path`.
 pub struct Conflict(pub Value);

@@ -243,6 +243,20 @@ impl Client {
             .await
     }
 
+    /// As [`Client::call_rows`], with one further parameter of the type `bytea[]`. Its `elements` go
+    /// to the socket without a copy.
+    pub async fn call_with_array<'a>(
+        &self,
+        key: impl Into<PartitionKey<'a>>,
+        sql: &str,
+        params: Params<'_>,
+        elements: &[bytes::Bytes],
+    ) -> Result<Rows> {
+        let array = crate::wire::SharedArray(elements);
+        self.call_rows(key, sql, &[params, &[&array]].concat())
+            .await
+    }
+
     /// Runs one statement that does not write, on the partition of `key`. It sees every call acknowledged before.
     pub async fn read<'a>(
         &self,

@@ -30,6 +30,7 @@ pub struct RolledBack {
 pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<RolledBack> {
     let node = any_running(spec)?;
     let erasures = KeptErasures::read(&spec.urls()).await?;
+    let tables = &with_block_claims(spec, to, tables).await?;
     // Another one by then, if that one has died.
     let node = with(spec, node, async |a| {
         let begun = a.roll_back_tables(to, tables).await.map(|()| a.node as u16);
@@ -63,6 +64,30 @@ pub async fn roll_back(spec: &ClusterSpec, to: &str, tables: &[String]) -> Resul
         shares,
         erasures,
     })
+}
+
+/// Adds the claims of direct writes, if the blocks of parallel files return to a moment that had one.
+/// Without its claim, nothing would delete an unrecorded block, and a later hole would show it.
+async fn with_block_claims(spec: &ClusterSpec, to: &str, tables: &[String]) -> Result<Vec<String>> {
+    let is_blocks = |table: &String| {
+        let name = table.to_lowercase().replace('"', "");
+        ["", "public.", "dbos.public."].contains(&name.strip_suffix("parallel_file").unwrap_or("?"))
+    };
+    let mut tables = tables.to_vec();
+    if tables.iter().any(is_blocks) {
+        let client = dbos_operation::db::connect(&spec.urls()).await?;
+        let moment = to.replace('\'', "''");
+        let sql = format!("SELECT 1 FROM fs.block_claim AS OF SYSTEM TIME '{moment}' LIMIT 1");
+        // The table may be younger than the moment. The rollback itself reports a wrong moment.
+        if client
+            .query_opt(&sql, &[])
+            .await
+            .is_ok_and(|row| row.is_some())
+        {
+            tables.extend(["fs.block_claim", "fs.block_permit"].map(String::from));
+        }
+    }
+    Ok(tables)
 }
 
 /// Until it has ended, in whichever way.

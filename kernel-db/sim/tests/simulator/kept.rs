@@ -142,7 +142,7 @@ fn of_groups() -> Vec<Kept> {
         kept("shipped-run-kept", 0, true, true, 3000, &[]),
         kept("forwarded-without-writes", 100, true, true, 3000, &[]).at(2),
         kept("segment-not-synced", 1, true, true, 12000, FIRST),
-        kept("unsynced-segment-unmarked", 1, true, true, 12000, FIRST),
+        kept("unsynced-segment-unmarked", 9, true, true, 11300, &[13]),
         kept("relocked-unchecked", 1, true, true, 12000, FIRST),
         kept("applied-unwritten", 0, true, true, 200, &[]),
         kept("locks-not-looked-at", 4, true, true, 12000, FIRST).at(1),

@@ -275,7 +275,6 @@ fn plan_for(bug: InjectedBug) -> fn(u64) -> Plan {
         | InjectedBug::LeaseNotAwaited
         | InjectedBug::RenewalForgotten
         | InjectedBug::LeaderStays
-        | InjectedBug::UnsyncedSegmentUnmarked
         | InjectedBug::RangeNotLocked
         | InjectedBug::EmptyVoter
         | InjectedBug::LateHeartbeat

@@ -176,21 +176,19 @@ impl DiskSegments {
         let unsynced = std::mem::take(&mut state.unsynced);
         let has_new_names = std::mem::take(&mut state.has_new_names);
         drop(state);
-        let each_file = |step: fn(&File) -> io::Result<()>| {
-            for path in unsynced.iter().map(|segment| self.file(*segment)) {
-                match File::open(&path).and_then(|file| step(&file)) {
-                    // It was removed meanwhile.
-                    Err(error) if error.kind() == ErrorKind::NotFound => {}
-                    done => done.map_err(|error| io_error("sync", &path, &error))?,
-                }
-            }
-            Ok::<(), Error>(())
-        };
         if unsynced.len() > 1 {
             // The disk then works on all files at once, and the syncs share one journal commit.
-            each_file(start_writeback)?;
+            unsynced
+                .iter()
+                .for_each(|segment| self.start_sync(*segment));
         }
-        each_file(File::sync_data)?;
+        for path in unsynced.into_iter().map(|segment| self.file(segment)) {
+            match File::open(&path).and_then(|file| file.sync_data()) {
+                // It was removed meanwhile.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                synced => synced.map_err(|error| io_error("sync", &path, &error))?,
+            }
+        }
         if has_new_names {
             sync_dir(&self.dir)?;
         }
@@ -270,14 +268,6 @@ impl DiskSegments {
     }
 }
 
-/// Starts to write a file's dirty pages. The sync that follows reports any failure.
-#[allow(unsafe_code, reason = "no dependency wraps sync_file_range")]
-fn start_writeback(file: &File) -> io::Result<()> {
-    // SAFETY: the descriptor is open, and the call touches no memory of this process.
-    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
-    Ok(())
-}
-
 impl SegmentFiles for DiskSegments {
     fn create(&self, owner: u16) -> Result<u64> {
         // Random, because a checkpoint brings the segments of another node.
@@ -320,6 +310,14 @@ impl SegmentFiles for DiskSegments {
         state.sizes.insert(segment, end);
         state.unsynced.insert(segment);
         Ok(extents)
+    }
+
+    #[allow(unsafe_code, reason = "no dependency wraps sync_file_range")]
+    fn start_sync(&self, segment: u64) {
+        if let Ok(file) = File::open(self.file(segment)) {
+            // SAFETY: the descriptor is open, and the call touches no memory of this process.
+            unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+        }
     }
 
     fn sync(&self) -> Result<()> {

@@ -107,6 +107,10 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         &self.inner
     }
 
+    pub fn files(&self) -> &F {
+        &self.files
+    }
+
     fn lock_segments(&self) -> MutexGuard<'_, Segments> {
         self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -147,6 +151,10 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
                     checksum: checksum(&entry.data),
                     is_synced: sync || injected.is(InjectedBug::UnsyncedSegmentUnmarked),
                 };
+                if sync {
+                    // The disk works on this entry while the next one is copied.
+                    self.files.start_sync(reference.extent.segment);
+                }
                 moved.push((reference.replace_data(entry), reference.extent));
             }
         }
@@ -208,24 +216,6 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
             self.note_placed(&entry.data, reference.extent);
         }
         Ok(())
-    }
-
-    /// Removes the segments that hold no entry of the log.
-    fn remove_unused(&self) -> Result<()> {
-        let mut unused = Vec::new();
-        {
-            let _alone = self.exclude_appends();
-            let Segments { last_index, newest } = &mut *self.lock_segments();
-            for (&segment, &last) in last_index.iter() {
-                let (log_first, log_last, _) = self.inner.load(group_of(segment))?;
-                if last < log_first || log_last == 0 {
-                    unused.push(segment);
-                }
-            }
-            last_index.retain(|segment, _| !unused.contains(segment));
-            newest.retain(|_, segment| !unused.contains(segment));
-        }
-        self.remove(&unused)
     }
 
     fn remove(&self, segments: &[u64]) -> Result<()> {
@@ -327,8 +317,24 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     }
 
     fn truncate(&self, group: u32, index: u64) -> Result<()> {
-        self.inner.truncate(group, index)?;
-        self.remove_unused()
+        self.inner.truncate(group, index)
+    }
+
+    fn remove_unused(&self) -> Result<()> {
+        let mut unused = Vec::new();
+        {
+            let _alone = self.exclude_appends();
+            let Segments { last_index, newest } = &mut *self.lock_segments();
+            for (&segment, &last) in last_index.iter() {
+                let (log_first, log_last, _) = self.inner.load(group_of(segment))?;
+                if last < log_first || log_last == 0 {
+                    unused.push(segment);
+                }
+            }
+            last_index.retain(|segment, _| !unused.contains(segment));
+            newest.retain(|_, segment| !unused.contains(segment));
+        }
+        self.remove(&unused)
     }
 
     fn size_bytes(&self) -> u64 {

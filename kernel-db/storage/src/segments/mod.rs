@@ -60,6 +60,8 @@ pub trait SegmentFiles: Send + Sync + 'static {
     fn create(&self, owner: u16) -> Result<u64>;
     /// Appends `pieces` one after another, and returns where each is.
     fn append(&self, segment: u64, pieces: &[Bytes]) -> Result<Vec<Extent>>;
+    /// Lets the disk begin to write what was appended. The next sync reports any failure.
+    fn start_sync(&self, _segment: u64) {}
     /// Makes all segments durable, with their names.
     fn sync(&self) -> Result<()>;
     /// Appends the bytes of `extent` to `out`. XX001 if they are missing.

@@ -133,6 +133,7 @@ fn a_value_is_written_once_and_deleting_it_moves_nothing() {
     assert_eq!(past.value, block(7));
 
     node.log.truncate(1, 2).unwrap();
+    node.log.remove_unused().unwrap();
     node.state.drop_history(2).unwrap();
     assert!(node.state.reclaim().unwrap());
     assert_eq!(segments(node.dir.path()), []);

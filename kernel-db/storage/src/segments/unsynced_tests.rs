@@ -119,6 +119,7 @@ fn the_removal_of_a_segment_does_not_make_its_entries_look_torn() {
     let log = running_log(&running);
     append(&log, 1, 4, 10);
     log.truncate(1, 4).unwrap();
+    log.remove_unused().unwrap();
     assert_eq!(segments(&running).len(), 0);
     let crashed = dir.path().join("crashed");
     copy_dir(&running, &crashed);

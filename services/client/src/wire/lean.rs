@@ -7,6 +7,7 @@
 //! A node of protocol 14 pushes nothing. For it, the connection always has an `AWAIT ALL` open, whose
 //! rows are the results. The node completes that when any other request arrives.
 
+mod shared_array;
 mod socket;
 
 use std::collections::VecDeque;
@@ -16,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Wake, ready};
 
-use bytes::BytesMut;
+use bytes::{Buf, Bytes, BytesMut};
 use foldhash::HashMap;
 use postgres_protocol::message::frontend;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -26,6 +27,8 @@ use tokio_postgres::Config;
 use tokio_postgres::types::{Format, IsNull, Type};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+pub use self::shared_array::SharedArray;
+use self::shared_array::{forget_omitted, insert_omitted, omitted_bytes};
 pub use self::socket::Serving;
 use self::socket::{Socket, Wakers};
 use super::decoder::{PUSH_MESSAGE, Pushed, Response};
@@ -61,6 +64,8 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
+    /// They precede `out`, which is not empty while there are any.
+    pieces: VecDeque<Bytes>,
     out: BytesMut,
     /// One for each request that has no response yet, oldest first.
     waiters: VecDeque<Waiter>,
@@ -117,6 +122,7 @@ struct Unfinished<'o> {
 impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
         self.out.truncate(self.start);
+        forget_omitted();
     }
 }
 
@@ -145,13 +151,13 @@ impl Shared {
             return Err(WireError::Closed(cause.clone()));
         }
         let start = state.out.len();
-        let mut request = Unfinished {
+        let request = Unfinished {
             out: &mut state.out,
             start,
         };
         encode(request.out, &mut state.holds_next).map_err(WireError::Local)?;
-        request.start = request.out.len();
-        drop(request);
+        insert_omitted(request.out, &mut state.pieces);
+        std::mem::forget(request);
         if let Some(waiter) = waiter {
             state.waiters.push_back(waiter);
         }
@@ -239,8 +245,10 @@ fn put_call(
         out.extend(formats.flat_map(|format| (format as i16).to_be_bytes()));
         out.extend_from_slice(&[high, low]);
     }
+    let mut last = None;
     for (number, (param, data_type)) in params.iter().zip(types).enumerate() {
         let at = out.len();
+        last = Some(at);
         out.extend_from_slice(&(-1_i32).to_be_bytes());
         match param.to_sql_checked(data_type, out) {
             Ok(IsNull::No) => put_length(out, at, 4)?,
@@ -249,7 +257,21 @@ fn put_call(
         }
     }
     out.extend_from_slice(END_OF_CALL);
-    put_length(out, start, END_OF_CALL.len() - 4)
+    put_length(out, start, END_OF_CALL.len() - 4)?;
+    match (omitted_bytes(), last) {
+        (bytes @ 1.., Some(last)) => [start, last]
+            .into_iter()
+            .try_for_each(|at| add_length(out, at, bytes)),
+        _ => Ok(()),
+    }
+}
+
+/// Adds to the length at `at`.
+fn add_length(out: &mut BytesMut, at: usize, bytes: usize) -> Result<(), String> {
+    let length = (&out[at..]).get_u32() as usize + bytes;
+    let length = i32::try_from(length).map_err(|_| "value too large to transmit")?;
+    out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+    Ok(())
 }
 
 /// Writes the length of `out` from `at` on, less `uncounted`, at `at`.

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_postgres::Config;
 
 pub use decoder::Pushed;
-pub use lean::{Begun, Lean, Serving};
+pub use lean::{Begun, Lean, Serving, SharedArray};
 pub use library::Library;
 
 use crate::connection::Params;

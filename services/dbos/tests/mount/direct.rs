@@ -134,3 +134,52 @@ fn a_killed_writer_leaves_no_data_and_a_branch_shows_none() {
     assert_same(&fs::read(branch.join("f")).unwrap(), &expected);
     system.check();
 }
+
+/// Takes a claim on the parallel file `/f` with the one permit 0.
+const CLAIM: &str = "SELECT c.* FROM directory d, \
+                     fs.claim_blocks(d.home, d.user_name, d.file_id, 7, 1, true, NULL) c WHERE d.name = 'f'";
+const PUT: &str = "SELECT fs.put_blocks(0, 7, file_id, ARRAY[dbfs_block_key(file_id, 1)], '{1}', '{late}') \
+                   FROM directory WHERE name = 'f'";
+const END: &str = "SELECT fs.end_idle_claim('0 seconds')";
+
+fn with_claimed_file() -> FileSystem {
+    let system = FileSystem::start(1);
+    succeed(system.cluster.command(&["up", "--no-dashboard"]));
+    system.sql("SELECT dbfs_create(home, user_name, '', '', '/', 'f', 2, 77, 4) FROM fs_user");
+    system.sql("SELECT dbfs_write_parallel(home, user_name, '/', 'f', 0, 'data') FROM fs_user");
+    assert_eq!(system.sql(CLAIM), ["4,4"]);
+    system
+}
+
+#[test]
+fn a_branch_conflicts_with_a_claim_only_if_its_writer_goes_on() {
+    let system = with_claimed_file();
+    let dbos = |args: &[&str]| system.cluster.dbos(args);
+    for branch in ["early", "late"] {
+        dbos(&["branch", "create", branch]).unwrap();
+        let longer = "SELECT dbfs_truncate_parallel(home, user_name, '/', 'f', 8) FROM fs_user";
+        dbos(&["sql", "--branch", branch, "-c", longer]).unwrap();
+    }
+    assert_eq!(system.sql(PUT), ["t"]);
+    dbos(&["branch", "merge", "early"]).unwrap_err();
+    system.sql(END);
+    dbos(&["branch", "merge", "late"]).unwrap();
+    assert_eq!(system.run(&["cat", "/f"]), "data\0\0\0\0");
+    system.check();
+}
+
+#[test]
+fn a_rollback_of_the_blocks_brings_their_claim_along() {
+    let system = with_claimed_file();
+    assert_eq!(system.sql(PUT), ["t"]);
+    let stamp = system.sql("SELECT stamp FROM dbos.clock").remove(0);
+    system.sql(END);
+    let mut rollback = system
+        .cluster
+        .command(&["cluster", "rollback", "--yes", "--to", &stamp]);
+    rollback.args(["--table", "directory", "--table", "parallel_file"]);
+    succeed(rollback);
+    system.run(&["truncate", "/f", "8"]);
+    assert_eq!(system.run(&["cat", "/f"]), "data\0\0\0\0");
+    system.check();
+}

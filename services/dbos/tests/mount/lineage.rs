@@ -10,7 +10,7 @@ const MAPPED_WRITE: &str = "python3 -c 'import mmap, os; \
     m = mmap.mmap(os.open(\"mapped\", os.O_RDWR), 0); m[:1] = b\"y\"; m.flush()'";
 
 /// Each job's script, and its accesses.
-const JOBS: [(&str, &str); 9] = [
+const JOBS: [(&str, &str); 10] = [
     ("cat secret", "read /secret"),
     ("echo constant > plain", "write /plain"),
     // The mount has this content cached by now.
@@ -25,6 +25,7 @@ const JOBS: [(&str, &str); 9] = [
     // The second reader finds all of it in Linux's page cache.
     ("sleep 5; cksum large", "read /large"),
     ("cksum large", "read /large"),
+    ("dd if=/dev/zero of=direct bs=1M count=20", "write /direct"),
 ];
 
 fn check(flags: &[&str]) {

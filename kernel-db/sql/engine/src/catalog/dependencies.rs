@@ -53,6 +53,8 @@ impl Flag {
     /// It has an expression whose type or value was another one before protocol 15: a regular
     /// expression on `char(n)`, or an IN, NULLIF or CASE over mixed types.
     pub const RETYPED: Self = Self(16);
+    /// It inserts rows whose partition keys come from `unnest`.
+    pub const UNNESTED_KEYS: Self = Self(32);
 
     /// Marks the statement or function that is being planned on this thread.
     pub fn note(self) {

@@ -4,14 +4,15 @@
 //! [serves](Serving) the socket itself, which saves two switches of tasks for each message. The socket
 //! has one waker for both: it wakes the user if there is one, and otherwise the task.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Wake, Waker, ready};
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use futures::task::AtomicWaker;
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWrite};
@@ -26,6 +27,8 @@ use crate::wire::decoder::{Decoder, Event};
 const READ_BYTES: usize = 16 << 10;
 /// A buffer that has grown past this is given back when it is empty.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
+/// The most pieces in one write, as Linux's `IOV_MAX`.
+const PIECES_MAX: usize = 1024;
 const CLOSED: &str = "connection closed";
 
 #[derive(Default)]
@@ -60,7 +63,8 @@ pub(super) struct Socket {
     waker: Waker,
     input: BytesMut,
     decoder: Decoder,
-    /// What is being written.
+    /// What is being written: first the pieces, and then `out`.
+    pieces: VecDeque<Bytes>,
     out: BytesMut,
     is_flushed: bool,
 }
@@ -83,6 +87,7 @@ pub(super) fn spawn(shared: &Arc<Shared>, stream: Box<dyn Stream>) -> AbortHandl
         waker: Waker::from(Arc::clone(&shared.wakers)),
         input: BytesMut::new(),
         decoder: Decoder::default(),
+        pieces: VecDeque::new(),
         out: BytesMut::new(),
         is_flushed: true,
     });
@@ -157,6 +162,9 @@ impl Socket {
     fn poll_write(&mut self, shared: &Shared) -> Poll<io::Result<()>> {
         let cx = &mut Context::from_waker(&self.waker);
         loop {
+            if !self.pieces.is_empty() {
+                ready!(poll_write_pieces(&mut self.stream, &mut self.pieces, cx))?;
+            }
             while !self.out.is_empty() {
                 match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.out))? {
                     0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
@@ -183,6 +191,7 @@ impl Socket {
                 return Poll::Pending;
             }
             std::mem::swap(&mut state.out, &mut self.out);
+            std::mem::swap(&mut state.pieces, &mut self.pieces);
             self.is_flushed = false;
         }
     }
@@ -203,4 +212,32 @@ impl Socket {
             }
         }
     }
+}
+
+fn poll_write_pieces(
+    stream: &mut Box<dyn Stream>,
+    pieces: &mut VecDeque<Bytes>,
+    cx: &mut Context<'_>,
+) -> Poll<io::Result<()>> {
+    while !pieces.is_empty() {
+        let slices = Vec::from_iter(
+            pieces
+                .iter()
+                .take(PIECES_MAX)
+                .map(|piece| IoSlice::new(piece)),
+        );
+        let mut written = ready!(Pin::new(&mut *stream).poll_write_vectored(cx, &slices))?;
+        if written == 0 {
+            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        }
+        while let Some(piece) = pieces.front_mut().filter(|_| written > 0) {
+            let done = written.min(piece.len());
+            piece.advance(done);
+            written -= done;
+            if piece.is_empty() {
+                pieces.pop_front();
+            }
+        }
+    }
+    Poll::Ready(Ok(()))
 }

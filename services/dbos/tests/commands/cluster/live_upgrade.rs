@@ -2,6 +2,8 @@
 //! beside `dbos`, as `dbos-released` and `dbos-next-version`.
 
 use std::process::Output;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::json;
 
@@ -148,6 +150,96 @@ fn assert_constants_are_fixed_for_all_nodes(cluster: &LocalCluster) {
     assert_eq!(sql(cluster, 3, is_fixed).unwrap()[0]["same"], true);
 }
 
+/// A procedure of one partition inserts keys of all. A leader of the last release would keep them.
+fn assert_unnested_keys_reach_their_partitions(cluster: &LocalCluster, table: &str) {
+    let setup = format!(
+        "CREATE TABLE {table} (k int4 PRIMARY KEY); \
+         CREATE FUNCTION fill_{table}(first int4, keys int4[]) RETURNS void LANGUAGE plpgsql AS $$ BEGIN \
+         INSERT INTO {table} VALUES (first); INSERT INTO {table} SELECT k FROM unnest(keys) k; END $$"
+    );
+    sql(cluster, 1, &setup).unwrap();
+    for first in 0..4 {
+        let keys = Vec::from_iter((0..4).map(|key| 4 + 4 * first + key));
+        sql(
+            cluster,
+            1,
+            &format!("SELECT fill_{table}({first}, ARRAY{keys:?})"),
+        )
+        .unwrap();
+    }
+    for key in 0..20 {
+        let found = sql(
+            cluster,
+            1,
+            &format!("SELECT k FROM {table} WHERE k = {key}"),
+        );
+        assert_eq!(found.unwrap()[0]["k"], key);
+    }
+}
+
+/// Programs that keep writing large files, through a mount of each release.
+struct FileWriters {
+    dir: tempfile::TempDir,
+    is_stopped: Arc<AtomicBool>,
+    threads: Vec<std::thread::JoinHandle<usize>>,
+}
+
+impl FileWriters {
+    fn start(cluster: &LocalCluster) -> Self {
+        let mut writers = Self {
+            dir: tempfile::tempdir().unwrap(),
+            is_stopped: Arc::default(),
+            threads: Vec::new(),
+        };
+        writers.add(cluster, "dbos-released", "released");
+        writers.add(cluster, "dbos", "unmigrated");
+        writers
+    }
+
+    /// Each file is read back before the next one replaces it.
+    fn add(&mut self, cluster: &LocalCluster, program: &str, name: &str) {
+        let point = self.dir.path().join(name);
+        std::fs::create_dir(&point).unwrap();
+        with_program(
+            program,
+            cluster,
+            &["fs", "mount", "--background", point.to_str().unwrap()],
+        );
+        let path = point.join(name);
+        let is_stopped = Arc::clone(&self.is_stopped);
+        self.threads.push(std::thread::spawn(move || {
+            let mut files = 0;
+            while !is_stopped.load(Ordering::SeqCst) {
+                let content = vec![files as u8 | 1; 13 << 20];
+                let mut file = std::fs::File::create(&path).unwrap();
+                std::io::Write::write_all(&mut file, &content).unwrap();
+                file.sync_all().unwrap();
+                assert!(
+                    std::fs::read(&path).unwrap() == content,
+                    "{}",
+                    path.display()
+                );
+                files += 1;
+                std::thread::sleep(Duration::from_secs(3));
+            }
+            files
+        }));
+    }
+
+    fn stop(self, cluster: &LocalCluster) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        let written = Vec::from_iter(self.threads.into_iter().map(|thread| thread.join()));
+        for point in std::fs::read_dir(self.dir.path()).unwrap() {
+            let point = point.unwrap().path();
+            cluster
+                .dbos(&["fs", "unmount", point.to_str().unwrap()])
+                .unwrap();
+        }
+        assert!(written.into_iter().all(|files| files.unwrap() > 0));
+        cluster.dbos(&["fs", "check"]).unwrap();
+    }
+}
+
 /// A staged commit and a sorted index build.
 fn assert_large_commits_reach_all_nodes(cluster: &LocalCluster, table: &str) {
     for setup in [
@@ -209,6 +301,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
     runtime().block_on(async {
         let (first, told, workers) = begin(&cluster).await;
         let (old, ready, new) = ([-1, -1, -1], [0, -1, -1], [0, 0, 0]);
+        let mut writers = FileWriters::start(&cluster);
         assert_inboxes_cross_versions(&cluster).await;
         for node in ["1", "2"] {
             cluster.dbos(&["cluster", "restart", node]).unwrap();
@@ -219,6 +312,7 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         assert_inboxes_cross_versions(&cluster).await;
         assert_constants_are_fixed_for_all_nodes(&cluster);
         assert_large_queries_agree(&cluster);
+        assert_unnested_keys_reach_their_partitions(&cluster, "before_switch");
         assert_large_commits_reach_all_nodes(&cluster, "mixed");
         let create = "CREATE VIEW pairs AS \
             SELECT * FROM ROWS FROM (generate_series(1, 2), generate_series(1, 3)) x (a, b)";
@@ -232,8 +326,11 @@ fn long_a_cluster_of_the_last_release_upgrades_under_load() {
         cluster.dbos(&["cluster", "restart", "--rolling"]).unwrap();
         assert_versions(&cluster, [new; 3]);
         assert_large_commits_reach_all_nodes(&cluster, "upgraded");
+        assert_unnested_keys_reach_their_partitions(&cluster, "after_switch");
         cluster.dbos(&["up", "--no-dashboard"]).unwrap();
+        writers.add(&cluster, "dbos", "migrated");
         keep_working(&told);
+        writers.stop(&cluster);
         end(&told, workers).await;
         told.nothing_failed();
         check(&first, &told).await;
