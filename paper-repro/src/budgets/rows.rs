@@ -236,8 +236,8 @@ pub fn all() -> Vec<Row> {
             instructions_max: 2_780_000,
             ..Row::new("mixed", "transaction", Work::Script(MIXED), 100)
         },
-        blocks("write-1x20", files::Shape::Write1x20, 0),
-        blocks("write-20x1", files::Shape::Write20x1, 0),
+        blocks("write-1x20", files::Shape::Write1x20, 17_500),
+        blocks("write-20x1", files::Shape::Write20x1, 30_500),
         replicated("leader-1", Side::Leader, 1, 95_000),
         replicated("leader-64", Side::Leader, 64, 43_000),
         replicated("follower-1", Side::Follower, 1, 37_000),
