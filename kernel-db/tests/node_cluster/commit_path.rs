@@ -36,15 +36,16 @@ async fn restart(cluster: &mut Cluster) -> Client {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn with_memory_durability_commits_pass_a_hanging_sync_and_survive_a_kill() {
-    const MEGABYTES: usize = 40;
+    // The large values go to segments. The small ones are more than a file of the log holds.
+    let sizes = [vec![1 << 20; 4], vec![14 << 10; 3000], vec![1 << 20; 4]].concat();
     let (mut cluster, client, _) = start().await;
     query(&client, "CREATE TABLE t (k int4 PRIMARY KEY, v bytea)").await;
     let insert = client.prepare("INSERT INTO t VALUES ($1, $2)").await;
-    let (insert, value) = (insert.unwrap(), vec![7_u8; 1 << 20]);
+    let insert = insert.unwrap();
     let hangs = cluster.dir().join(SYNC_HANGS);
     std::fs::write(&hangs, "").unwrap();
-    // More than a file of the log holds.
-    for k in 0..MEGABYTES as i32 {
+    for (k, size) in (0_i32..).zip(&sizes) {
+        let value = vec![7_u8; *size];
         let inserted = tokio::time::timeout(PATIENCE, client.execute(&insert, &[&k, &value])).await;
         inserted.expect("a commit waits for a sync").unwrap();
     }
@@ -54,7 +55,7 @@ async fn with_memory_durability_commits_pass_a_hanging_sync_and_survive_a_kill()
     std::fs::remove_file(&hangs).unwrap();
     cluster.spawn(1);
     let total = query(&ready(&cluster).await, "SELECT sum(length(v)) FROM t").await;
-    assert_eq!(total, (MEGABYTES << 20).to_string());
+    assert_eq!(total, sizes.iter().sum::<usize>().to_string());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

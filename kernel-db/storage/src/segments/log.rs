@@ -9,6 +9,7 @@
 //!   it is still a prefix of all appends.
 //!
 //! Each group has segments of its own. One is removed when the log is truncated past its entries.
+//! An idle log retains its last entries, so `shrink` cuts their segments down to them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,6 +27,8 @@ use kernel_base::injected_bugs::{InjectedBug, Injection};
 const ENTRY_BYTES_MIN: usize = 128 << 10;
 /// A smaller entry is not worth a second system call.
 const UNSYNCED_ENTRY_BYTES_MIN: usize = 16 << 10;
+/// The segments of an idle log may exceed twice its live bytes by this much.
+const SLACK_BYTES: u64 = 1 << 20;
 
 pub struct SegmentLogOptions {
     /// Entries of this size go to segments, in an append with a sync and in one without.
@@ -60,6 +63,8 @@ pub struct SegmentLog<L: ?Sized, F> {
     appending: RwLock<()>,
     /// An event loop takes it, so it is held during I/O only while appends are excluded.
     segments: Mutex<Segments>,
+    /// Held while segments are replaced. It has their size and the live bytes at the last such `shrink`.
+    replacing: Mutex<(u64, u64)>,
     appended_bytes: AtomicU64,
 }
 
@@ -87,6 +92,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
             options,
             appending: RwLock::default(),
             segments: Mutex::default(),
+            replacing: Mutex::default(),
             appended_bytes: AtomicU64::new(0),
         };
         log.reload().map(|()| log)
@@ -259,10 +265,42 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
             false => self.remove(&[segment]),
         };
         if is_used || purged.is_err() {
-            let (_, last, _) = self.inner.load(group_of(segment))?;
-            self.lock_segments().last_index.insert(segment, last);
+            self.keep_closed(segment)?;
         }
         purged
+    }
+
+    /// Lets a later truncation remove a segment that [`Self::close_all`] has returned.
+    fn keep_closed(&self, segment: u64) -> Result<()> {
+        let (_, last, _) = self.inner.load(group_of(segment))?;
+        self.lock_segments().last_index.insert(segment, last);
+        Ok(())
+    }
+
+    fn segment_bytes(&self) -> u64 {
+        self.files.sizes().iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// Replaces the segments of which the log needs less than half.
+    fn shrink_segments(&self, live_bytes: u64) -> Result<()> {
+        let mut last = (self.replacing.lock()).unwrap_or_else(PoisonError::into_inner);
+        let bytes = self.segment_bytes();
+        if bytes.saturating_sub(SLACK_BYTES) / 2 <= live_bytes || *last == (bytes, live_bytes) {
+            return Ok(());
+        }
+        let (live, mut result) = (self.close_all()?, Ok(()));
+        let sizes = BTreeMap::from_iter(self.files.sizes());
+        for (segment, extents) in live {
+            let used: u64 = extents.iter().map(|extent| extent.length).sum();
+            let is_sparse = sizes.get(&segment).is_some_and(|size| used < size / 2);
+            result = result.and(match is_sparse {
+                true => self.purge_segment(segment, extents),
+                false => self.keep_closed(segment),
+            });
+        }
+        result?;
+        *last = (self.segment_bytes(), live_bytes);
+        Ok(())
     }
 }
 
@@ -338,8 +376,7 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     }
 
     fn size_bytes(&self) -> u64 {
-        let segments = self.files.sizes().into_iter();
-        self.inner.size_bytes() + segments.map(|(_, bytes)| bytes).sum::<u64>()
+        self.inner.size_bytes() + self.segment_bytes()
     }
 
     fn appended_bytes(&self) -> u64 {
@@ -349,10 +386,12 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
     fn shrink(&self, live_bytes: u64) -> Result<()> {
         // A group whose log was reset truncates nothing.
         self.remove_unused()?;
+        self.shrink_segments(live_bytes)?;
         self.inner.shrink(live_bytes)
     }
 
     fn purge(&self, live_bytes: u64) -> Result<()> {
+        let _replacing = (self.replacing.lock()).unwrap_or_else(PoisonError::into_inner);
         let (live, mut result) = (self.close_all()?, Ok(()));
         for (segment, extents) in live {
             result = result.and(self.purge_segment(segment, extents));

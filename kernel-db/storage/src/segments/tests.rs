@@ -114,6 +114,21 @@ impl Node {
 }
 
 #[test]
+fn an_idle_log_keeps_only_the_data_of_its_last_entries() {
+    let mut node = Node::new();
+    node.write(0..32, true);
+    node.write(32..36, true);
+    node.log.reload().unwrap();
+    node.log.truncate(1, 2).unwrap();
+    node.log.shrink(0).unwrap();
+    let log = node.dir.path().join("log");
+    assert_eq!([holds(&log, 31), holds(&log, 32)], [false, true]);
+    let last = node.log.entries(1, 2, 3, u64::MAX).unwrap();
+    assert!(last[0].data == Vec::from_iter((32..36).flat_map(block)));
+    assert!(node.value(0) == block(0));
+}
+
+#[test]
 fn a_value_is_written_once_and_deleting_it_moves_nothing() {
     let mut node = Node::new();
     node.write(0..32, true);
