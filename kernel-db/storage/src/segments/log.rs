@@ -288,7 +288,8 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         if bytes.saturating_sub(SLACK_BYTES) / 2 <= live_bytes || *last == (bytes, live_bytes) {
             return Ok(());
         }
-        let (live, mut result) = (self.close_all()?, Ok(()));
+        let live = self.close_all()?;
+        let mut result = Ok(());
         let sizes = BTreeMap::from_iter(self.files.sizes());
         for (segment, extents) in live {
             let used: u64 = extents.iter().map(|extent| extent.length).sum();
@@ -392,7 +393,8 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> LogStore for SegmentLog<L, F> {
 
     fn purge(&self, live_bytes: u64) -> Result<()> {
         let _replacing = (self.replacing.lock()).unwrap_or_else(PoisonError::into_inner);
-        let (live, mut result) = (self.close_all()?, Ok(()));
+        let live = self.close_all()?;
+        let mut result = Ok(());
         for (segment, extents) in live {
             result = result.and(self.purge_segment(segment, extents));
         }
