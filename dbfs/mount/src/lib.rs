@@ -18,6 +18,7 @@ mod callers;
 mod directory;
 mod errno;
 mod file;
+mod here_first;
 mod killable;
 mod leased;
 mod listings;

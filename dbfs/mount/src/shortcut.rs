@@ -14,11 +14,11 @@ use bytes::Bytes;
 use dbfs::posix::{Inode, ROOT};
 use fuser::asynchronous::AsyncAdapter;
 use fuser::*;
-use futures::FutureExt;
 
 use crate::attributes::xattr_name;
 use crate::callers::{acting, acting_now};
 use crate::file::Descriptor;
+use crate::here_first;
 use crate::killable::killable_for;
 use crate::lock;
 use crate::operations::{Operations, appends};
@@ -43,14 +43,6 @@ impl Shortcut {
         }
     }
 
-    /// Runs `request` on this thread until it must wait, and from there on as a task.
-    fn run_here_first(&self, request: impl Future<Output = ()> + Send + 'static) {
-        let (_entered, mut request) = (self.runtime.enter(), Box::pin(request));
-        if (&mut request).now_or_never().is_none() {
-            self.runtime.spawn(request);
-        }
-    }
-
     /// Begins a change of names here. With `--write-back`, it usually ends here too.
     fn change_names(
         &self,
@@ -59,7 +51,7 @@ impl Shortcut {
         change: impl Future<Output = Result<(), Errno>> + Send + 'static,
     ) {
         let caller = self.state.callers.of(request.pid());
-        self.run_here_first(async move {
+        here_first::run(&self.runtime, async move {
             match acting(caller, change).await {
                 Ok(()) => reply.ok(),
                 Err(error) => reply.error(error),
@@ -217,7 +209,7 @@ impl Filesystem for Shortcut {
         mut reply: ReplyDirectoryPlus,
     ) {
         let (state, caller) = (self.state.clone(), request.pid());
-        self.run_here_first(async move {
+        here_first::run(&self.runtime, async move {
             let page = state.page_at(
                 (state.number(ino), handle.0),
                 offset,

@@ -341,3 +341,35 @@ async fn many_pieces_of_one_file_are_written_in_their_order() {
         }
     }
 }
+
+#[tokio::test]
+async fn many_pieces_of_several_files_are_written_in_their_order() {
+    for engine in engines() {
+        let engine = engine.unwrap();
+        let client = installed(&engine).await;
+        let tree = File::create(&client, "u").await.tree;
+        let paths = ["/a", "/b", "/c"];
+        let mut expected = paths.map(|_| vec![0; 400]);
+        for path in paths {
+            tree.create(path, Kind::Localized, Some(4)).await.unwrap();
+            tree.write(path, 0, &expected[0]).await.unwrap();
+        }
+        let bytes = Vec::from_iter(0..=255_u8);
+        // Distinct blocks at first, then repeated ones, and then also parts of blocks.
+        let pieces = (0..200).map(|n| match n {
+            0..100 => (n % 3, n * 4, 4),
+            100..150 => (n % 3, n % 4 * 4, 4),
+            _ => (n % 3, n % 5 * 2, 3 + n % 2),
+        });
+        let mut writes = Vec::new();
+        for (n, (file, offset, length)) in pieces.enumerate() {
+            let data = &bytes[n..n + length];
+            expected[file][offset..offset + length].copy_from_slice(data);
+            writes.push((paths[file], offset as i64, data));
+        }
+        tree.write_many(&writes).await.unwrap();
+        for (path, content) in paths.into_iter().zip(expected) {
+            assert_eq!(tree.read_all(path).await.unwrap(), content, "{path}");
+        }
+    }
+}

@@ -5,6 +5,7 @@ mod at_once;
 mod cached;
 mod concurrent;
 mod direct;
+mod direct_simulation;
 mod files;
 mod migrations;
 mod parallel;

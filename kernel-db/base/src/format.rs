@@ -20,6 +20,8 @@ pub enum Format {
     Heartbeats,
     /// A log entry that refers to a segment which was not synced before it.
     UnsyncedSegments,
+    /// A log entry whose checksum is that of its pieces in a segment.
+    EntryPieces,
     /// The request whether a node has an open snapshot.
     OpenSnapshots,
     /// A call for one partition that inserts keys from `unnest`. The previous release would store
@@ -37,6 +39,7 @@ impl Format {
             Self::StoreOwner => 15,
             Self::Heartbeats => 15,
             Self::UnsyncedSegments => 15,
+            Self::EntryPieces => 15,
             Self::OpenSnapshots => 15,
             Self::UnnestedKeys => 15,
         }

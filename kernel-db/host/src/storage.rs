@@ -295,9 +295,16 @@ pub(super) fn with_segments(
     rocks: &RocksShared,
     versions: Arc<StoredVersions>,
 ) -> Result<Arc<dyn LogStore>> {
+    let allows = move |format: Format| format.is_writable(versions.get().active);
+    let allows_unsynced = allows.clone();
     let options = SegmentLogOptions {
-        allows_unsynced: Box::new(move || {
-            Format::UnsyncedSegments.is_writable(versions.get().active)
+        allows_unsynced: Box::new(move || allows_unsynced(Format::UnsyncedSegments)),
+        find_cuts: Box::new(move |data| {
+            if allows(Format::EntryPieces) {
+                partition::large_value_bounds(data)
+            } else {
+                Vec::new()
+            }
         }),
         placed: rocks.placed(),
         ..SegmentLogOptions::default()

@@ -72,3 +72,5 @@ pub use target::{RELAY_DIRECTORY, Target};
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::{FromSql, ToSql};
 pub use transport::{Connected, Transport};
+#[doc(hidden)]
+pub use wire::sending_here;

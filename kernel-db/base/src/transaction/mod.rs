@@ -1,5 +1,6 @@
 //! What a transaction sees of its partition, and what the partition sees of a transaction.
 
+mod split_row;
 mod store;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use crate::context::Context;
 use crate::error::{Error, Restart, Result};
 use crate::lock_timeout::LockTimeout;
+pub use split_row::SplitRow;
 pub use store::{
     Dropped, NewKey, Property, Purpose, RowLock, RowWrite, Scan, SlotKey, Store, StoreKind,
     StoreMode,

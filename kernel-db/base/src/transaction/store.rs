@@ -4,9 +4,11 @@
 //! writes, and assume that no other transaction changes the rows. A store that wraps another one
 //! must decide about every method, so it denies `clippy::missing_trait_methods`.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use super::Slot;
+use super::{Slot, SplitRow};
 use crate::branch::{Branch, Writer};
 use crate::error::{Error, Result};
 use crate::heartbeats::Heartbeats;
@@ -117,6 +119,8 @@ pub enum RowWrite {
     Put(Bytes),
     /// The caller knows that the key is absent, so nobody need look for an old version.
     PutNew(Bytes),
+    /// As `Put`. An overlay copies the row only into its log entry.
+    PutSplit(Arc<SplitRow>),
     Delete,
 }
 
@@ -130,6 +134,7 @@ impl RowWrite {
     pub fn into_value(self) -> Option<Bytes> {
         match self {
             Self::Put(value) | Self::PutNew(value) => Some(value),
+            Self::PutSplit(row) => Some(row.joined()),
             Self::Delete => None,
         }
     }

@@ -9,7 +9,7 @@ use super::apply::payload::{
     LogPayload, Op as LogOp, Put, PutPrepared, Range, Section as LogSection, op::Kind as OpKind,
 };
 use super::encode::{
-    self, NUMBER_FIELD_BYTES_MAX, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_TS, SessionReply,
+    self, NUMBER_FIELD_BYTES_MAX, PAYLOAD_CEILING, PAYLOAD_FLOOR, PAYLOAD_TS, SessionReply, Suffix,
     put_number,
 };
 use super::named::Named;
@@ -61,6 +61,8 @@ pub struct Batch {
     pub replaced: Vec<(Bytes, Versioned)>,
     /// For the large rows that the entry changes a little.
     pub patches: HashMap<Bytes, Patch>,
+    /// The rest of each split row whose change has only its front. Set when it is closed.
+    pub split_values: foldhash::HashMap<Bytes, Bytes>,
     /// The staged chunks that the entry commits. Set when it is closed.
     pub runs: Vec<Run>,
     pub evicted: Vec<Bytes>,
@@ -100,6 +102,7 @@ impl Batch {
             self.prepared.clear();
             self.prepared.shrink_to(HELD_RESERVED_MAX / 16);
         }
+        self.split_values.clear();
         self.bytes = 0;
         self.wanted = false;
         let room = (2 * self.held.len()).min(HELD_RESERVED_MAX);
@@ -154,13 +157,17 @@ impl Batch {
         let rare = (!is_plain)
             .then(|| self.take_rare_fields(&mut ops, std::mem::take(&mut sections), named));
         // A message may come in pieces: the fields with many parts are encoded without being built first.
-        let writes = |op: &Op| match op {
-            Op::Put { key, .. } if !self.prepared.is_empty() => {
-                self.prepared.get(key).map_or(&[][..], Vec::as_slice)
-            }
-            _ => &[],
+        let has_suffixes = !self.prepared.is_empty() || !self.split_values.is_empty();
+        let suffix = |op: &Op| match op {
+            Op::Put { key, .. } if has_suffixes => match self.split_values.get(key) {
+                Some(value) => Suffix::Bytes(value),
+                None => {
+                    (self.prepared.get(key)).map_or(Suffix::None, |writes| Suffix::Writes(writes))
+                }
+            },
+            _ => Suffix::None,
         };
-        let changes: usize = ops.iter().map(|op| encode::op_len(op, writes(op))).sum();
+        let changes: usize = ops.iter().map(|op| encode::op_len(op, suffix(op))).sum();
         let replies: usize = self.sessions.iter().map(SessionReply::encoded_len).sum();
         let head = 3 * NUMBER_FIELD_BYTES_MAX + rare.as_ref().map_or(0, LogPayload::encoded_len);
         let settled: usize = sections.iter().map(encode::section_len).sum();
@@ -183,7 +190,7 @@ impl Batch {
             rare.encode_raw(&mut data);
         }
         for op in &ops {
-            encode::op(&mut data, op, writes(op));
+            encode::op(&mut data, op, suffix(op));
         }
         for reply in &self.sessions {
             reply.encode(&mut data);

@@ -15,6 +15,7 @@ use super::encode::{
     REPLACED_TS, REPLACED_VALUE, SECTION_OP, SECTION_TS, SESSION_AWAITS_FROM, SESSION_ID,
     SESSION_NUMBER, SESSION_REPLY,
 };
+use kernel_base::head::LARGE_BYTES_MIN;
 use kernel_storage::{AppliedEntry, Op, Section, SessionRecord, Versioned};
 
 /// Room for the changes of a typical small entry.
@@ -77,6 +78,30 @@ pub fn payload(data: &Bytes, entry: &mut AppliedEntry) -> Result<Remainder, Deco
         floor,
         rare: Some(rare),
     })
+}
+
+/// Where the large values of a payload's puts begin and end. The log hashes each of them by itself.
+pub fn large_value_bounds(data: &[u8]) -> Vec<u32> {
+    let mut bounds = Vec::new();
+    let mut rest = data;
+    while let Some(after) = skip_other_field(rest) {
+        rest = after;
+    }
+    while let Some((op, after)) = field(rest, PAYLOAD_OP) {
+        if let Some(value) = value_of_put(op).filter(|value| value.len() >= LARGE_BYTES_MIN) {
+            let start = value.as_ptr().addr() - data.as_ptr().addr();
+            let both = [start, start + value.len()];
+            bounds.extend(both.into_iter().flat_map(u32::try_from));
+        }
+        rest = after;
+    }
+    bounds
+}
+
+fn value_of_put(op: &[u8]) -> Option<&[u8]> {
+    let (put, _) = field(op, OP_PUT)?;
+    let (_, put) = field(put, PUT_KEY)?;
+    field(put, PUT_VALUE).map(|(value, _)| value)
 }
 
 /// The bytes after the first field, if that has a one-byte key and is no change or response.

@@ -96,12 +96,42 @@ pub fn writes_len(writes: &[Write]) -> usize {
     message::encoded_len_repeated(RECORD_WRITES, writes)
 }
 
+/// What follows the value of a put, without having been copied into it.
+#[derive(Clone, Copy, Debug)]
+pub enum Suffix<'a> {
+    None,
+    /// The value is a prepared record, and these are its writes.
+    Writes(&'a [Write]),
+    /// The value is the front of a split row, and this is the rest.
+    Bytes(&'a [u8]),
+}
+
+impl Suffix<'_> {
+    #[inline(always)]
+    fn length(self) -> usize {
+        match self {
+            Self::None => 0,
+            Self::Writes(writes) => writes_len(writes),
+            Self::Bytes(bytes) => bytes.len(),
+        }
+    }
+
+    #[inline(always)]
+    fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::None => {}
+            Self::Writes(writes) => message::encode_repeated(RECORD_WRITES, writes, out),
+            Self::Bytes(bytes) => out.extend_from_slice(bytes),
+        }
+    }
+}
+
 /// Bytes of an `Op` message and of the message in it.
 #[inline(always)]
-fn op_lens(op: &Op, writes: &[Write]) -> (usize, usize) {
+fn op_lens(op: &Op, suffix: Suffix<'_>) -> (usize, usize) {
     match op {
         Op::Put { key, value, fresh } => {
-            let value_len = value.len() + writes_len(writes);
+            let value_len = value.len() + suffix.length();
             let put = field_len(key.len()) + field_len(value_len) + 2 * usize::from(*fresh);
             (field_len(put), put)
         }
@@ -115,28 +145,26 @@ fn op_lens(op: &Op, writes: &[Write]) -> (usize, usize) {
 
 /// Bytes that `op` appends.
 #[inline]
-pub fn op_len(op: &Op, writes: &[Write]) -> usize {
-    field_len(op_lens(op, writes).0)
+pub fn op_len(op: &Op, suffix: Suffix<'_>) -> usize {
+    field_len(op_lens(op, suffix).0)
 }
 
-/// Appends one of `LogPayload.ops`. If it puts a prepared record, `writes` are added to the record.
-pub fn op(out: &mut Vec<u8>, op: &Op, writes: &[Write]) {
-    put_op(out, PAYLOAD_OP, op, writes);
+/// Appends one of `LogPayload.ops`.
+pub fn op(out: &mut Vec<u8>, op: &Op, suffix: Suffix<'_>) {
+    put_op(out, PAYLOAD_OP, op, suffix);
 }
 
 #[inline(always)]
-fn put_op(out: &mut Vec<u8>, field: u8, op: &Op, writes: &[Write]) {
-    let (outer, inner) = op_lens(op, writes);
+fn put_op(out: &mut Vec<u8>, field: u8, op: &Op, suffix: Suffix<'_>) {
+    let (outer, inner) = op_lens(op, suffix);
     put_head(out, field, outer);
     match op {
         Op::Put { key, value, fresh } => {
             put_head(out, OP_PUT, inner);
             put_field(out, PUT_KEY, key);
-            put_head(out, PUT_VALUE, value.len() + writes_len(writes));
+            put_head(out, PUT_VALUE, value.len() + suffix.length());
             out.extend_from_slice(value);
-            if !writes.is_empty() {
-                message::encode_repeated(RECORD_WRITES, writes, out);
-            }
+            suffix.encode(out);
             if *fresh {
                 out.extend_from_slice(&[PUT_FRESH, 1]);
             }
@@ -156,7 +184,7 @@ fn number_len(number: u64) -> usize {
 }
 
 fn section_body_len(section: &Section) -> usize {
-    let ops = section.ops.iter().map(|op| op_len(op, &[]));
+    let ops = section.ops.iter().map(|op| op_len(op, Suffix::None));
     number_len(section.ts) + ops.sum::<usize>()
 }
 
@@ -170,7 +198,7 @@ pub fn section(out: &mut Vec<u8>, section: &Section) {
     put_head(out, PAYLOAD_SECTION, section_body_len(section));
     put_number(out, SECTION_TS, section.ts);
     for op in &section.ops {
-        put_op(out, SECTION_OP, op, &[]);
+        put_op(out, SECTION_OP, op, Suffix::None);
     }
 }
 
@@ -252,6 +280,25 @@ mod tests {
         ]
     }
 
+    #[test]
+    fn the_log_finds_the_large_values_of_whole_and_split_rows() {
+        let put = |value: Vec<u8>| Op::Put {
+            key: "k".into(),
+            value: value.into(),
+            fresh: true,
+        };
+        let mut data = Vec::new();
+        put_number(&mut data, PAYLOAD_TS, 7);
+        op(&mut data, &put(vec![1; 2000]), Suffix::None);
+        op(&mut data, &Op::Delete { key: "k".into() }, Suffix::None);
+        op(&mut data, &put(vec![2; 100]), Suffix::None);
+        op(&mut data, &put(vec![3; 10]), Suffix::Bytes(&[3; 5000]));
+        let bounds = super::super::large_value_bounds(&data);
+        let value = |both: &[u32]| &data[both[0] as usize..both[1] as usize];
+        let values = Vec::from_iter(bounds.chunks(2).map(value));
+        assert_eq!(values, [&[1; 2000][..], &[3; 5000]]);
+    }
+
     proptest! {
         #[test]
         fn a_prepared_record_gets_its_writes(
@@ -261,8 +308,8 @@ mod tests {
             let put = Op::Put { key: "k".into(), value: record.encode_to_vec().into(), fresh: true };
             record.writes = writes.into_iter().map(|(key, value)| Write { key, value }).collect();
             let mut data = Vec::new();
-            op(&mut data, &put, &record.writes);
-            prop_assert_eq!(data.len(), op_len(&put, &record.writes));
+            op(&mut data, &put, Suffix::Writes(&record.writes));
+            prop_assert_eq!(data.len(), op_len(&put, Suffix::Writes(&record.writes)));
             let mut read = payload::LogPayload::decode(Bytes::from(data)).unwrap();
             let Some(payload::op::Kind::Put(put)) = read.ops.remove(0).kind else {
                 panic!("not a put");
@@ -312,8 +359,8 @@ mod tests {
             }
             for op in &ops {
                 let before = data.len();
-                super::op(&mut data, op, &[]);
-                prop_assert_eq!(data.len() - before, op_len(op, &[]));
+                super::op(&mut data, op, Suffix::None);
+                prop_assert_eq!(data.len() - before, op_len(op, Suffix::None));
             }
             for (session, number, awaits_from, reply) in replies.iter().cloned() {
                 let before = data.len();

@@ -495,6 +495,7 @@ impl<S: StateStore> Executor<S> {
         let replaced = &mut self.batch.replaced;
         let patches = &mut self.batch.patches;
         let mut ops = (self.overlay).close_at(index, (ts, cold_ts), replaced, patches);
+        std::mem::swap(&mut self.batch.split_values, &mut self.overlay.split_values);
         self.overlay.journal.seal(ts, &mut ops);
         self.change_log
             .extend(index, &mut ops, &self.overlay.stamped);

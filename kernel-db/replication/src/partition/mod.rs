@@ -40,6 +40,7 @@ pub mod waits;
 mod watched_prefixes;
 mod watches;
 
+pub use decode::large_value_bounds;
 pub use fence::Fence;
 pub use journal::AppliedRows;
 pub use kernel_base::transaction::{

@@ -9,7 +9,7 @@ use rocksdb::WriteBatch;
 use super::keys::{FORGETFUL, PINS, rocks_error};
 use super::rows::{read_row, read_rows};
 use super::shared::BLOB_BYTES_MIN;
-use super::values::{VALUE_BYTES_MIN, Values};
+use super::values::VALUE_BYTES_MIN;
 use super::write::{NextRun, apply_rare, is_rare, spill_as_batch, spill_as_file, write};
 use super::{RECENT_BYTES_MAX, RocksState, Writer, amended};
 use crate::gaps::Gaps;
@@ -200,8 +200,8 @@ impl RocksState {
             let patch = entry.patches.get(key);
             let old = patch.map(|_| self.stored_row(key)).transpose()?.flatten();
             references.push(match patch.zip(old) {
-                Some((patch, old)) => Values::patched(value, &old.value, patch)?,
-                None => Values::whole(value),
+                Some((patch, old)) => self.values.patched(value, &old.value, patch)?,
+                None => self.values.whole(value),
             });
         }
         self.values.store(&mut references)?;

@@ -21,7 +21,7 @@ use super::keys::{CURRENT, MIGRATED, RUN, current_key, encode_row, rocks_error};
 use super::reference::{Reference, is_reference};
 use super::rows::read_row;
 use super::runs::{AMENDED, KEPT, RunId, each_version};
-use super::values::{VALUE_BYTES_MIN, Values};
+use super::values::VALUE_BYTES_MIN;
 use crate::files::require_free_bytes;
 use crate::segments::{Extent, SegmentFiles};
 use crate::state::{StateStore, Versioned, has_history};
@@ -262,7 +262,7 @@ impl RocksState {
                 };
                 rows.extend(row.filter(is_large).map(|row| (key, row)));
             }
-            let whole = |(_, row): &(Bytes, Versioned)| Values::whole(&row.value);
+            let whole = |(_, row): &(Bytes, Versioned)| self.values.whole(&row.value);
             let mut references: Vec<Reference> = rows.iter().map(whole).collect();
             self.values.store(&mut references)?;
             self.values.files.sync()?;

@@ -73,17 +73,17 @@ impl Values {
     }
 
     /// The reference of a new value, with its bytes still as a literal.
-    pub(super) fn whole(value: &Bytes) -> Reference {
+    pub(super) fn whole(&self, value: &Bytes) -> Reference {
         Reference {
-            checksum: checksum(value),
+            checksum: (self.placed.checksum(value)).unwrap_or_else(|| checksum(value)),
             first_bytes: value.slice(..head::BYTES.min(value.len())),
             pieces: vec![Piece::Literal(value.clone())],
         }
     }
 
     /// As [`Values::whole`], for a value that `patch` has made of the stored value `old`.
-    pub(super) fn patched(value: &Bytes, old: &[u8], patch: &Patch) -> Result<Reference> {
-        let mut new = Self::whole(value);
+    pub(super) fn patched(&self, value: &Bytes, old: &[u8], patch: &Patch) -> Result<Reference> {
+        let mut new = self.whole(value);
         let Some(old) = Reference::decode(old)?.filter(|old| old.checksum == patch.base) else {
             return Ok(new);
         };

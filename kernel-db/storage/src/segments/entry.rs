@@ -1,13 +1,15 @@
 //! What a log entry holds in place of data that is in a segment.
 //!
 //! The entry's `context` marks it as a reference. Its data is the segment, the offset, the length and
-//! the XXH3 of the real data, as four u64.
+//! the checksum of the real data, as four u64. Since protocol 15, the cuts between the data's
+//! [pieces](super::pieces) follow, each a u32.
 
 use bytes::{Buf, Bytes};
 use prost::encoding::{WireType, decode_key, decode_varint};
 use raft::eraftpb::Entry;
 
-use super::{Extent, SegmentFiles, checksum, damaged};
+use super::pieces::Pieces;
+use super::{Extent, SegmentFiles, damaged};
 use kernel_base::error::Result;
 
 /// The segment was synced before the entry was appended.
@@ -19,10 +21,11 @@ const DATA_FIELD: u32 = 4;
 const CONTEXT_FIELD: u32 = 6;
 
 /// See the module's documentation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryReference {
     pub extent: Extent,
     pub checksum: u64,
+    pub cuts: Vec<u32>,
     pub is_synced: bool,
 }
 
@@ -44,6 +47,7 @@ impl EntryReference {
                 length: next()?,
             },
             checksum: next()?,
+            cuts: std::iter::from_fn(|| data.try_get_u32().ok()).collect(),
             is_synced: context == SYNCED,
         })
     }
@@ -63,23 +67,31 @@ impl EntryReference {
     }
 
     /// Takes the place of the entry's data, and returns that.
-    pub(super) fn replace_data(self, entry: &mut Entry) -> Bytes {
+    pub(super) fn replace_data(&self, entry: &mut Entry) -> Bytes {
         let extent = self.extent;
         let fields = [extent.segment, extent.offset, extent.length, self.checksum];
         entry.context = Bytes::from_static(if self.is_synced { SYNCED } else { UNSYNCED });
-        let encoded = fields.map(u64::to_be_bytes).concat();
+        let mut encoded = fields.map(u64::to_be_bytes).concat();
+        encoded.extend(self.cuts.iter().flat_map(|cut| cut.to_be_bytes()));
         std::mem::replace(&mut entry.data, encoded.into())
     }
 
     /// XX001 if the data is missing or fails its checksum.
-    pub fn read(self, files: &impl SegmentFiles) -> Result<Vec<u8>> {
+    pub fn read(&self, files: &impl SegmentFiles) -> Result<Vec<u8>> {
+        self.read_pieces(files).map(|(data, _)| data)
+    }
+
+    /// As [`Self::read`], with the checksums that it has computed.
+    pub(super) fn read_pieces(&self, files: &impl SegmentFiles) -> Result<(Vec<u8>, Pieces)> {
         let mut data = Vec::new();
         files.read(self.extent, &mut data)?;
-        if checksum(&data) != self.checksum {
-            let what = "a log entry fails its checksum";
-            return Err(damaged(self.extent.segment, what));
+        match Pieces::of(&data, &self.cuts) {
+            Some(pieces) if pieces.checksum_of_all() == self.checksum => Ok((data, pieces)),
+            _ => Err(damaged(
+                self.extent.segment,
+                "a log entry fails its checksum",
+            )),
         }
-        Ok(data)
     }
 }
 

@@ -18,9 +18,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 
-use super::{EntryReference, Extent, Placed, SEGMENT_BYTES, SegmentFiles, checksum};
+use super::pieces::Pieces;
+use super::{EntryReference, Extent, Placed, SEGMENT_BYTES, SegmentFiles};
 use crate::log::{Appended, LogStore, LogWrite};
-use kernel_base::error::Result;
+use kernel_base::error::{Error, Result};
 use kernel_base::injected_bugs::{InjectedBug, Injection};
 
 /// A smaller entry is not worth the segment's sync.
@@ -30,12 +31,17 @@ const UNSYNCED_ENTRY_BYTES_MIN: usize = 16 << 10;
 /// The segments of an idle log may exceed twice its live bytes by this much.
 const SLACK_BYTES: u64 = 1 << 20;
 
+/// Returns the positions in an entry's data at which its large values begin and end, in order.
+pub type FindCuts = Box<dyn Fn(&[u8]) -> Vec<u32> + Send + Sync>;
+
 pub struct SegmentLogOptions {
     /// Entries of this size go to segments, in an append with a sync and in one without.
     pub entry_bytes_min: usize,
     pub unsynced_entry_bytes_min: usize,
     /// False while an earlier release, which knows no unsynced references, may open the log.
     pub allows_unsynced: Box<dyn Fn() -> bool + Send + Sync>,
+    /// It must find none while an earlier release may open the log.
+    pub find_cuts: FindCuts,
     pub segment_bytes: u64,
     pub placed: Arc<Placed>,
     pub injected: Injection,
@@ -47,6 +53,7 @@ impl Default for SegmentLogOptions {
             entry_bytes_min: ENTRY_BYTES_MIN,
             unsynced_entry_bytes_min: UNSYNCED_ENTRY_BYTES_MIN,
             allows_unsynced: Box::new(|| false),
+            find_cuts: Box::new(|_| Vec::new()),
             segment_bytes: SEGMENT_BYTES,
             placed: Arc::default(),
             injected: Injection::default(),
@@ -81,7 +88,7 @@ fn group_of(segment: u64) -> u32 {
 }
 
 /// The data that an append has moved to segments, in the order of its entries.
-type Moved = Vec<(Bytes, Extent)>;
+type Moved = Vec<(Bytes, Extent, Pieces)>;
 
 impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     /// `inner` must know `files`, as the module's documentation says.
@@ -152,16 +159,21 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
         let mut moved = Vec::new();
         for write in writes {
             for entry in write.entries.iter_mut().filter(|e| self.is_large(e, sync)) {
+                let extent = self.write_data(write.group, entry)?;
+                if sync {
+                    // The disk works on this entry while it is hashed, and the next one is copied.
+                    self.files.start_sync(extent.segment);
+                }
+                let cuts = (self.options.find_cuts)(&entry.data);
+                let pieces = Pieces::of(&entry.data, &cuts)
+                    .ok_or_else(|| Error::internal("the cuts of a log entry do not ascend"))?;
                 let reference = EntryReference {
-                    extent: self.write_data(write.group, entry)?,
-                    checksum: checksum(&entry.data),
+                    extent,
+                    checksum: pieces.checksum_of_all(),
+                    cuts,
                     is_synced: sync || injected.is(InjectedBug::UnsyncedSegmentUnmarked),
                 };
-                if sync {
-                    // The disk works on this entry while the next one is copied.
-                    self.files.start_sync(reference.extent.segment);
-                }
-                moved.push((reference.replace_data(entry), reference.extent));
+                moved.push((reference.replace_data(entry), extent, pieces));
             }
         }
         if sync && !injected.is(InjectedBug::SegmentNotSynced) {
@@ -204,22 +216,23 @@ impl<L: LogStore + ?Sized, F: SegmentFiles> SegmentLog<L, F> {
     }
 
     fn note_all_placed(&self, moved: Moved) {
-        for (data, extent) in moved {
-            self.note_placed(&data, extent);
+        for (data, extent, pieces) in moved {
+            self.note_placed(&data, extent, pieces);
         }
     }
 
-    fn note_placed(&self, data: &Bytes, extent: Extent) {
+    fn note_placed(&self, data: &Bytes, extent: Extent, pieces: Pieces) {
         if let Some(file) = self.files.path(extent.segment) {
-            self.options.placed.insert(data, extent, file);
+            self.options.placed.insert(data, extent, file, pieces);
         }
     }
 
     fn read_data(&self, entry: &mut Entry) -> Result<()> {
         if let Some(reference) = EntryReference::of(entry) {
-            entry.data = reference.read(&*self.files)?.into();
+            let (data, pieces) = reference.read_pieces(&*self.files)?;
+            entry.data = data.into();
             entry.context = Bytes::new();
-            self.note_placed(&entry.data, reference.extent);
+            self.note_placed(&entry.data, reference.extent, pieces);
         }
         Ok(())
     }

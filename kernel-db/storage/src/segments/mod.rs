@@ -14,6 +14,7 @@ mod entry;
 pub mod files;
 pub mod log;
 pub mod memory;
+mod pieces;
 mod placed;
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::Extent;
+use super::pieces::Pieces;
 
 /// See the module's documentation. A node has one.
 pub struct Placed {
@@ -39,6 +40,7 @@ struct Buffer {
     bytes: Bytes,
     extent: Extent,
     file: Arc<Path>,
+    pieces: Pieces,
 }
 
 impl Buffers {
@@ -66,7 +68,7 @@ impl Placed {
     }
 
     /// `bytes` are at `extent` of `file`.
-    pub(super) fn insert(&self, bytes: &Bytes, extent: Extent, file: PathBuf) {
+    pub(super) fn insert(&self, bytes: &Bytes, extent: Extent, file: PathBuf, pieces: Pieces) {
         let buffers = &mut *self.buffers();
         buffers.new_bytes += bytes.len();
         // A sweep visits all buffers, so it waits for a share of new ones.
@@ -79,6 +81,7 @@ impl Placed {
             bytes: bytes.clone(),
             extent,
             file: file.into(),
+            pieces,
         };
         match buffers.by_address.insert(address, buffer) {
             Some(before) => buffers.bytes -= before.bytes.len(),
@@ -95,6 +98,15 @@ impl Placed {
 
     pub(super) fn forget_segment(&self, segment: u64) {
         (self.buffers()).forget(|buffer| buffer.extent.segment == segment);
+    }
+
+    /// The checksum of `value`, if the log has hashed it as a piece of its entry.
+    pub(crate) fn checksum(&self, value: &[u8]) -> Option<u64> {
+        let address = value.as_ptr().addr();
+        let buffers = self.buffers();
+        let (start, buffer) = buffers.by_address.range(..=address).next_back()?;
+        let skipped = address - start;
+        buffer.pieces.checksum_of(skipped, skipped + value.len())
     }
 
     /// Where `value` is, if it is a slice of such a buffer.

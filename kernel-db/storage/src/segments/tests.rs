@@ -53,6 +53,7 @@ impl Node {
         let shared = RocksShared::new(8 << 20, 4 << 20);
         let options = SegmentLogOptions {
             placed: shared.placed(),
+            find_cuts: Box::new(|data| (BLOCK as u32..data.len() as u32).step_by(BLOCK).collect()),
             ..SegmentLogOptions::default()
         };
         std::fs::create_dir(dir.path().join("log")).unwrap();
@@ -292,4 +293,19 @@ fn expired_values_that_share_a_run_with_later_versions_go_when_that_run_does() {
         node.state.reclaim().unwrap();
     }
     assert_eq!(node.value(32), block(32));
+}
+
+#[test]
+fn the_log_hashes_each_value_for_the_state_store() {
+    let mut node = Node::new();
+    let data = Bytes::from([block(1), block(2)].concat());
+    node.apply(data.clone(), true, |_| {});
+    let read = node.log.entries(1, 1, 2, u64::MAX).unwrap().remove(0).data;
+    let placed = node.shared.placed();
+    for entry in [data, read] {
+        let expected = super::checksum(&block(2));
+        assert_eq!(placed.checksum(&entry[BLOCK..]), Some(expected));
+        assert_eq!(placed.checksum(&entry[BLOCK + 1..]), None);
+    }
+    assert_eq!(placed.checksum(&block(2)), None);
 }

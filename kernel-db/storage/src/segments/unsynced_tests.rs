@@ -25,6 +25,7 @@ fn open(dir: &Path, allows_unsynced: bool) -> Result<Log> {
     )?);
     let options = SegmentLogOptions {
         allows_unsynced: Box::new(move || allows_unsynced),
+        find_cuts: Box::new(|_| vec![50, 10_000]),
         ..SegmentLogOptions::default()
     };
     Log::open(Arc::clone(&inner), inner.segments().unwrap(), options)

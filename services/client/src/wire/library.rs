@@ -12,7 +12,7 @@ use tokio_postgres::{
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{OFFER, Stream, Wire, WireError};
+use super::{OFFER, Stream, Wire, WireError, driver};
 use crate::connection::Params;
 use crate::error::{Error, Result};
 use crate::login::Dial;
@@ -37,7 +37,7 @@ impl Library {
         let offer = connection.parameter(OFFER).map(str::to_owned);
         let notified = Arc::<Notify>::default();
         let notify = Arc::clone(&notified);
-        let driver = tokio::spawn(async move {
+        let driver = driver::spawn(async move {
             while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
                 match message {
                     Ok(AsyncMessage::Notification(_)) => notify.notify_one(),

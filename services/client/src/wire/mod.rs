@@ -6,6 +6,7 @@
 //!   [`Rows`](crate::Rows), and receives pushed results, which tokio-postgres cannot.
 
 mod decoder;
+mod driver;
 mod handover;
 mod lean;
 mod library;
@@ -16,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_postgres::Config;
 
 pub use decoder::Pushed;
+pub use driver::sending_here;
 pub use lean::{Begun, Lean, Serving, SharedArray};
 pub use library::Library;
 

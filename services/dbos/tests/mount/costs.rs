@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
+use std::time::Instant;
 
 use testkit::wait_until;
 
@@ -226,4 +227,33 @@ fn a_synced_append_does_not_write_its_block_again() {
     });
     assert!(written < 4_000.0, "{written}");
     assert_same(&fs::read(mount.join("log")).unwrap(), &pattern(60_000));
+}
+
+#[test]
+fn a_rename_or_an_unlink_does_not_wake_the_mounts_runtime_to_be_sent() {
+    const FILES: usize = 300;
+    /// Timers and the renewal of leases wake the runtime too.
+    const IDLE_WAKE_UPS_PER_S: f64 = 150.0;
+    let Some(system) = durable() else {
+        return;
+    };
+    let mount = system.mount();
+    let path = |name: &str, n: usize| mount.join(format!("{name}{n}"));
+    let wake_ups = || -> f64 {
+        let status = read(format!("/proc/{}/status", mount.process.id()));
+        let mut lines = status.lines();
+        let count = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+        count.unwrap().trim().parse().unwrap()
+    };
+    (0..FILES).for_each(|n| fs::write(path("f", n), "").unwrap());
+    let before = wake_ups();
+    let start = Instant::now();
+    for n in 0..FILES {
+        fs::rename(path("f", n), path("r", n)).unwrap();
+        fs::remove_file(path("r", n)).unwrap();
+    }
+    let idle = IDLE_WAKE_UPS_PER_S * start.elapsed().as_secs_f64();
+    // One when the node has read the request, and one for the response.
+    let each = (wake_ups() - before - idle) / (2 * FILES) as f64;
+    assert!(each < 2.2, "{each}");
 }

@@ -43,7 +43,7 @@ impl<S: StateStore> Overlay<S> {
         let id = table_of(key)?;
         let slot = self.tables.get(&id).and_then(|table| table.slot(key));
         if let Some(slot) = slot.filter(|slot| (1..=ts).contains(&slot.version.ts())) {
-            return Ok(slot.value.clone());
+            return Ok(slot.row());
         }
         if self.is_unchanged_since(id, ts) {
             let row = self.row(key, heads)?;
@@ -88,7 +88,7 @@ impl<S: StateStore> Overlay<S> {
     pub(crate) fn near_row(&mut self, key: &[u8], ts: u64) -> Result<Option<Bytes>> {
         let slot = (self.tables.get(&table_of(key)?)).and_then(|table| table.slot(key));
         if let Some(slot) = slot.filter(|slot| (1..=ts).contains(&slot.version.ts())) {
-            return Ok(slot.value.clone());
+            return Ok(slot.row());
         }
         // No scan has an empty end, so none shares this request.
         let request = Request::new(Scan::forward(key, &[], 1, None), (ts, false));

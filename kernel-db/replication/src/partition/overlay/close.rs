@@ -5,10 +5,12 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use super::split::Row;
 use super::table::Base;
 use super::{InFlight, Overlay, Record, table_of};
 use crate::partition::patches::between;
 use crate::txn::messages::Span;
+use kernel_base::transaction::SplitRow;
 use kernel_storage::{Op, Patch, Section, StateStore, UNVERSIONED_TABLE_ID, Versioned};
 
 /// A batch reuses the memory of the last one's records, up to this number of them.
@@ -43,11 +45,25 @@ impl<S: StateStore> Overlay<S> {
     /// Closes the open batch, which becomes entry `index`: its net effect against the state before it. A key whose value
     /// is as before yields nothing. Empty if the batch changed nothing.
     pub fn close_batch(&mut self, index: u64) -> Vec<Op> {
-        self.close_at(index, (0, 0), &mut Vec::new(), &mut HashMap::new())
+        let mut ops = self.close_at(index, (0, 0), &mut Vec::new(), &mut HashMap::new());
+        self.join_split_values(&mut ops);
+        ops
+    }
+
+    /// Completes the changes of split rows, for a caller that encodes no entry.
+    pub(super) fn join_split_values(&mut self, ops: &mut [Op]) {
+        for op in ops {
+            if let Op::Put { key, value, .. } = op
+                && let Some(rest) = self.split_values.remove(key)
+            {
+                *value = [&value[..], &rest].concat().into();
+            }
+        }
     }
 
     /// As `close_batch`, for an entry with the timestamp `ts`. `replaced` gets the small versions up
     /// to `cold_ts` that the entry overwrites or deletes, and `patches` those of its large rows.
+    /// The caller must take `split_values`.
     pub(crate) fn close_at(
         &mut self,
         index: u64,
@@ -72,6 +88,7 @@ impl<S: StateStore> Overlay<S> {
             });
         }
         let mut deleted = Vec::new();
+        let mut split = Vec::new();
         self.rewritten.clear();
         for record in records.drain(..) {
             let cold = record.cold_version(cold_ts);
@@ -81,6 +98,14 @@ impl<S: StateStore> Overlay<S> {
                 base_ts,
                 value,
             } = record;
+            let value = match value {
+                None => None,
+                Some(Row::Whole(row)) => Some(row),
+                Some(Row::Split(row)) => {
+                    split.push(key.clone());
+                    Some(self.close_split(&key, &row, &base))
+                }
+            };
             let in_range = |(from, to): &(Bytes, Bytes)| *from <= key && *to > key;
             if value.is_none() {
                 deleted.push(key.clone());
@@ -111,10 +136,21 @@ impl<S: StateStore> Overlay<S> {
             index,
             rows: ops.len(),
             deleted,
+            split,
         });
         self.batch += 1;
         self.batch_bytes = 0;
         ops
+    }
+
+    /// What the change of a split row has as its value. That is the front, unless the row is compared
+    /// with an old one or has a timestamp of its own.
+    fn close_split(&mut self, key: &Bytes, row: &SplitRow, base: &Base) -> Bytes {
+        if matches!(base, Base::Known(Some(_))) || self.stamped.contains_key(key) {
+            return row.joined();
+        }
+        self.split_values.insert(key.clone(), row.value.clone());
+        row.front.clone()
     }
 
     fn set_version(&mut self, key: &[u8], ts: u64) {

@@ -137,7 +137,7 @@ impl<S: StateStore> Overlay<S> {
     }
 
     /// Deletions of a whole table that the state store has not applied get tombstones before its rows may go.
-    fn make_partial(&mut self, id: u32) {
+    pub(super) fn make_partial(&mut self, id: u32) {
         let Some(table) = self.tables.get_mut(&id) else {
             return;
         };

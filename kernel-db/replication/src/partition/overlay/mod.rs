@@ -19,6 +19,7 @@ mod filter;
 mod keys;
 mod partial;
 mod row_key;
+mod split;
 pub(super) mod table;
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ use foldhash::fast::FixedState;
 
 use self::evict::Eviction;
 use self::keys::KeyBuffer;
+use self::split::Row;
 use self::table::{
     Base, Cut, Dropped, Residency, RowKey, SLOT_OVERHEAD, Slot, Table, Version, Writer, index_of,
 };
@@ -92,7 +94,7 @@ pub(crate) struct Record {
     /// The commit timestamp of that version, or 0 if it is unknown.
     pub(crate) base_ts: u64,
     /// Now; `None` if deleted.
-    pub(crate) value: Option<Bytes>,
+    pub(crate) value: Option<Row>,
 }
 
 #[derive(Debug)]
@@ -133,6 +135,8 @@ pub(crate) struct InFlight {
     rows: usize,
     /// Keys it deleted.
     pub(crate) deleted: Vec<Bytes>,
+    /// The keys of its split rows.
+    split: Vec<Bytes>,
 }
 
 /// See the module's description. Used by the replica that leads; cleared when it does not.
@@ -183,6 +187,8 @@ pub struct Overlay<S> {
     pub(crate) rewritten: Vec<(Bytes, Option<u64>)>,
     /// Values of the open batch that the log holds already.
     pub(crate) named: HashMap<Bytes, Named>,
+    /// The values of the split rows of the batch closed last. Their changes have only the fronts.
+    pub(crate) split_values: foldhash::HashMap<Bytes, Bytes>,
     pub(crate) inflight: VecDeque<InFlight>,
     /// The sum of [`InFlight::rows`].
     pub(crate) unapplied_rows: usize,
@@ -224,6 +230,7 @@ impl<S: StateStore> Overlay<S> {
             stamped: HashMap::default(),
             rewritten: Vec::new(),
             named: HashMap::new(),
+            split_values: HashMap::default(),
             inflight: VecDeque::new(),
             unapplied_rows: 0,
             eviction: None,
@@ -293,6 +300,9 @@ impl<S: StateStore> Overlay<S> {
                 if let Some(table) = table_of(key).ok().and_then(|id| self.tables.get_mut(&id)) {
                     table.bury(key, batch.batch);
                 }
+            }
+            if !batch.split.is_empty() {
+                self.drop_split(batch.split);
             }
         }
         if !has_dropped_ranges {

@@ -31,10 +31,10 @@ const SERIES_BYTES: usize = 3;
 const KEY_HEAD_BYTES: usize = 6;
 
 impl<S: StateStore> Overlay<S> {
-    /// The current row of `key`, if it is in memory.
+    /// The current row of `key`, if it is whole in memory.
     pub(crate) fn resident(&self, key: &[u8]) -> Option<&Bytes> {
         let table = self.tables.get(&table_of(key).ok()?)?;
-        table.slot(key)?.value.as_ref()
+        table.slot(key)?.value.as_ref()?.as_whole()
     }
 
     /// Reads a row that has no slot from the state store. With `heads`, it may return a head.
@@ -230,7 +230,7 @@ fn merge<'t>(
             stored.next();
         }
         if let Some((key, slot)) = slots.next() {
-            out.extend(slot.value.clone().map(|value| (key, value)));
+            out.extend(slot.row().map(|value| (key, value)));
         }
     }
 }

@@ -19,6 +19,8 @@ use bytes::Bytes;
 use super::complete::Complete;
 use super::filter::Filter;
 pub(crate) use super::row_key::RowKey;
+use super::split::Row;
+use kernel_base::head::LARGE_BYTES_MIN;
 use kernel_base::shared;
 use kernel_storage::Versioned;
 
@@ -54,7 +56,7 @@ pub(crate) fn index_of(key: &[u8]) -> u16 {
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     /// `None` is a tombstone; only in `Partial` tables.
-    pub(crate) value: Option<Bytes>,
+    pub(crate) value: Option<Row>,
     /// Number of the batch that wrote it, or `STORED`. The row is clean once that batch is applied.
     pub(crate) batch: u64,
     /// The overlay's mark at which an undo record of this key was last written.
@@ -82,10 +84,21 @@ impl Version {
 }
 
 impl Slot {
+    #[inline]
+    pub(crate) fn row(&self) -> Option<Bytes> {
+        self.value.as_ref().map(Row::to_bytes)
+    }
+
     /// A copy: what the state store gives may be a small piece of a large log entry, which would stay in memory as a whole.
+    /// A large value that was just loaded from its segment has a buffer of its own.
     pub(crate) fn stored(row: &Versioned) -> Self {
+        let value = if row.value.len() >= LARGE_BYTES_MIN && row.value.is_unique() {
+            row.value.clone()
+        } else {
+            shared::copy(&row.value)
+        };
         Self {
-            value: Some(shared::copy(&row.value)),
+            value: Some(Row::Whole(value)),
             version: Version::At(row.ts),
             batch: STORED,
             stamp: 0,
@@ -118,11 +131,20 @@ pub(crate) enum Residency {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Base {
     Known(Option<Bytes>),
-    /// Blind write to a `Partial` table.
+    /// Blind write to a `Partial` table, or a write over a split row.
     Unknown,
 }
 
 impl Base {
+    #[inline]
+    fn of(slot: &Slot) -> Self {
+        match &slot.value {
+            None => Self::Known(None),
+            Some(Row::Whole(row)) => Self::Known(Some(row.clone())),
+            Some(Row::Split(_)) => Self::Unknown,
+        }
+    }
+
     /// Of a key without a slot.
     fn of_vacant(is_absent: bool) -> Self {
         if is_absent {
@@ -252,7 +274,7 @@ impl Table {
     #[cfg(any(test, feature = "paranoid"))]
     pub(crate) fn rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         let rows = self.maps.values().flat_map(|map| &map.rows);
-        rows.filter_map(|(row, slot)| Some((row.to_bytes(), slot.value.clone()?)))
+        rows.filter_map(|(row, slot)| Some((row.to_bytes(), slot.row()?)))
     }
 
     #[inline]
@@ -272,7 +294,7 @@ impl Table {
     pub(crate) fn write(
         &mut self,
         key: &[u8],
-        value: Option<Bytes>,
+        value: Option<Row>,
         writer: Writer,
         presence: Presence,
     ) -> Written {
@@ -307,9 +329,9 @@ impl Table {
                     std::mem::replace(slot, new)
                 };
                 if logged {
-                    return Written::InPlace(old.value.map_or(0, |value| value.len()), record);
+                    return Written::InPlace(old.value.map_or(0, |value| value.length()), record);
                 }
-                let base = (!again).then(|| Base::Known(old.value.clone()));
+                let base = (!again).then(|| Base::of(&old));
                 Written::Logged {
                     before: Some(old),
                     record,
@@ -503,6 +525,15 @@ impl Table {
         })
     }
 
+    /// Drops the slot of a row that the state store has.
+    pub(crate) fn evict_key(&mut self, key: &[u8]) {
+        self.set(key, None);
+        self.complete.remove(key, key);
+        if let Some(evicted) = &mut self.evicted {
+            evicted.add_all(std::iter::once(key));
+        }
+    }
+
     /// The map that has all keys of `from..to`, if there is one.
     #[inline]
     pub(crate) fn only_map(&self, from: &[u8], to: &[u8]) -> Option<&Rows> {
@@ -562,7 +593,7 @@ fn map_bounds(index: u16, from: &[u8], to: &[u8]) -> (Bound<RowKey>, Bound<RowKe
 }
 
 fn slot_bytes(key_len: usize, slot: &Slot) -> usize {
-    SLOT_OVERHEAD + key_len + slot.value.as_ref().map_or(0, Bytes::len)
+    SLOT_OVERHEAD + key_len + slot.value.as_ref().map_or(0, Row::length)
 }
 
 fn rows_bytes(rows: &Rows) -> usize {

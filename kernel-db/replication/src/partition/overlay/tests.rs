@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use crate::partition::{Overlay, OverlayLimits, Scan, Store};
-use kernel_base::transaction::{Dropped, RowWrite};
+use kernel_base::transaction::{Dropped, RowWrite, SplitRow};
 use kernel_storage::format::Identity;
 use kernel_storage::memory::MemState;
 use kernel_storage::rocks::{RocksShared, RocksState};
@@ -136,6 +136,12 @@ fn range(rows: &Rows, from: &[u8], to: &[u8], reverse: bool, limit: usize) -> Ve
     all
 }
 
+fn split_write(row: &Bytes) -> RowWrite {
+    let mut value = row.clone();
+    let front = value.split_to(row.len() / 2);
+    RowWrite::PutSplit(Arc::new(SplitRow { front, value }))
+}
+
 struct Bench<S> {
     overlay: Overlay<S>,
     store: Arc<S>,
@@ -146,6 +152,8 @@ struct Bench<S> {
     pending: VecDeque<(AppliedEntry, Rows)>,
     index: u64,
     exact: bool,
+    /// Half of the rows are written in two parts.
+    splits: bool,
 }
 
 impl<S: StateStore> Bench<S> {
@@ -161,6 +169,7 @@ impl<S: StateStore> Bench<S> {
             pending: VecDeque::new(),
             index: 0,
             exact,
+            splits: false,
         }
     }
 
@@ -195,10 +204,15 @@ impl<S: StateStore> Bench<S> {
         for step in steps {
             match step {
                 TxnStep::Put(number, value) => {
+                    let is_split = self.splits && *value >= 128;
                     let value = Bytes::from(vec![*value % 3; usize::from(*value % 4)]);
-                    if let Err(error) =
-                        view.write(&key(*number), None, RowWrite::Put(value.clone()))
-                    {
+                    let write = if is_split {
+                        self.exact = false;
+                        split_write(&value)
+                    } else {
+                        RowWrite::Put(value.clone())
+                    };
+                    if let Err(error) = view.write(&key(*number), None, write) {
                         assert_eq!(error.sqlstate(), "54000");
                         assert!(error.message().contains("write_set_bytes_max"));
                         return;
@@ -272,6 +286,7 @@ impl<S: StateStore> Bench<S> {
             .extend(resolved.map(|key| (key, ts - 5)));
         let patches = &mut Default::default();
         let mut ops = (self.overlay).close_at(self.index, (ts, u64::MAX), &mut replaced, patches);
+        self.overlay.join_split_values(&mut ops);
         assert!(self.overlay.batch_is_empty());
         let mut base = self.closed.clone();
         let mut seen = std::collections::BTreeSet::new();
@@ -341,6 +356,13 @@ impl<S: StateStore> Bench<S> {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1500, max_shrink_iters: 4000, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_overlay_is_a_map_of_split_rows(limits in limits(), steps in proptest::collection::vec(step(), 1..50)) {
+        let mut bench = Bench::new(MemState::new(), limits);
+        bench.splits = true;
+        bench.run(&steps);
+    }
 
     #[test]
     fn the_overlay_is_a_map(limits in limits(), steps in proptest::collection::vec(step(), 1..50)) {
@@ -560,4 +582,21 @@ fn appends_to_a_partial_table_find_stored_keys_and_need_few_lookups() {
     assert_eq!(taken, [500, 501]);
     let reads = overlay.store_reads(256);
     assert!(reads < 10, "{reads} reads of the state store");
+}
+
+#[test]
+fn a_split_row_reaches_its_entry_without_a_copy_and_leaves_when_applied() {
+    let mut overlay = Overlay::new(Arc::new(MemState::new()), OverlayLimits::default());
+    let row = Bytes::from(vec![7; 8192]);
+    let mut view = overlay.begin();
+    view.write(&key(0), None, split_write(&row)).unwrap();
+    view.commit();
+    overlay.close_at(1, (10, 0), &mut Vec::new(), &mut Default::default());
+    let values = std::mem::take(&mut overlay.split_values);
+    assert_eq!(values[&key(0)].as_ptr(), row[4096..].as_ptr());
+    drop(values);
+    assert!(!row.is_unique());
+    overlay.applied(1);
+    assert!(row.is_unique());
+    assert_eq!(overlay.stats().bytes, 0);
 }

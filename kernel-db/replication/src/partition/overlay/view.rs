@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use super::keys::KeyBuffer;
+use super::split::Row;
 use super::table::{LEFT, Presence, Residency, RowKey, SLOT_OVERHEAD, Slot, Written};
 use super::{CommonRow, Overlay, Record, Undo, table_of};
 use crate::partition::locks::{Conflict, Locks};
@@ -235,15 +236,15 @@ impl<'a, S: StateStore> TxnView<'a, S> {
 
     /// False if `presence` cancels the write.
     #[inline(never)]
-    fn write_row(&mut self, key: &[u8], value: Option<Bytes>, presence: Presence) -> Result<bool> {
+    fn write_row(&mut self, key: &[u8], value: Option<Row>, presence: Presence) -> Result<bool> {
         if journal::is_journal_key(key) {
-            return self.write_journal(key, value.unwrap_or_default());
+            return self.write_journal(key, value.map(|row| row.to_bytes()).unwrap_or_default());
         }
         if self.locks.is_some() || !self.overlay.stamped.is_empty() {
             self.check_write(key, value.is_none())?;
         }
         self.recent = None;
-        let new = value.as_ref().map_or(0, Bytes::len);
+        let new = value.as_ref().map_or(0, Row::length);
         self.check_room(key.len() + new)?;
         let (writer, deletes) = (self.overlay.writer(), value.is_none());
         let id = table_of(key)?;
@@ -398,12 +399,15 @@ impl<S: StateStore> Store for TxnView<'_, S> {
     }
 
     fn write(&mut self, key: &[u8], _: Option<PartitionSlot>, write: RowWrite) -> Result<()> {
-        let presence = if write.is_new() {
-            Presence::Absent
-        } else {
-            Presence::Unknown
+        let (value, presence) = match write {
+            RowWrite::Put(row) => (Some(Row::Whole(row)), Presence::Unknown),
+            RowWrite::PutNew(row) => (Some(Row::Whole(row)), Presence::Absent),
+            RowWrite::PutSplit(row) => {
+                (Some(self.overlay.admit_split(key, row)), Presence::Unknown)
+            }
+            RowWrite::Delete => (None, Presence::Unknown),
         };
-        self.write_row(key, write.into_value(), presence).map(drop)
+        self.write_row(key, value, presence).map(drop)
     }
 
     fn insert(&mut self, key: &[u8], row: Bytes, _: Option<PartitionSlot>) -> Result<bool> {
@@ -411,11 +415,11 @@ impl<S: StateStore> Store for TxnView<'_, S> {
         let is_plain = self.locks.is_none() && self.reads.is_none();
         if is_plain && (self.overlay.tried_table(table_of(key)?)).is_some_and(|t| t.is_absent(key))
         {
-            return self.write_row(key, Some(row), Presence::AbsentUnlessResident);
+            return self.write_row(key, Some(Row::Whole(row)), Presence::AbsentUnlessResident);
         }
         match self.get(key, None)? {
             Some(_) => Ok(false),
-            None => self.write_row(key, Some(row), Presence::Absent),
+            None => self.write_row(key, Some(Row::Whole(row)), Presence::Absent),
         }
     }
 
@@ -492,7 +496,7 @@ impl<S: StateStore> Overlay<S> {
             None => self.table(id)?,
         };
         if let Some(slot) = table.slot(key) {
-            return Ok(slot.value.clone());
+            return Ok(slot.row());
         }
         if table.is_absent(key) {
             return Ok(None);
@@ -582,7 +586,7 @@ fn copy_rows<'t>(
     keys: &mut KeyBuffer,
     out: &mut Vec<(Bytes, Bytes)>,
 ) {
-    let present = rows.filter_map(|(row, slot)| Some((row, slot.value.clone()?)));
+    let present = rows.filter_map(|(row, slot)| Some((row, slot.row()?)));
     for (row, value) in present.take(limit) {
         out.push((keys.of_row(row), value));
     }

@@ -125,15 +125,22 @@ fn put_int(out: &mut Vec<u8>, int: i64) {
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
-    if let Ok(length) = u8::try_from(bytes.len()) {
+    put_length(out, bytes.len())?;
+    out.extend_from_slice(bytes);
+    Ok(())
+}
+
+/// Appends what precedes the bytes of a text or a byte string.
+#[inline(always)]
+pub fn put_length(out: &mut Vec<u8>, length: usize) -> Result<()> {
+    if let Ok(length) = u8::try_from(length) {
         out.extend_from_slice(&[tag::SHORT, length]);
     } else {
-        let length = u32::try_from(bytes.len())
+        let length = u32::try_from(length)
             .map_err(|_| Error::limit_exceeded("a value is longer than 4 GiB"))?;
         out.push(tag::LONG);
         out.extend_from_slice(&length.to_le_bytes());
     }
-    out.extend_from_slice(bytes);
     Ok(())
 }
 

@@ -372,7 +372,9 @@ impl Store for Recorder<'_> {
     }
 
     fn write(&mut self, key: &[u8], slot: Option<Slot>, write: RowWrite) -> Result<()> {
-        if let RowWrite::Put(value) | RowWrite::PutNew(value) = &write {
+        if let RowWrite::PutSplit(_) = &write {
+            self.reach(key);
+        } else if let RowWrite::Put(value) | RowWrite::PutNew(value) = &write {
             self.reach(key);
             // A leader keeps the counters of row ids as plain rows.
             if key.len() == COUNTER_KEY_BYTES

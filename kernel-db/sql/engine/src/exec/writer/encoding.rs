@@ -7,9 +7,12 @@ use crate::exec::arena::Pooled;
 use crate::{Value, codec};
 use kernel_base::error::{Error, Result};
 use kernel_base::shared;
+use kernel_base::transaction::SplitRow;
 
 /// Largest encoded row.
 const ROW_BYTES_MAX: usize = 8 << 20;
+/// A shorter value is cheap to copy, and its row is worth a place in the row cache.
+const SPLIT_BYTES_MIN: usize = 4 << 10;
 
 /// The stored form of a row.
 pub fn row_value(table: &Table, row: &[Value]) -> Result<Bytes> {
@@ -18,6 +21,27 @@ pub fn row_value(table: &Table, row: &[Value]) -> Result<Bytes> {
     }
     let length_max = codec::row::length_max(row);
     stored_row(table, length_max, |out| table.encode_row(out, row))
+}
+
+/// The stored form of a row that ends with a large byte string, which it shares. None for any other.
+pub fn split_row(table: &Table, row: &[Value]) -> Result<Option<SplitRow>> {
+    let Some((Value::Bytea(value), others)) = row.split_last() else {
+        return Ok(None);
+    };
+    if value.len() < SPLIT_BYTES_MIN || !table.stored_fields.is_empty() {
+        return Ok(None);
+    }
+    for (column, value) in table.columns.iter().zip(row) {
+        check_type(column, value)?;
+    }
+    let mut front = Pooled::new();
+    codec::row::encode_into(&mut front, others)?;
+    codec::row::put_length(&mut front, value.len())?;
+    check_length(table, front.len() + value.len())?;
+    Ok(Some(SplitRow {
+        front: shared::copy(&front),
+        value: value.clone(),
+    }))
 }
 
 /// The row that `encode` writes, in one allocation. `length_max` is an estimate of its length.

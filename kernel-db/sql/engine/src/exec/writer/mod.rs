@@ -19,6 +19,8 @@ mod constraints;
 mod encoding;
 mod space;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::entries::{self, Entry};
@@ -32,7 +34,7 @@ pub(super) use constraints::{check_row, conflict_of, duplicate, generate};
 pub(super) use encoding::{check_length, check_type, row_value, stored_row};
 use kernel_base::branch::{Command, Writer};
 use kernel_base::error::Result;
-use kernel_base::transaction::{RowWrite, Slot, StoreMode};
+use kernel_base::transaction::{RowWrite, Slot, SplitRow, StoreMode};
 
 /// See the module's documentation.
 #[derive(Clone, Copy)]
@@ -231,8 +233,12 @@ impl<'r> RowWriter<'r> {
         ctx: &mut ExecCtx<'_>,
     ) -> Result<bool> {
         let table = &self.rules.table;
-        let value = row_value(table, row)?;
-        if !self.store_row(key, keys::slot_of(table, row), value, state, ctx)? {
+        let slot = keys::slot_of(table, row);
+        if matches!(state, KeyState::Irrelevant)
+            && let Some(split) = encoding::split_row(table, row)?
+        {
+            self.store_split(key, slot, split, ctx)?;
+        } else if !self.store_row(key, slot, row_value(table, row)?, state, ctx)? {
             return Ok(false);
         }
         for index in table.all_indexes() {
@@ -265,6 +271,20 @@ impl<'r> RowWriter<'r> {
             KeyState::Irrelevant | KeyState::Updated { .. } => RowWrite::Put(value),
         };
         ctx.write(key, slot, write).map(|()| true)
+    }
+
+    /// As `store_row`, for a key whose old row is irrelevant.
+    fn store_split(
+        self,
+        key: &[u8],
+        slot: Option<Slot>,
+        row: SplitRow,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<()> {
+        ctx.steps(1 + cost::of_row(row.length()))?;
+        space::admit_insert(self.rules, row.length() as u64, ctx)?;
+        self.sign(Command::Insert, ctx);
+        ctx.write(key, slot, RowWrite::PutSplit(Arc::new(row)))
     }
 
     #[inline(always)]
