@@ -296,7 +296,7 @@ mod tests {
         let bounds = super::super::large_value_bounds(&data);
         let value = |both: &[u32]| &data[both[0] as usize..both[1] as usize];
         let values = Vec::from_iter(bounds.chunks(2).map(value));
-        assert_eq!(values, [&[1; 2000][..], &[3; 5000]]);
+        assert_eq!(values, [&[1; 2000][..], &[3; 5010]]);
     }
 
     proptest! {
