@@ -49,6 +49,7 @@ mod target;
 #[doc(hidden)]
 pub mod testing;
 mod transport;
+mod unix_socket;
 mod window;
 mod wire;
 

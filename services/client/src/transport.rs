@@ -24,6 +24,7 @@ use crate::connection::{lock, not_connected};
 use crate::error::{Error, Result};
 use crate::login::Login;
 use crate::retry::Failure;
+use crate::unix_socket::UnixSocket;
 use crate::wire::{Library, Wire};
 
 const VARIABLE: &str = "DBOS_TRANSPORT";
@@ -182,7 +183,7 @@ impl Offer {
         config: &Config,
     ) -> std::io::Result<(W, Transport)> {
         if wanted != Transport::SharedMemory {
-            let wire = W::over(self.dial("").await?, config).await;
+            let wire = W::over(UnixSocket::new(self.dial("").await?)?, config).await;
             return Ok((wire.map_err(std::io::Error::other)?, Transport::Unix));
         }
         let stream = shm_stream::Stream::connect(self.dial(SOCKET_SUFFIX).await?).await?;

@@ -230,10 +230,10 @@ fn a_synced_append_does_not_write_its_block_again() {
 }
 
 #[test]
-fn a_rename_or_an_unlink_does_not_wake_the_mounts_runtime_to_be_sent() {
+fn a_rename_or_an_unlink_wakes_the_mounts_runtime_only_for_its_response() {
     const FILES: usize = 300;
     /// Timers and the renewal of leases wake the runtime too.
-    const IDLE_WAKE_UPS_PER_S: f64 = 150.0;
+    const IDLE_WAKE_UPS_PER_S: f64 = 100.0;
     let Some(system) = durable() else {
         return;
     };
@@ -253,7 +253,6 @@ fn a_rename_or_an_unlink_does_not_wake_the_mounts_runtime_to_be_sent() {
         fs::remove_file(path("r", n)).unwrap();
     }
     let idle = IDLE_WAKE_UPS_PER_S * start.elapsed().as_secs_f64();
-    // One when the node has read the request, and one for the response.
     let each = (wake_ups() - before - idle) / (2 * FILES) as f64;
-    assert!(each < 2.2, "{each}");
+    assert!(each < 1.2, "{each}");
 }
