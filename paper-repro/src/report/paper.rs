@@ -6,6 +6,7 @@ use crate::figures::{Check, Table, Verdict, ranged};
 
 pub const TITLE: &str = "The DBOS paper, measured again";
 pub const DOI: &str = "https://doi.org/10.14778/3485450.3485454";
+const STOLEN_NOTED_MIN: f64 = 0.2;
 const CITATION: &str = "Athinagoras Skiadopoulos, Qian Li, Peter Kraft, Kostis Kaffes and others. \
     *DBOS: A DBMS-oriented Operating System.* PVLDB 15(1): 21–30, 2022.";
 const THESIS: &str = "The paper builds a cluster's scheduler, messages and file system from tables \
@@ -125,6 +126,21 @@ fn result(page: &mut Page, shown: &Shown<'_>) {
         rows: view.checks.iter().map(check_row).collect(),
     });
     page.paragraph(format!("**Why it differs from the paper.** {}", figure.why));
+    let rows = shown.results.records.iter().flat_map(|record| &record.rows);
+    let stolen = rows.filter_map(|row| Some(row.processors.as_ref()?.stolen));
+    if let Some(note) = disturbance(stolen.fold(0.0, f64::max)) {
+        page.paragraph(note);
+    }
+}
+
+/// A warning if the hypervisor has withheld much of the processors' time in any run.
+pub(super) fn disturbance(stolen_max: f64) -> Option<String> {
+    (stolen_max >= STOLEN_NOTED_MIN).then(|| {
+        format!(
+            "The hypervisor withheld up to {:.0} % of the processors' time during these runs.",
+            stolen_max * 100.0
+        )
+    })
 }
 
 fn check_row(check: &Check) -> Vec<String> {

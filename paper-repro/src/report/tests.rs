@@ -136,3 +136,10 @@ fn every_link_of_the_html_page_leads_to_a_heading() {
         assert_eq!(html.matches(&format!("id=\"{id}\"")).count(), 1, "{id}");
     }
 }
+
+#[test]
+fn a_result_says_if_the_hypervisor_has_withheld_much() {
+    assert_eq!(super::paper::disturbance(0.19), None);
+    let note = super::paper::disturbance(0.5).unwrap();
+    assert!(note.contains("up to 50 %"), "{note}");
+}
