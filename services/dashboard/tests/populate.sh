@@ -50,5 +50,6 @@ dbos sql --branch trial -c "INSERT INTO \"${text//\"/\"\"}\" VALUES ('new')"
 echo "$text" | dbos fs put --branch trial --force - /docs/a.txt
 dbos queue send --branch trial orders "$text"
 dbos sql -c "CREATE ROLE capped CONNECTION LIMIT 5; SELECT sched.set_quota(0, 'capped', 'cpus', 2)"
-dbos backup create backups --pace 100 --max-age 1d
+# The application's migrations would restart the backup.
 wait $application
+dbos backup create backups --pace 100 --max-age 1d
