@@ -5,9 +5,9 @@
 //! a table. A view reads nothing but the records, so the published CSV files are enough to render
 //! it again. "The paper" is PVLDB 15(1), and "CIDR" is the paper of CIDR 2022.
 //!
-//! The paper's figures, the costs but `aged`, and those in [`COMPARED`] are published. Together
-//! they must run within 90 minutes, so a new one replaces another. Add a figure only for a claim
-//! that a paper or the manual makes.
+//! The paper's figures, the costs but `aged` and `workflow-history`, and those in [`COMPARED`] are
+//! published. Together they must run within 90 minutes, so a new one replaces another. Add a figure
+//! only for a claim that a paper or the manual makes.
 //!
 //! To add a figure, build its points with [`runs`], take a view from [`chart`] or write one, and
 //! list it in [`ALL`]. A point may run the load generator or any program, and may give any value,
@@ -257,8 +257,8 @@ impl Figure {
     pub fn is_published(&self) -> bool {
         match self.part {
             Part::Paper(_) => true,
-            // It takes longer than any other figure.
-            Part::Cost => self.name != costs::AGE.name,
+            // These two take the longest.
+            Part::Cost => ![costs::AGE.name, services::WORKFLOW_HISTORY.name].contains(&self.name),
             _ => COMPARED.contains(&self.name),
         }
     }

@@ -17,8 +17,8 @@ pub fn headlines(parts: &Parts<'_>) -> String {
     let is_cited = |of: &&Shown<'_>| of.is_of_paper() || HEADLINES.contains(&of.figure.name);
     let cited: Vec<&Shown<'_>> = shown.iter().filter(is_cited).collect();
     let mut text = format!(
-        "Of the DBOS paper's results, [the report](docs/report/summary.md) reproduces {}.\n\
-         It also has [comparisons](docs/report/comparisons.md).\n\n",
+        "Of the paper's results, [the report](docs/report/summary.md) reproduces {}.\n\
+         See its [comparisons](docs/report/comparisons.md).\n\n",
         tally(&cited)
     );
     for name in HEADLINES {

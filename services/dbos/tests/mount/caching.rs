@@ -15,11 +15,20 @@ use crate::harness::{FileSystem, Mount, Transaction, assert_errno, read, set_mod
 /// Longer than a directory needs to come to rest, and than a lease.
 pub const REST: Duration = Duration::from_millis(1300);
 
-/// Each FUSE request is one `read` of the mount's process.
+/// Each FUSE request is one `read` of the mount's FUSE threads.
 pub fn reads(mount: &Mount) -> u64 {
-    let io = read(format!("/proc/{}/io", mount.process.id()));
-    let count = io.lines().find_map(|line| line.strip_prefix("syscr: "));
-    count.unwrap().parse().unwrap()
+    let threads = fs::read_dir(format!("/proc/{}/task", mount.process.id())).unwrap();
+    let is_fuse = |thread: &std::path::PathBuf| {
+        fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.starts_with("fuser"))
+    };
+    let count = |thread: std::path::PathBuf| -> u64 {
+        let io = read(thread.join("io"));
+        let count = io.lines().find_map(|line| line.strip_prefix("syscr: "));
+        count.unwrap().parse().unwrap()
+    };
+    let threads = threads.flatten().map(|thread| thread.path());
+    let counts = threads.filter(is_fuse).map(count);
+    counts.reduce(|sum, count| sum + count).unwrap()
 }
 
 fn create(mount: &Mount, names: &[&str]) {
