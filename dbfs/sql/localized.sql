@@ -111,67 +111,44 @@ DECLARE
     folder text;
     file   text;
     stored int8;
-    first  int4 := 1;  -- the first piece that is not written
-    ids    int8[];     -- for the pieces from there on that are whole blocks within their files
-    blocks int8[];
 BEGIN
-    WHILE first <= cardinality(in_names) LOOP
-        ids := '{}';
-        blocks := '{}';
-        -- Each append copies the arrays, so they stay short.
-        FOR n IN first .. least(first + 31, cardinality(in_names)) LOOP
-            IF (in_names[n] = file AND in_parents[n] = folder) IS NOT TRUE THEN
-                folder := in_parents[n];
-                file := in_names[n];
-                UPDATE directory SET version = version + 1, modified_at = now()
-                    WHERE home = in_home AND user_name = in_user AND parent = folder AND name = file AND kind = 1
-                      AND octet_length(in_data[n]) > 0
-                    RETURNING file_id, size, block_size::int8, revision INTO f;  -- int8, as what it is compared with
-                IF f.revision IS NOT NULL THEN
-                    PERFORM fs.follow_path_write(in_home, in_user, folder, file);
-                END IF;
-                -- Distinct whole blocks within one file need no loop.
-                IF n = 1 AND in_names[2] = file AND file = ALL (in_names) AND folder = ALL (in_parents)
-                   AND cardinality(in_offsets) = cardinality(in_names) THEN
-                    BEGIN
-                        INSERT INTO localized_file (home, file_id, block_no, data)
-                            SELECT in_home, f.file_id, p.start / f.block_size, p.data
-                            FROM unnest(in_offsets, in_data) p (start, data)
-                            WHERE octet_length(p.data) = f.block_size AND p.start % f.block_size = 0
-                              AND p.start + f.block_size <= f.size
-                            ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
-                        GET DIAGNOSTICS stored = ROW_COUNT;
-                        IF stored = cardinality(in_names) THEN
-                            RETURN;
-                        END IF;
-                    EXCEPTION WHEN cardinality_violation THEN
-                        NULL;
-                    END;
-                END IF;
+    FOR n IN 1 .. cardinality(in_names) LOOP
+        IF n = 1 OR in_names[n] <> file OR in_parents[n] <> folder THEN
+            folder := in_parents[n];
+            file := in_names[n];
+            UPDATE directory SET version = version + 1, modified_at = now()
+                WHERE home = in_home AND user_name = in_user AND parent = folder AND name = file AND kind = 1
+                  AND octet_length(in_data[n]) > 0
+                RETURNING file_id, size, block_size::int8, revision INTO f;  -- int8, as what it is compared with
+            IF f.revision IS NOT NULL THEN
+                PERFORM fs.follow_path_write(in_home, in_user, folder, file);
             END IF;
-            EXIT WHEN (octet_length(in_data[n]) = f.block_size AND in_offsets[n] % f.block_size = 0
-                       AND in_offsets[n] + f.block_size <= f.size) IS NOT TRUE;
-            ids := ids || f.file_id;
-            blocks := blocks || in_offsets[n] / f.block_size;
-        END LOOP;
-        -- Such a block changes nothing else.
-        IF cardinality(ids) > 0 THEN
-            BEGIN
-                INSERT INTO localized_file (home, file_id, block_no, data)
-                    SELECT in_home, p.id, p.block_no, p.data
-                    FROM unnest(ids, blocks, in_data[first:first + cardinality(ids) - 1]) p (id, block_no, data)
-                    ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
-                first := first + cardinality(ids);
-                CONTINUE;
-            EXCEPTION WHEN cardinality_violation THEN
-                NULL;
-            END;
+            -- Distinct whole blocks within one file are one statement. Otherwise the loop writes all pieces.
+            IF n = 1 AND in_names[2] = file AND file = ALL (in_names) AND folder = ALL (in_parents)
+               AND cardinality(in_offsets) = cardinality(in_names) THEN
+                BEGIN
+                    INSERT INTO localized_file (home, file_id, block_no, data)
+                        SELECT in_home, f.file_id, p.start / f.block_size, p.data FROM unnest(in_offsets, in_data) p (start, data)
+                        WHERE octet_length(p.data) = f.block_size AND p.start % f.block_size = 0
+                          AND p.start + f.block_size <= f.size
+                        ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+                    GET DIAGNOSTICS stored = ROW_COUNT;
+                    EXIT WHEN stored = cardinality(in_names);
+                EXCEPTION WHEN cardinality_violation THEN
+                    NULL;
+                END;
+            END IF;
         END IF;
-        IF dbfs_write(in_home, in_user, in_parents[first], in_names[first], in_offsets[first], in_data[first]) IS NULL THEN
-            RAISE EXCEPTION '% in % is a parallel file', in_names[first], in_parents[first]
+        -- A whole block within the file changes nothing else.
+        IF octet_length(in_data[n]) = f.block_size AND in_offsets[n] % f.block_size = 0
+           AND in_offsets[n] + f.block_size <= f.size THEN
+            INSERT INTO localized_file (home, file_id, block_no, data)
+                VALUES (in_home, f.file_id, in_offsets[n] / f.block_size, in_data[n])
+                ON CONFLICT (home, file_id, block_no) DO UPDATE SET data = EXCLUDED.data;
+        ELSIF dbfs_write(in_home, in_user, folder, file, in_offsets[n], in_data[n]) IS NULL THEN
+            RAISE EXCEPTION '% in % is a parallel file', file, folder
                 USING ERRCODE = '42809', HINT = 'parallel files are written one by one';
         END IF;
-        first := first + 1;
     END LOOP;
 END
 $$;
